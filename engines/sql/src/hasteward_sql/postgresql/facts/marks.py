@@ -102,6 +102,16 @@ class RowsOf:
 
 
 @dataclass(frozen=True, slots=True)
+class RaisedSequence:
+    """A live sequence with its state before a run raised it, and the last value that the run gave it."""
+
+    oid: int
+    last_value: int
+    is_called: bool
+    raised_to: int
+
+
+@dataclass(frozen=True, slots=True)
 class AddedTable:
     """A table that was restored into the database with the OID `database`.
 
@@ -119,6 +129,7 @@ class AddedTable:
     former: str = ""
     whole: SetAside | None = None
     rows_of: RowsOf | None = None
+    raised: tuple[RaisedSequence, ...] = field(default=(), compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,8 +166,14 @@ class RestoreRecord:
         try:
             whole = {run: SetAside(**taken) for run, taken in mark.get("whole", {}).items() if taken}
             rows_of = {run: RowsOf(**table) for run, table in mark.get("rows_of", {}).items() if table}
+            raised = mark.get("raised", {})
             tables = tuple(
-                AddedTable(**table, whole=whole.get(table["run"]), rows_of=rows_of.get(table["run"]))
+                AddedTable(
+                    **table,
+                    whole=whole.get(table["run"]),
+                    rows_of=rows_of.get(table["run"]),
+                    raised=tuple(RaisedSequence(**sequence) for sequence in raised.get(table["run"], ())),
+                )
                 for table in mark["tables"]
             )
             return cls(
@@ -177,7 +194,8 @@ class RestoreRecord:
         # These fields are stored separately, because older releases treat a table's unknown keys as damage.
         whole = {table["run"]: table.pop("whole") for table in mark["tables"]}
         rows_of = {table["run"]: table.pop("rows_of") for table in mark["tables"]}
-        return json.dumps({"role": "added", **mark, "whole": whole, "rows_of": rows_of})
+        raised = {table["run"]: table.pop("raised") for table in mark["tables"]}
+        return json.dumps({"role": "added", **mark, "whole": whole, "rows_of": rows_of, "raised": raised})
 
     def with_swap(self, swap: Swap) -> RestoreRecord:
         """Return the record with `swap` added, so that an undo can find the databases that it has added.

@@ -68,6 +68,7 @@ from hasteward_sql.postgresql.restore.plan import (
     fill_plan,
     restore_plan,
 )
+from hasteward_sql.postgresql.restore.preflight import counter_forecast
 from hasteward_sql.postgresql.restore.preflight.admission import check_admission, connection_notes
 from hasteward_sql.postgresql.restore.preflight.lost_access import AccessCheck, Incoming, check_restore
 from hasteward_sql.postgresql.restore.preflight.new_owner import check_owner, reowned
@@ -253,6 +254,8 @@ def prepare(
         notes += admission_notes
     target, upgrade_notes = for_newer_version(context, target, source, server)
     notes += upgrade_notes
+    if not destination.disposable:
+        notes += counter_forecast.database_notes(source, items)
     notes += [f"role {row['member']} becomes a member of {row['role']}" for row in target.grants]
     return replace(target, plan=_build_plan(target, source, server, notes + membership_notes + server_notes))
 

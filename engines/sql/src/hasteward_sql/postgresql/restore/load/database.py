@@ -13,6 +13,7 @@ from typing import Any
 
 from hasteward import OBJECT_FAILED, Algorithm, EngineContext, RunFailed, SkippedObject, StepDone, Warned
 from hasteward_sql.formatting import some
+from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.collect.client import (
     LOAD_SETTINGS,
     NO_TRIGGERS,
@@ -47,7 +48,7 @@ from hasteward_sql.postgresql.restore.gates import SUPERUSER_HINT, disables_file
 from hasteward_sql.postgresql.restore.load import counts
 from hasteward_sql.postgresql.restore.load.content import SessionInput
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, PreparedRestore
-from hasteward_sql.postgresql.restore.scripts import copies, sequences, timescale
+from hasteward_sql.postgresql.restore.scripts import copies, timescale
 from hasteward_sql.postgresql.restore.scripts.databases import (
     create_database,
     database_properties,
@@ -567,10 +568,11 @@ class DatabaseLoader:
         stored = self.sections.pop("sequences", b"")
         if not self.item.may_have("sequences") or self._destination.disposable:
             return stored
-        # Normally only the numbers in keys count. If objects were skipped, keys may be missing, so all count.
         skipped_keys = links_in(self._skipping.failed_statements())
         has_all_keys = not self._skipping.failures
-        script = sequences.advance(self.item.new_name, links=skipped_keys, keys_only=has_all_keys)
+        script = sequences.for_database(
+            self.item.new_name, skipped_links=skipped_keys, has_all_keys=has_all_keys
+        )
         return stored + script.encode()
 
     def _edit_privileges(self, section: bytes, edit: Edit) -> bytes:

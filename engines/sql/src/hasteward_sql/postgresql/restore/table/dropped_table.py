@@ -107,10 +107,7 @@ class DroppedTable:
         if {TableObjectKind.SEQUENCE, TableObjectKind.SERIAL, TableObjectKind.IDENTITY} & {
             *whole.objects.values()
         }:
-            yield (
-                "its sequences go on from their values in the backup, or from the highest that a foreign key"
-                " still refers to; later numbers are given out again"
-            )
+            yield "its sequences go on from the backup; later numbers that no row holds are given out again"
         yield from (f"sequence {name} still exists, and is not set back" for name in self.existing)
         owners = {(self.rights[name].owner, self.owners[name]) for name in whole.objects}
         for former, new in sorted(owners):

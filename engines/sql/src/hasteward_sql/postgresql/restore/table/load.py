@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from hasteward import HastewardError, RestoreSource, RunFailed, Warned
 from hasteward_sql.parallel import with_oom_kill
+from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.collect.client import NO_TRIGGERS, feed_section, query
 from hasteward_sql.postgresql.facts.errors import is_privilege_error, sqlstate
 from hasteward_sql.postgresql.facts.marks import AddedTable, SetAside
@@ -20,13 +21,13 @@ from hasteward_sql.postgresql.facts.table.definition import TableDefinition
 from hasteward_sql.postgresql.facts.table.links import Link
 from hasteward_sql.postgresql.facts.table.names import QualifiedName, names_in
 from hasteward_sql.postgresql.restore.edits.attempts import parse_report
-from hasteward_sql.postgresql.restore.scripts import sequences
 from hasteward_sql.postgresql.restore.scripts.replay import replay_command
 from hasteward_sql.postgresql.restore.server.cleanup import drop_loading_table
 from hasteward_sql.postgresql.restore.server.history import restores_of
 from hasteward_sql.postgresql.restore.server.load_role import LoadRole, drop_role, log_in
 from hasteward_sql.postgresql.restore.server.lock import LockedServer
 from hasteward_sql.postgresql.restore.server.survey import survey_server
+from hasteward_sql.postgresql.restore.table.raised_sequences import record_raised
 
 #: Lets the loading role work in the live database, without a privilege on any table. It may call functions
 #: that give it no further privileges. It may call another function only if the table names it, and if it is
@@ -175,13 +176,14 @@ class TableLoad:
         )
         script = f"{build.move}DROP SCHEMA {', '.join(map(identifier, build.schemas))};\n"
         if build.whole:
-            script += sequences.advance(added.job, table=oid, links=build.links)
+            script += sequences.for_added_table(added.job, oid, build.links)
         if self.role:
             script += drop_role(self.role.name)
         # An empty SetAside tells an undo that the table has its indexes and keys; None means a plain copy.
         live = replace(added, oid=oid, name=build.name, whole=SetAside() if build.whole else None)
         record = self.locked.swapped().without_table(added).with_table(live)
         output = self.locked.commit(record, script, f"naming the table {build.name}", database=self.database)
+        record_raised(self.locked, output)
         return sequences.parse_advanced(output, added.job)
 
     def _revert_unless_live(self, added: AddedTable) -> bool:

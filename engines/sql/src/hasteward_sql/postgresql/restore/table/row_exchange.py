@@ -150,11 +150,21 @@ class RowExchange:
     scratch: str
     expected_rows: int | None = None
 
-    def script(self) -> str:
+    @property
+    def incoming_rows(self) -> str:
+        """A query for the incoming rows, with the names and types of the table's columns."""
+        values = []
+        for column in self.table.columns:
+            name = identifier(column.name)
+            values.append(name if column.is_built_in else f"{name}::{column.type} AS {name}")
+        return f"SELECT {', '.join(values)} FROM {self.incoming.sql}"
+
+    def script(self, *, when_locked: str = "") -> str:
         """Return the psql script that replaces the rows. It must run in one transaction at READ COMMITTED.
 
         It locks the tables, drops the foreign keys into the table so that nothing cascades, moves the rows
-        with triggers and rules disabled, and adds the keys again, which finds orphans.
+        with triggers and rules disabled, and adds the keys again, which finds orphans. The script
+        `when_locked` runs before any row moves, when the table's owner can read both sets of rows.
         """
         table = self.table
         incoming = self.incoming
@@ -168,6 +178,7 @@ class RowExchange:
             _stop_unless(table.is_unchanged, _ALTERED, ""),
             self._hand_to_owner(incoming),
             f"ALTER TABLE {incoming.sql} DISABLE ROW LEVEL SECURITY;\n",
+            when_locked,
         ]
         if self.kept:
             statements.append(self._create_kept(self.kept))

@@ -12,9 +12,10 @@ from dataclasses import dataclass, field, replace
 from hasteward import EngineContext, Plan, PutBack, Refused, Reversal, RunFailed, Step, counted
 from hasteward_sql.comparison.replaced_keys import KeyDoubts
 from hasteward_sql.formatting import some
+from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.facts.encoding import printable
-from hasteward_sql.postgresql.facts.marks import AddedTable, RestoreRecord, RowsOf
+from hasteward_sql.postgresql.facts.marks import AddedTable, RaisedSequence, RestoreRecord, RowsOf
 from hasteward_sql.postgresql.facts.statements import Chunks
 from hasteward_sql.postgresql.facts.table.definition import TableDefinition
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
@@ -22,7 +23,7 @@ from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX, kept_schema
 from hasteward_sql.postgresql.restore.load.database import with_longer_stall_timeout
 from hasteward_sql.postgresql.restore.model import Destination, Leftovers, ServerSurvey
 from hasteward_sql.postgresql.restore.plan import leftover_steps, replica_steps
-from hasteward_sql.postgresql.restore.scripts import sequences
+from hasteward_sql.postgresql.restore.preflight.counter_forecast import TableForecast
 from hasteward_sql.postgresql.restore.server.blockers import TableLocks
 from hasteward_sql.postgresql.restore.server.cleanup import drop_leftovers
 from hasteward_sql.postgresql.restore.server.history import restores_of
@@ -40,6 +41,7 @@ from hasteward_sql.postgresql.restore.table.existing_table import (
 )
 from hasteward_sql.postgresql.restore.table.key_check import doubts_of_undo, record_sql
 from hasteward_sql.postgresql.restore.table.load import TableBuild, TableLoad
+from hasteward_sql.postgresql.restore.table.raised_sequences import record_raised
 from hasteward_sql.postgresql.restore.table.row_exchange import RowExchange, create_holder, kept_rows
 from hasteward_sql.postgresql.restore.table.undo import LiveTable
 
@@ -146,10 +148,12 @@ class RowReplacement:
         rows_at: str,
         expected_rows: int | None = None,
         cleanup: str = "",
+        raised: Sequence[RaisedSequence] = (),
     ) -> list[str]:
         """Replace the live rows by the rows of `incoming`, and store `record`, in one transaction.
 
         `cleanup` is more SQL for that transaction. In a refusal, `rows_at` tells the user where the rows are.
+        An undo passes the sequences that its restore has `raised`.
         Returns lines for the result about advanced sequences and kept rows.
         """
         table = self.table
@@ -162,7 +166,8 @@ class RowReplacement:
             kept = AddedTable(run.id, run.job, database, table.oid, self.kept.name, rows_of=rows_of)
             record = record.with_table(kept)
             cleanup = record_sql(self.doubts, self.kept) + cleanup
-        script = exchange.script() + cleanup + sequences.advance(run.job, table=table.oid)
+        counters = sequences.for_replaced_rows(run.job, table.oid, exchange.incoming_rows, raised)
+        script = exchange.script(when_locked=counters) + cleanup
         try:
             output = locked.commit(record, script, f"replacing the rows of {table}", database=table.database)
         except RunFailed as error:
@@ -171,6 +176,7 @@ class RowReplacement:
                 raise
             raise refusal from error
         self.doubts.warn(locked.context)
+        record_raised(locked, output)
         lines = sequences.parse_advanced(output, run.job)
         count = kept_rows(output)
         if count is not None:
@@ -227,6 +233,9 @@ def undo_replacement(
     holder = QualifiedName(kept.schema, kept.added.name)
     replacement = replace(replacement, doubts=doubts_of_undo(context, login, table, holder))
     locks = TableLocks(context, login, table.database, table.links, table.oid, parents=table.parents)
+    counter_notes = TableForecast(context, login, table.database).undo_notes(
+        table.name, (), kept.added.raised
+    )
     plan = Plan(
         title=f"undo the restore of run {run} in {destination.texts.place.rstrip(',')}",
         steps=(
@@ -235,7 +244,7 @@ def undo_replacement(
             *replica_steps(has_replicas=server.has_replicas),
         ),
         gives_up=(replacement.gives_up,),
-        notes=(*replacement.notes(), *locks.notes()),
+        notes=(*replacement.notes(), *counter_notes, *locks.notes()),
         after=restores_of(server).last,
     )
     if not context.approve(plan):
@@ -247,7 +256,7 @@ def undo_replacement(
         destination.check_unchanged(context)
         record = locked.swapped(undo=True).without_table(kept.added)
         with locks.named_on_timeout():
-            lines = replacement.commit(locked, record, holder, rows_at=rows_at)
+            lines = replacement.commit(locked, record, holder, rows_at=rows_at, raised=kept.added.raised)
     wait_for_standbys(context, login)
     return PutBack(run, (f"table {table} has its earlier rows again", *lines), replacement.kept_names)
 

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from hasteward import EngineContext, Plan, PutBack, Reversal, Step, outdated
+from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.marks import AddedTable, SetAside
@@ -20,13 +21,14 @@ from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.names import OLD_PREFIX, kept_schema
 from hasteward_sql.postgresql.restore.model import Destination, Leftovers, ServerSurvey
 from hasteward_sql.postgresql.restore.plan import leftover_steps
-from hasteward_sql.postgresql.restore.scripts import sequences
+from hasteward_sql.postgresql.restore.preflight.counter_forecast import TableForecast
 from hasteward_sql.postgresql.restore.scripts.databases import require
 from hasteward_sql.postgresql.restore.server.blockers import TableLocks
 from hasteward_sql.postgresql.restore.server.cleanup import drop_leftovers
 from hasteward_sql.postgresql.restore.server.history import restores_of
 from hasteward_sql.postgresql.restore.server.lock import lock_server
 from hasteward_sql.postgresql.restore.table.dropped_table import make_links, report_links, scratch_schema
+from hasteward_sql.postgresql.restore.table.raised_sequences import record_raised
 
 #: Describes the recorded tables, by run. A locked table gets no size, because asking for it would wait.
 _RECORDED_TABLES = """
@@ -157,11 +159,13 @@ def undo_table(
     locks = TableLocks(context, login, table.database, links, renamed=int(added.oid))
     # Unlike a copy, a table under its own name is in use by the application.
     is_in_use = added.whole and not table.is_set_aside
+    returning = QualifiedName(table.schema, added.name) if table.is_set_aside else None
+    counter_notes = TableForecast(context, login, table.database).undo_notes(returning, links, added.raised)
     plan = Plan(
         title=f"undo the restore of run {added.run} in {destination.texts.place.rstrip(',')}",
         steps=(*leftover_steps(leftover.names), *_rename_steps(table, name, related, links)),
         gives_up=(f"table {table} as it is now (kept as {name})",) if is_in_use else (),
-        notes=(*_rename_notes(table), *locks.notes()),
+        notes=(*_rename_notes(table), *counter_notes, *locks.notes()),
         after=restores_of(server).last,
     )
     if not context.approve(plan):
@@ -176,16 +180,18 @@ def undo_table(
         script = _rename_script(table, name, related)
         if table.is_set_aside:
             script += make_links(context, login, links)
-            script += sequences.advance(run.job, table=int(added.oid), links=links)
+            script += sequences.for_added_table(run.job, int(added.oid), links)
         else:
             script = _unlink(added.oid, links, scratch_schema(context, login)) + script
-        renamed = replace(added, run=run.id, job=run.job, name=name, former=added.name)
+            script += sequences.for_removed_table(run.job, added.raised)
+        renamed = replace(added, run=run.id, job=run.job, name=name, former=added.name, raised=())
         if added.whole:
             # The record keeps what the table has lost, so that this undo can be undone.
             renamed = replace(renamed, whole=SetAside() if table.is_set_aside else related)
         record = locked.swapped(undo=True).with_table(renamed)
         with locks.named_on_timeout():
             output = locked.commit(record, script, f"renaming {added.name}", database=table.database)
+        record_raised(locked, output)
         if table.is_set_aside:
             report_links(context, login, table.database, links)
 
