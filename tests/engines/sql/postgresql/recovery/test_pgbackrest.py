@@ -130,6 +130,21 @@ def test_a_confirmed_plan_brings_back_the_moment_and_undo_the_present(site: Site
     assert site.orders() == "9"
 
 
+def test_the_plan_names_who_may_lose_access_and_its_command_keeps_the_owner(site: Site) -> None:
+    site.db.psql("CREATE ROLE app")
+    site.tool.said("backup", *site.where)
+    moment = site.commit()
+    site.commit("ALTER TABLE orders OWNER TO app; DELETE FROM orders")
+    assert site.refusal(moment, "--owner", "ap", status=INVALID)["code"] == "restore.no_such_role"
+
+    notes = site.tool.json(*site.argv(moment, "--dry-run"))["plan"]["notes"]
+
+    assert re.fullmatch(r"judging by backup \w+, role app loses access to shop: ownership of .*", notes[0])
+    (offer,) = [note for note in notes if note.startswith("to give the restored data to app: ")]
+    site.tool.said(*shlex.split(offer.partition(": hasteward ")[2]), "--yes")
+    assert site.db.psql("SET ROLE app; SELECT count(*) FROM orders", "shop") == "2"
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("count", [0, 20])
 def test_each_moment_has_its_data_across_a_failover_a_restore_and_a_drop(bare: Site, count: int) -> None:

@@ -114,6 +114,11 @@ class Roles:
                     unvisited.append(membership.role)
         return reached
 
+    def can_lose(self, role: str, holders: Collection[str]) -> bool:
+        """Return whether `role` depends on the privileges of one of the `holders`. A superuser never does."""
+        acting = self.acting_as(role, set_role=True)
+        return acting.isdisjoint(self.superusers) and not acting.isdisjoint(holders)
+
 
 def database_acl(owner: str, grants: Iterable[Mapping[str, Any]] | None) -> Acl:
     """Return the ACL of a database. `grants` are as in a manifest, and None if they were never changed."""
@@ -201,10 +206,10 @@ def lost_access(before: Access, after: Access, roles: Roles, joined: Sequence[Me
         before, after, roles, Roles(roles.names, roles.superusers, (*roles.memberships, *joined))
     )
     by_role = {}
-    for role in (*sorted(roles.names), PUBLIC):
-        acting = roles.acting_as(role, set_role=True)
-        is_concerned = role == PUBLIC or acting & (before.roles | _PREDEFINED.keys())
-        if is_concerned and not acting & roles.superusers and (lost := comparison.describe(role)):
+    holders = before.roles | _PREDEFINED.keys()
+    concerned = [role for role in sorted(roles.names) if roles.can_lose(role, holders)]
+    for role in (*concerned, PUBLIC):
+        if lost := comparison.describe(role):
             by_role[role] = lost
     return Losses(by_role, comparison.displaced_owner(by_role.keys() - {PUBLIC}))
 

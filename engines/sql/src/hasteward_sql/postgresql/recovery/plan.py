@@ -21,6 +21,13 @@ from hasteward_sql.postgresql.restore.load.early_rename import vacancy_notes
 from hasteward_sql.postgresql.restore.model import Destination, LiveDatabase, ServerSurvey
 from hasteward_sql.postgresql.restore.plan import DatabaseUsage, Replacement, describe_replaced
 from hasteward_sql.postgresql.restore.preflight.admission import check_admission, check_table_admission
+from hasteward_sql.postgresql.restore.preflight.lost_access import (
+    AccessCheck,
+    Incoming,
+    check_restore,
+    check_without_backup,
+)
+from hasteward_sql.postgresql.restore.preflight.new_owner import NewOwner, check_owner, reowned
 from hasteward_sql.postgresql.restore.preflight.selection import needed_roles, user_databases
 from hasteward_sql.postgresql.restore.preflight.unlogged_tables import check_unlogged, unlogged_notes
 from hasteward_sql.postgresql.restore.server.blockers import blocker_notes
@@ -66,6 +73,7 @@ def with_restore(
         return replace(plan, notes=(*plan.notes, *notes))
 
     _check_destination(context, destination, server, options)
+    owner = check_owner(context, destination, server, options.owner) if options.owner else None
     context = with_unique_job(context, server)
     replaced = []
     if options.table:
@@ -96,9 +104,36 @@ def with_restore(
             usage = DatabaseUsage(live.size, live.sessions, live.applications, live.activity)
             item = Replacement(live.name, kept_name(context.run.job, number, live.name), usage)
             replaced.append(describe_replaced(item, usage, keep_old=options.keep_old))
-    return replace(
+    plan = replace(
         plan, gives_up=tuple(replaced), notes=(*plan.notes, *notes), after=restores_of(server).last
     )
+    if owner:
+        plan = replace(plan, notes=(*plan.notes, f"the restored objects belong to {owner.name}"))
+    if options.only_adds or not databases:
+        return plan
+    access = _estimate_access(context, destination, databases, asked, owner)
+    return access.in_plan(plan, options, databases=len(databases) + len(absent))
+
+
+def _estimate_access(
+    context: EngineContext,
+    destination: Destination,
+    databases: list[LiveDatabase],
+    asked: RecoveryOptions,
+    owner: NewOwner | None,
+) -> AccessCheck:
+    """Find who would lose access to `databases`, judging by the last backup before the moment."""
+    with suppress(HastewardError):  # the recovery needs no backup
+        if backup := next(iter(asked.backups()), None):
+            saved = [live for live in databases if live.name in backup.manifest.catalog.get("databases", ())]
+            if owner:
+                backup = reowned(backup, [live.name for live in saved], owner).source
+            entries = backup.manifest.catalog.get("databases", {})
+            incoming = [Incoming(live, live.name, entries[live.name]) for live in saved]
+            return replace(
+                check_restore(context, destination, backup, incoming), judged_by=backup.snapshot_id
+            )
+    return check_without_backup(context, destination, databases)
 
 
 def _check_destination(

@@ -42,11 +42,16 @@ class AccessCheck:
     limits: Sequence[str] = ()
     #: The access to the databases whose objects are compared only once the restore has ended.
     postponed: Mapping[str, Access] = field(default_factory=dict)
+    #: Before a recovery: the id of the earlier backup that has stood in for the recovered data.
+    judged_by: str = ""
 
     @property
     def notes(self) -> list[str]:
         """The plan's notes; none if nobody loses anything."""
-        return [*_lines(self.losses), *self.limits]
+        lines = _lines(self.losses)
+        if self.judged_by:
+            lines = shared.as_estimate(lines, self.judged_by)
+        return [*lines, *self.limits]
 
     def in_plan(self, plan: Plan, options: RestoreOptions, *, databases: int) -> Plan:
         """Return the `plan` of a restore of so many `databases`, with the notes and the offer of --owner."""
@@ -194,6 +199,20 @@ def _digest(data: bytes, algorithm: str) -> str:
     if algorithm == Algorithm.SHA256:
         return hashlib.sha256(data).hexdigest()
     return hashlib.blake2b(data, digest_size=32).hexdigest()
+
+
+def check_without_backup(
+    context: EngineContext, destination: Destination, databases: Sequence[LiveDatabase]
+) -> AccessCheck:
+    """Name the roles whose access is at stake, if only a replay can show what replaces the `databases`."""
+    server = _read_live(context, destination, databases)
+    roles = server.roles
+    limits = []
+    for name, live in server.databases.items():
+        users = [role for role in sorted(roles.names) if roles.can_lose(role, live.access.roles)]
+        if users:
+            limits.append(f"these roles lose any access to {name} that they got later: {', '.join(users)}")
+    return AccessCheck(limits=limits)
 
 
 def check_undo(
