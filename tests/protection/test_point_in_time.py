@@ -71,6 +71,7 @@ def test_a_stanza_asks_for_recovery_even_after_archiving_was_switched_off(host: 
     programs = postgres_kit.debian()
     assert programs
     server = host.cleanup.enter_context(archiving_postgres(programs))
+    server.psql("CREATE DATABASE shop")
     del host.tables["clusters.site"]
     host.configure("clusters.site", db_type="postgres", via=shlex.join(server.prefix))
     host.succeeds("run")
