@@ -93,3 +93,12 @@ def test_a_stanza_asks_for_recovery_even_after_archiving_was_switched_off(host: 
 
     host.configure("clusters.site", point_in_time=False)
     assert status(host) == (0, [], "")
+
+
+def test_a_directory_is_reported_only_if_its_own_section_asks(host: Host) -> None:
+    host.configure("", point_in_time=True)
+    host.succeeds("run")
+    assert status(host) == (0, [], "")
+
+    host.configure("clusters.site", point_in_time=True)
+    assert status(host) == (20, ["recovery.lost"], "hasteward has none for this kind of cluster")

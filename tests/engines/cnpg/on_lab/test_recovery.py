@@ -16,6 +16,7 @@ import pytest
 from hasteward_lab.lab import Lab
 from hasteward_lab.postgres.archived import archive_folder, archived_lab, base_backup, switch_wal
 
+from tests.console.support.running_console import kubectl
 from tests.engines.cnpg.support.real_kit import CLUSTER, Tool, kill_at, tool
 
 pytestmark = pytest.mark.servers
@@ -207,6 +208,21 @@ def test_what_can_be_known_is_refused_in_the_plan(lab: Lab, hasteward: Tool, tmp
         ],
     )
     assert fails(hasteward, *argv)["code"] == "recovery.not_isolated"
+
+
+@pytest.mark.long
+def test_status_reports_a_removed_archive_if_it_was_asked_for(lab: Lab, hasteward: Tool) -> None:
+    def status(**annotations: str) -> tuple[list[str], list[str]]:
+        """The codes of the reasons and of the notes, after the Cluster has got these annotations."""
+        pairs = [f"{name}={value}" for name, value in annotations.items()]
+        if pairs:
+            kubectl(lab, "annotate", "cluster.postgresql.cnpg.io", "pg", "-n", lab.namespace, *pairs)
+        data = hasteward("get", "status", "-n", lab.namespace)[1]["data"]
+        return [reason["code"] for reason in data["reasons"]], [note["code"] for note in data["notes"]]
+
+    assert status() == ([], [])
+    assert status(**{"cnpg.io/skipWalArchiving": "enabled"}) == ([], ["recovery.off"])
+    assert status(**{"clinic.hasteward.prplanit.com/point-in-time": "true"}) == (["recovery.lost"], [])
 
 
 @pytest.mark.long

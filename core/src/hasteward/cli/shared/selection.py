@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward.config.setting import Kind, per_run
+from hasteward.config.setting import Kind, lasting, per_run
 
 DATABASE = per_run("database", Kind.LIST, "Only this database; may be repeated.", metavar="NAME")
 _EXCLUSIONS = (
@@ -39,7 +39,7 @@ MAY_SHRINK = per_run(
     " paths, and top-level files or directories. They are still backed up. May be repeated.",
     metavar="PATTERN",
 )
-POINT_IN_TIME = per_run(
+POINT_IN_TIME = lasting(
     "point_in_time",
     Kind.BOOLEAN,
     "If true, `get status` and notifications report when the cluster has no point-in-time recovery. If false,"

@@ -16,6 +16,7 @@ from hasteward.app.recovery import untargeted_options
 from hasteward.app.state import StateFile
 from hasteward.app.threads import call_with_timeout, map_in_threads
 from hasteward.cli.shared.selection import POINT_IN_TIME
+from hasteward.config.resolve import Origin
 from hasteward.domain.errors import DependencyError, HastewardError, Refused, Untried
 from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward.domain.snapshots.gaps import truncate_text
@@ -78,6 +79,9 @@ class RecoveryCheck:
         return replace(latest, has_archive=self.has_archive or earlier.has_archive)
 
 
+_UNSUPPORTED = RecoveryCheck(_OFF, "hasteward has none for this kind of cluster")
+
+
 class _UnreadBackupsError(DependencyError):
     """The check needs the cluster's backups, but their repository cannot be read here."""
 
@@ -107,7 +111,7 @@ def _check(
     run: Execution, request: ClusterRequest, listings: Listings | None, *, wanted: bool | None
 ) -> RecoveryCheck:
     """Ask the engine for the window of recovery, and classify its answer."""
-    unsupported = RecoveryCheck(_OFF, "this kind of data has none") if wanted else RecoveryCheck()
+    unsupported = _UNSUPPORTED if wanted else RecoveryCheck()
     archives = False
     try:
         engine = run.plugins.engine(request.cluster.engine)
@@ -162,12 +166,14 @@ def recovery_of_named(run: Execution, named: Mapping[str, Inputs], listings: Lis
 
     def evidence_of(name: str) -> Evidence:
         request = named[name].cluster()
-        setting = named[name].settings.resolved(POINT_IN_TIME.name).value
-        wanted = None if setting is None else bool(setting)
+        setting = named[name].settings.resolved(POINT_IN_TIME.name)
+        wanted = None if setting.value is None else bool(setting.value)
         check = _with_remembered_archive(
             request, check_recovery(world, request, listings, wanted=wanted), wanted=wanted
         )
-        if not check.code and wanted is not False:
+        # A default for all clusters is meant for those that can have it, and not for directories.
+        is_exempt = check == _UNSUPPORTED and setting.origin is not Origin.TABLE
+        if is_exempt or (not check.code and wanted is not False):
             return Evidence(request.cluster, ())
         flags = shlex.join(["-c", name]) if name else request.cluster.flags
         fact = _fact(check, flags, f"{POINT_IN_TIME.name} = false in its config section", wanted=wanted)

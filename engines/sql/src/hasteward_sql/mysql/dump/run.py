@@ -18,7 +18,6 @@ from hasteward import (
     SectionWriter,
     Selection,
     Step,
-    StepDone,
     Warned,
     counted,
     rounded_size,
@@ -36,11 +35,11 @@ from hasteward_sql.mysql.dump.attempts import DumpAttempts, SavedSchema, Schemas
 from hasteward_sql.mysql.dump.dump_program import check_program, ignored_tables, rounded_columns
 from hasteward_sql.mysql.dump.gaps import table_gaps
 from hasteward_sql.mysql.dump.lock_diagnosis import naming_locks
+from hasteward_sql.mysql.dump.position_report import report_position
 from hasteward_sql.mysql.dump.section_writer import ACCOUNTS_NOT_DUMPED, write_grants
 from hasteward_sql.mysql.dump.selection import warn_of_selection
 from hasteward_sql.mysql.dump.source import DumpSource, read_source, why_separately
 from hasteward_sql.mysql.facts.manifest import Catalog, SchemaEntry
-from hasteward_sql.mysql.facts.session_settings import LOG_BIN
 from hasteward_sql.table_rows import manifest_rows, referenced_tables
 
 #: the format that `dump` writes
@@ -105,13 +104,7 @@ def _write(
     _report_gaps(context, server, attempts.source, attempts.saved.values())
     catalog = _catalog(context, server, attempts)
     _report_rounded_columns(context, server, [saved.schema for saved in attempts.saved.values()], catalog)
-    if server.found.get(LOG_BIN) == "ON":
-        text = attempts.record_position(catalog)
-        # Only the reasons that blame a busy server mention this option.
-        is_too_busy = "--binlog-lock" in catalog.get("no_position", "")
-        # A position that is missing, or holds only for some tables, limits point-in-time recovery.
-        step = StepDone("dump", text, routine="binlog" in catalog)
-        context.reporter.emit(Warned("dump.no_position", text) if is_too_busy else step)
+    report_position(context, server, attempts, catalog)
     return DumpProof(server.where, server.version, writer.sections, dict(catalog))
 
 
