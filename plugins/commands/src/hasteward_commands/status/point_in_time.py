@@ -39,9 +39,8 @@ PUBLISHED = "last-recovery-check"
 _OFF = "recovery.off"
 _CHECK_SECONDS = 60
 _MAX_TEXT_BYTES = 600
-_BOOLEANS = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(
-    ("false", "no", "off", "0"), False
-)
+_BOOLEANS = dict.fromkeys(("true", "yes", "on", "1"), True)
+_BOOLEANS |= dict.fromkeys(("false", "no", "off", "0"), False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,8 +62,13 @@ class RecoveryCheck:
         """Read the operator's last check. Without a valid annotation, no problem is known."""
         with suppress(ValueError, TypeError, KeyError, RecursionError):
             stored = json.loads(cluster.annotation(PUBLISHED))
-            texts = (str(stored[name]) for name in ("code", "text", "hint"))
-            return cls(*texts, unread=bool(stored["unread"]), has_archive=bool(stored["has_archive"]))
+            return cls(
+                code=str(stored["code"]),
+                text=str(stored["text"]),
+                hint=str(stored["hint"]),
+                unread=bool(stored["unread"]),
+                has_archive=bool(stored["has_archive"]),
+            )
         return cls()
 
     @property
@@ -95,7 +99,7 @@ def check_recovery(
     """
     if wanted is False:
         return RecoveryCheck()
-    # a run of its own, because many clusters are checked at once, and its warnings are part of the answer
+    # a run of its own, because many clusters are checked at once, and its warnings would repeat the answer
     run = Execution("get status", world, Confirmation())
     try:
         check = call_with_timeout(partial(_check, run, request, listings, wanted=wanted), _CHECK_SECONDS)
@@ -122,9 +126,8 @@ def _check(
             return RecoveryCheck()
         archives = engine.info.archives is not None and engine.info.archives(request.options)
         context = run.context(request)
-        if engine.supports("skip_reason") and engine.hooks.skip_reason(
-            context=context, cluster=request.cluster
-        ):
+        may_skip = engine.supports("skip_reason")
+        if may_skip and engine.hooks.skip_reason(context=context, cluster=request.cluster):
             return RecoveryCheck()  # a standby: the primary's machine checks the archive
         options = _monitoring_options(run, request, listings)
         window = engine.hooks.recovery_window(context=context, cluster=request.cluster, options=options)
@@ -168,9 +171,8 @@ def recovery_of_named(run: Execution, named: Mapping[str, Inputs], listings: Lis
         request = named[name].cluster()
         setting = named[name].settings.resolved(POINT_IN_TIME.name)
         wanted = None if setting.value is None else bool(setting.value)
-        check = _with_remembered_archive(
-            request, check_recovery(world, request, listings, wanted=wanted), wanted=wanted
-        )
+        check = check_recovery(world, request, listings, wanted=wanted)
+        check = _with_remembered_archive(request, check, wanted=wanted)
         # A default for all clusters is meant for those that can have it, and not for directories.
         is_exempt = check == _UNSUPPORTED and setting.origin is not Origin.TABLE
         if is_exempt or (not check.code and wanted is not False):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import queue
 import threading
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from hasteward.app.execution import Finished
 from hasteward.app.run import run
@@ -18,11 +18,11 @@ from hasteward_commands.triage.request import TriageRequest
 
 @dataclass(frozen=True, slots=True)
 class FinishedTriage:
-    """A triage that has ended, with the check of the cluster's point-in-time recovery."""
+    """A triage that has ended, and the check of point-in-time recovery if the cluster is healthy."""
 
     cluster: ClusterRef
     finished: Finished
-    recovery: RecoveryCheck = field(default_factory=RecoveryCheck)
+    recovery: RecoveryCheck | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +72,10 @@ class TriagePool:
             request = waiting.request
             # without `warn`, because checking the privileges would send a request for each privilege
             finished = run(TriageRequest(request, warn=False), world=self._world, part_of="serve")
-            recovery = check_recovery(self._world, request, wanted=waiting.wants_recovery)
+            recovery = None
+            # A repair must not wait for this check, which is slow when the primary does not answer.
+            if finished.error is None and finished.data.healthy:
+                recovery = check_recovery(self._world, request, wanted=waiting.wants_recovery)
             self._ended.put(FinishedTriage(request.cluster, finished, recovery))
             self._notify()
         self._waiting.put(None)  # for the next thread

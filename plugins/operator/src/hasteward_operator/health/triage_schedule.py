@@ -107,7 +107,8 @@ class TriageSchedule:
         scheduled = policy.triage.next(now)
         self._timers.set(cluster, scheduled)
         self._announcer.triaged(managed, triage.finished, now)
-        self._announcer.recovery_checked(managed, triage.recovery)
+        if triage.recovery:
+            self._announcer.recovery_checked(managed, triage.recovery)
         if triage.finished.error is not None or not triage.finished.data.healthy:
             self.dead_runs.read_soon(cluster)
         if triage.finished.error is not None or policy.mode is not Mode.REPAIR:
