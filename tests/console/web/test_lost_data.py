@@ -16,7 +16,7 @@ from tests.console.support.running_console import PASSWORD, VIEW, Console, Machi
 from tests.engines.sql.mysql.support.binlog_kit import logged_site
 
 pytestmark = pytest.mark.long
-LOST = ("img/[ab]*, <i>", os.fsdecode(b"two\nlines\xff"), "docs/deep/manual")
+LOST = ("img/[ab]*, <i>", os.fsdecode(b"img/two\nlines\xff"), "docs/deep/manual")
 CONTENT = "saved" * 20_000
 PAGE = "/cluster?name=wiki"
 

@@ -200,6 +200,14 @@ def test_tables_that_go_in_the_course_of_two_backups_raise_one_alert(site: Site)
     assert named(site.night()) == ["a", "b", "c"]
 
 
+def test_an_alert_does_not_name_the_migration_of_the_day_before(site: Site, tables: dict[str, range]) -> None:
+    site.night()
+    del tables["notes"]
+    site.night()
+    del tables["orders"]
+    assert named(site.night()) == ["orders"]
+
+
 def test_accepting_the_gap_releases_its_backup_despite_a_trivial_loss_elsewhere(
     site: Site, tables: dict[str, range]
 ) -> None:

@@ -1027,3 +1027,21 @@ def test_a_kept_collection_that_was_written_to_is_skipped(server: Mongo, keeper:
 
     assert list(keeper.discard().skipped) == [f"shop.{old}"]
     assert kept_data(keeper) == [("orders", "replaced")]
+
+
+def test_a_lost_collection_is_named_and_a_renamed_one_is_not(server: Mongo, keeper: Steward) -> None:
+    shop = server.client.shop
+    shop.people.insert_many({"name": f"person {number}"} for number in range(300))
+    shop.notes.insert_many({"text": f"note {number}"} for number in range(100))
+    shop.totals.insert_one({})  # The archive has the last entry of the oplog, which would be a whole batch.
+    keeper.backup()
+    shop.people.rename("customers")
+    shop.notes.drop()
+
+    second = keeper.backup()
+    shop.customers.delete_many({})
+    (gap,) = keeper.backup().gaps
+
+    assert (second.gaps, [loss.text for loss in second.losses]) == ((), ["collection notes in shop has gone"])
+    assert [loss.name for loss in gap.losses] == ["customers"]
+    assert gap.restores == [f"--snapshot {second.snapshot[:8]} --database shop"]

@@ -14,6 +14,7 @@ from hasteward.domain.backups.loss_history import Missing
 from hasteward.domain.backups.losses import TABLE_KINDS, TRIVIAL_ROWS_BYTES, Comparison
 from hasteward.domain.backups.size_check import has_collapsed, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, Part
+from hasteward.domain.backups.successors import family_of
 
 #: A database or path with fewer bytes than this raises no alert by its size.
 _SMALL_CONTAINER_BYTES = 16 * 1024
@@ -29,10 +30,34 @@ class Alert(NamedTuple):
     missing: dict[Part, Missing]
 
 
-class Alerts:
-    """The alerts that follow from a comparison. The parts for which `is_silenced` holds raise none."""
+def find_alerts(comparison: Comparison, is_silenced: Callable[[Part], bool], *, by_size: bool) -> list[Alert]:
+    """Return one alert if the whole backup has collapsed, otherwise those about databases and paths.
 
-    def __init__(self, comparison: Comparison, is_silenced: Callable[[Part], bool]) -> None:
+    The unreported losses of the last few backups count too, because a backup may meet a deletion half done.
+    But if the new losses are enough for an alert, it does not name yesterday's migration as well.
+    """
+    new_losses = Alerts(comparison, is_silenced)
+    recent_losses = Alerts(comparison, is_silenced, counts_recent=True)
+    if whole := new_losses.about_whole():
+        return [whole]
+    alerts = {alert.subject: alert for alert in new_losses.about_containers(by_size=by_size)}
+    if not alerts and (whole := recent_losses.about_whole()):
+        return [whole]
+    for alert in recent_losses.about_containers(by_size=by_size):
+        alerts.setdefault(alert.subject, alert)
+    return sorted(alerts.values(), key=lambda alert: (-alert.usual, alert.subject))
+
+
+class Alerts:
+    """The alerts that follow from a comparison. The parts for which `is_silenced` holds raise none.
+
+    Without `counts_recent`, an earlier loss counts only if it is of like name as a new one.
+    """
+
+    def __init__(
+        self, comparison: Comparison, is_silenced: Callable[[Part], bool], *, counts_recent: bool = False
+    ) -> None:
+        self._counts_recent = counts_recent
         self._comparison = comparison
         self._is_silenced = is_silenced
         self._known = comparison.known
@@ -41,18 +66,22 @@ class Alerts:
 
     def about_whole(self) -> Alert | None:
         """Return an alert if the whole backup has less than half of its usual size."""
+        if not self._suspects:
+            return None
         # `has_collapsed` tolerates the loss of a few bytes. A server without any data gets no tolerance.
         is_collapse = has_shrunk if self._comparison.new.is_empty else has_collapsed
         usual = self._steady_size(WHOLE)
-        if not self._suspects or not is_collapse(self.current_size(WHOLE), usual):
+        if not is_collapse(self.current_size(WHOLE), usual):
             return None
         return Alert(WHOLE, usual, self._suspects | self._pending)
 
     def about_containers(self, *, by_size: bool) -> list[Alert]:
-        """Return an alert for each database or path that has lost most of its data, the largest first.
+        """Return an alert for each database or path that has lost most of its data.
 
         Without `by_size`, only tables raise an alert. A dropped database raises none, as that is ordinary.
         """
+        if not self._suspects:
+            return []
         missing: dict[Part, dict[Part, Missing]] = defaultdict(dict)
         for part, loss in (self._suspects | self._pending).items():
             missing[part.owner][part] = loss
@@ -62,7 +91,7 @@ class Alerts:
             has_halved = usual >= _SMALL_CONTAINER_BYTES and has_shrunk(self.current_size(container), usual)
             if (by_size and has_halved) or self._has_lost_tables(container, missing[container]):
                 alerts.append(Alert(container, usual, missing[container]))
-        return sorted(alerts, key=lambda alert: (-alert.usual, alert.subject))
+        return alerts
 
     def _has_lost_tables(self, database: Part, missing: dict[Part, Missing]) -> bool:
         """Return whether the missing tables held most of the rows, or one that others refer to is emptied."""
@@ -92,12 +121,13 @@ class Alerts:
     @cached_property
     def _pending(self) -> dict[Part, Missing]:
         """The unreported losses of the last few backups, which may be earlier steps of the same deletion."""
-        missing = self._comparison.history.missing
-        return {
-            part: loss
-            for part, loss in missing.items()
-            if loss.is_pending and not self._is_ordinary(part) and not self._comes_and_goes(part)
-        }
+        families = set(map(family_of, self._suspects))
+        pending = {}
+        for part, loss in self._comparison.history.missing.items():
+            is_suspect = loss.is_pending and not self._is_ordinary(part) and not self._comes_and_goes(part)
+            if is_suspect and (self._counts_recent or family_of(part) in families):
+                pending[part] = loss
+        return pending
 
     def _comes_and_goes(self, part: Part) -> bool:
         return self._known.comes_and_goes(part) and not self._comparison.new.is_empty

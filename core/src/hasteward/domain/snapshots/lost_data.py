@@ -69,7 +69,9 @@ class LostData:
 def describe_losses(losses: Sequence[LostData], more: int = 0) -> str:
     """Describe the losses for a message. `more` is the number of further losses, which are not named."""
     text = ", ".join(loss.text for loss in losses[:_DESCRIBED_LOSSES])
-    others = [loss.name or loss.container for loss in losses[_DESCRIBED_LOSSES:]]
+    others = [
+        loss.name.removeprefix(f"{loss.container}/") or loss.container for loss in losses[_DESCRIBED_LOSSES:]
+    ]
     if more:
         others.append(f"and {more} more")
     return f"{text}; also {', '.join(others)}" if others else text

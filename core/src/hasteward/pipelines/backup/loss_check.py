@@ -15,7 +15,7 @@ from functools import cached_property
 from itertools import pairwise
 
 from hasteward.domain.backups.history import last_compared
-from hasteward.domain.backups.loss_alerts import Alert, Alerts
+from hasteward.domain.backups.loss_alerts import Alert, Alerts, find_alerts
 from hasteward.domain.backups.loss_history import Copy, History, Missing, decode_history
 from hasteward.domain.backups.losses import TABLE_KINDS, Backup, Comparison
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
@@ -34,8 +34,8 @@ from hasteward.pipelines.backup.previous_backups import EarlierBackups
 
 #: The maximum number of gaps about lost data. Their tag has to fit into one argument of restic.
 _MAX_GAPS = 10
-#: A gap names only as many losses as have this many characters in their names, for the same reason.
-_MAX_NAME_CHARACTERS = 600
+#: A gap names only as many losses as have this many bytes in their names, for the same reason.
+_MAX_NAME_BYTES = 1500
 #: The number of backups from which a history is built if they have none, as after an upgrade.
 _REPLAYED_BACKUPS = 9
 
@@ -220,17 +220,19 @@ class LossCheck:
         return any(entry.snapshot.tags.identity == good.snapshot.tags.identity for entry in later)
 
     def _new_alerts(self) -> list[Alert]:
-        """Return one alert if the whole backup has collapsed, otherwise those about databases and paths."""
+        """Return the alerts that the new backup raises."""
         earlier = self._earlier
         if earlier.tags.reason or not self._is_like_last:
             return []
-        if whole := self._alerts.about_whole():
-            return [whole]
-        if earlier.tags.type != SnapshotType.BACKUP or not earlier.own:
-            return []
-        # One backup does not show that a size is usual.
-        alerts = self._alerts.about_containers(by_size=len(self._candidates) > 1)
-        return [alert for alert in alerts if not all(map(self._is_explained, alert.missing))]
+        # One backup does not show that the size of a database or path is usual.
+        alerts = find_alerts(self._comparison, self._is_silenced, by_size=len(self._candidates) > 1)
+        # A member's capture, or the first backup of a recreated cluster, is judged only as a whole.
+        judges_parts = earlier.tags.type == SnapshotType.BACKUP and bool(earlier.own)
+        return [
+            alert
+            for alert in alerts
+            if alert.subject == WHOLE or (judges_parts and not all(map(self._is_explained, alert.missing)))
+        ]
 
     @cached_property
     def _is_like_last(self) -> bool:
@@ -363,11 +365,13 @@ class LossCheck:
 def _first_few(losses: Sequence[StoredLoss]) -> list[StoredLoss]:
     """Return as many of the losses as a gap can name. A name is never truncated, as commands need it."""
     named = []
-    characters = 0
+    name_bytes = 0
     for loss in losses[:NAMED_LOSSES]:
         names = loss.container + loss.name
-        if characters + len(names) <= _MAX_NAME_CHARACTERS and names.isprintable():
-            characters += len(names)
+        # A manifest has the bytes of a name that are not UTF-8 in one of these two forms.
+        is_exact = names.isprintable() and "\\x" not in names and "\ufffd" not in names
+        if is_exact and name_bytes + len(names.encode()) <= _MAX_NAME_BYTES:
+            name_bytes += len(names.encode())
             named.append(loss)
     return named
 
