@@ -315,14 +315,17 @@ class Comparison:
         return peaks
 
     def _rises(self) -> dict[Part, Rise]:
-        """Return the databases and paths that have just doubled, so that their size is not yet usual."""
+        """Return the databases and paths that have just doubled, so that their size is not yet usual.
+
+        The size of the whole backup is usual sooner, from its second backup on, because more is at stake.
+        """
         rises = {}
         for part in (WHOLE, *self.after.containers):
             earlier = self.known.rises.get(part)
             has_doubled = has_shrunk(self.before.size(part), self.after.size(part))
             if has_doubled and part.container not in self._returning and not self.last.is_empty:
                 rises[part] = Rise(self.before.size(part), age=1)
-            elif earlier and earlier.age + 1 < RECENT_BACKUPS:
+            elif earlier and part != WHOLE and earlier.age + 1 < RECENT_BACKUPS:
                 rises[part] = Rise(earlier.size, earlier.age + 1)
         return rises
 
