@@ -40,7 +40,8 @@ VERBS: dict[str, tuple[str, ...]] = {
 #: The HTTP requests that identify each repository call; every restic run starts with GET config.
 STEPS: dict[tuple[str, str], tuple[tuple[str, str, int], ...]] = {
     ("backup", "open"): (("GET", "config", 1),),
-    ("backup", "save"): (("POST", "locks", 1),),
+    # The first lock is that with which the opening looks for a prune.
+    ("backup", "save"): (("DELETE", "locks", 1), ("POST", "locks", 1)),
     ("backup", "manifest"): (("POST", "snapshots", 1),),
     ("backup", "commit"): (("POST", "snapshots", 2),),
     ("restore", "open"): (("GET", "config", 1),),
