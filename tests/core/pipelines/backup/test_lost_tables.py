@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from typing import Any
 
@@ -330,3 +331,81 @@ def test_a_manifest_of_100000_tables_can_be_read_back_and_shows_their_losses(sit
     assert len(manifest.catalog["databases"]["main"]["rows"]) == 50_000
     assert [loss.name for loss in site.night().losses] == [name(7)]
     assert good in site.prune()
+
+
+def test_a_dropped_database_stands_for_its_tables_and_is_not_back_without_them(
+    site: Site, tables: dict[str, range]
+) -> None:
+    good = site.night().snapshot
+    del site.databases["main"]
+    (gap,) = site.night().gaps
+    assert gap.restores == [f"--snapshot {good[:8]} --database main"]
+    assert [pin.reason for pin in site.entries()[1].pins] == ["database main has gone"]
+
+    site.databases["main"] = 100_000
+    tables.update(dict.fromkeys(tables, NONE))
+    assert named(site.night()) == ["orders", "users", "notes"]
+
+
+def test_a_database_that_was_restored_after_a_drop_is_watched_as_before(site: Site) -> None:
+    site.databases["main"] = 500_000
+    site.server.tables["logs"] = {"orders": ORDERS}
+    site.night()
+    del site.databases["logs"]
+    site.night()
+    site.databases["logs"] = 20_000
+    site.night()
+    site.server.tables["logs"] = {"orders": NONE}
+    assert named(site.night()) == ["orders"]
+
+
+def test_what_a_database_loses_outside_of_its_tables_is_a_loss_too(
+    site: Site, tables: dict[str, range]
+) -> None:
+    site.databases["main"] = 900_000  # large objects
+    good = site.nights(2).snapshot
+    site.databases["main"] = 1000
+    (gap,) = site.night().gaps
+    assert gap.restores == [f"--snapshot {good[:8]} --database main"]
+
+
+def test_databases_that_go_in_the_course_of_two_backups_raise_one_alert(site: Site) -> None:
+    site.server.databases = dict.fromkeys(("a", "b", "c", "d", "e"), 10_000)
+    site.night()
+    del site.server.databases["a"], site.server.databases["b"]
+    assert site.night().gaps == ()
+    del site.server.databases["c"]
+    assert [loss.container for gap in site.night().gaps for loss in gap.losses] == ["a", "b", "c"]
+
+
+@pytest.mark.parametrize("name", ["two\nlines", "x" * 2000], ids=["unprintable", "long"])
+def test_a_table_that_no_command_can_name_is_restored_with_its_database(site: Site, name: str) -> None:
+    site.server.tables["main"] = {name: ORDERS}
+    good = site.night().snapshot
+    site.server.tables["main"] = {}
+    (gap,) = site.night().gaps
+    assert (gap.more_losses, gap.restores) == (1, [f"--snapshot {good[:8]} --database main"])
+
+
+def test_ten_databases_have_a_gap_and_the_others_a_pin(site: Site) -> None:
+    names = [f"tenant{number}" for number in range(12)]
+    site.databases.update(dict.fromkeys(names, 100))
+    site.server.tables = {
+        name: {f"t{number}": range(number, number + 2) for number in range(330)} for name in names
+    }
+    site.databases["main"] = 900_000
+    good = site.night().snapshot
+    site.server.tables = {name: {} for name in names}
+    result = site.night()
+    assert (len(result.gaps), len(result.losses)) == (10, 660)
+    site.accept()
+    assert good in site.prune()
+
+
+def test_a_history_that_cannot_be_read_is_built_again(site: Site, tables: dict[str, range]) -> None:
+    site.night()
+    del tables["orders"]
+    last = site.night()
+    document = json.loads(site.store.files[last.manifest]) | {"history": {"peaks": [["later form"]]}}
+    site.store.files[last.manifest] = json.dumps(document).encode()
+    assert site.night().gaps == last.gaps

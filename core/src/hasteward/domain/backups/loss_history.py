@@ -93,9 +93,12 @@ class History:
         return part in self.regrown or part in self.recurring
 
     def is_uneventful(self, run: str) -> bool:
-        """Return whether the history says nothing that the sizes of the newest backup, by `run`, do not."""
+        """Return whether the history says nothing that the sizes of the newest backup, by `run`, do not.
+
+        Rises do not count: a size that the next backup repeats may as well be usual.
+        """
         has_older_peak = any(peak.copy.run != run for peak in self.peaks.values())
-        return not has_older_peak and replace(self, peaks={}) == History()
+        return not has_older_peak and replace(self, peaks={}, rises={}) == History()
 
     def named_by(self, gap: str) -> dict[Part, Missing]:
         """Return the missing parts of the gap with this key."""
