@@ -78,7 +78,6 @@ def test_every_refusal_includes_evidence(rows: list[dict[str, str]]) -> None:
         "restore.galera",
         "restore.hibernated",
         "restore.operator",
-        "restore.read_only",
         "scratch.no_image",
         "scratch.process_1",
     }

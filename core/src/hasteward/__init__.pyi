@@ -124,6 +124,11 @@ from .domain.snapshots.identity import Identity as Identity
 from .ports.context import TreeSink as TreeSink
 from .ports.context import NativeOutcome as NativeOutcome
 
+# The look at a server
+from .domain.server_look import ServerLook as ServerLook
+from .domain.server_states import ServerState as ServerState
+from .domain.server_states import DataOperation as DataOperation
+
 # More on restore and export
 from .ports.context import SectionBytes as SectionBytes
 from .ports.tree import TreeSource as TreeSource

@@ -115,7 +115,6 @@ MOVED = {
     "mysql.undo": "mysql.restore.undo",
     "mysql.views": "mysql.collect.views",
     "mysql.wording": "mysql.dump.definition_equivalence",
-    "mysql.write_access": "mysql.restore.preflight.write_access",
     "mysql.write_pause": "mysql.dump.write_pause",
     "postgresql.collect.changes": "postgresql.collect.definition_changes",
     "postgresql.collect.checks": "postgresql.collect.doctor_checks",
@@ -434,4 +433,6 @@ MERGED = {
     "comparison.fractions": "comparison.pairs",
     "mysql.comparison.command": "mysql.comparison.compare",
     "mysql.recovery.dropped_keys": "mysql.recovery.doubts",
+    "mysql.restore.preflight.write_access": "mysql.restore.server.admission",
+    "mysql.write_access": "mysql.restore.server.admission",
 }

@@ -23,7 +23,7 @@ def all_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...
     Recovered servers are listed even if the live server is down, because they may have filled its disk.
     """
     try:
-        inside = kept_data_operations(context, cluster, reading=True).list_kept()
+        inside = kept_data_operations(context, cluster).list_kept()
     except HastewardError as error:
         with suppress(HastewardError):
             if servers := _recovered_servers(context, cluster):
@@ -55,12 +55,7 @@ def _recovered_servers(context: EngineContext, cluster: ClusterRef) -> tuple[Kep
     return kept_scratch(context, cluster, context.via)
 
 
-def kept_data_operations(
-    context: EngineContext, cluster: ClusterRef, *, reading: bool = False
-) -> KeptDataOperations:
-    """Log in, and return the operations that list, discard and put back kept data for this ``--db-type``.
-
-    A PostgreSQL standby is refused, unless the caller is only `reading`.
-    """
+def kept_data_operations(context: EngineContext, cluster: ClusterRef) -> KeptDataOperations:
+    """Log in, and return the operations that list, discard and put back kept data for this ``--db-type``."""
     wanted = parse_settings(context.options, some_paths=True)
-    return operations_on(context, cluster, wanted).kept_data(reading=reading)
+    return operations_on(context, cluster, wanted).kept_data()

@@ -78,8 +78,8 @@ class DatabaseOperations(ABC):
         """Log in, restore beside the live data, and swap."""
 
     @abstractmethod
-    def kept_data(self, *, reading: bool) -> KeptDataOperations:
-        """Log in for work on what restores have kept. `reading` means that it is only listed."""
+    def kept_data(self) -> KeptDataOperations:
+        """Log in for work on what restores have kept."""
 
     @abstractmethod
     def scratch_server(self) -> ServerKind:

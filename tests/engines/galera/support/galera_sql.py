@@ -186,6 +186,8 @@ class Database:
     def _ask(self, pod: PodRef, asked: str) -> str:
         if " stamp FROM " in asked:  # nobody migrates
             return ""
+        if asked.endswith("SHOW ALL SLAVES STATUS"):
+            return "".join(f"{line}\n" for line in self._look(pod))
         if "information_schema.SCHEMATA" in asked:
             return "".join(f"{line}\n" for line in self._inventory())
         return "".join(f"{line}\n" for each in asked.split(_NEXT) for line in self._answer(pod, each))
@@ -201,7 +203,7 @@ class Database:
         galera = [f"wsrep_on\t{'ON' if self.galera else 'OFF'}"]
         return [
             (r"VERSION\(\)", lambda _: [_hex("11.8.2-MariaDB-log", "0", "18446744073709551615", "SYSTEM")]),
-            (r"^SHOW SESSION VARIABLES|^SHOW ALL SLAVES STATUS|^SHOW GRANTS FOR PUBLIC|^USE ", lambda _: []),
+            (r"^SHOW SESSION VARIABLES|^SHOW GRANTS FOR PUBLIC|^USE ", lambda _: []),
             (r"^SHOW PLUGINS", lambda _: ["InnoDB\tACTIVE\tSTORAGE ENGINE\tNULL\tGPL"]),
             (r"^SHOW GRANTS$", lambda _: ["GRANT ALL PRIVILEGES ON *.* TO `root`@`%`"]),
             (r"information_schema\.COLUMNS|FROM mysql\.(procs_priv|servers)", lambda _: []),
@@ -239,6 +241,21 @@ class Database:
             (rf"TABLE_SCHEMA = CONVERT\({_HEX}", self._has_mark),
             (rf"^SELECT HEX\(part\), HEX\(body\) FROM {_TWO}", self._read_marks),
             (r"^CHECKSUM TABLE (.*)", lambda found: self._checksums(pod, found[1])),
+        ]
+
+    def _look(self, pod: PodRef) -> list[str]:
+        """A writable server without GTIDs, which replicates from nobody."""
+        variables = {"server_id": "1", "hostname": pod.name, "datadir": self.datadir}
+        variables |= dict.fromkeys(("gtid_current_pos", "gtid_binlog_state", "gtid_slave_pos"), "")
+        lines = [f"@@{name}\t{_hex(value)}" for name, value in variables.items()]
+        marked = [name for name, schema in self.schemas.items() if catalog.MARKER_TABLE in schema.own]
+        lines += [f"marked\t{_hex(name)}" for name in marked]
+        return [
+            *lines,
+            "log_slave_updates\tOFF",
+            f"wsrep_cluster_state_uuid\t{HISTORY}",
+            "channels",
+            "channels",
         ]
 
     def _inventory(self) -> list[str]:

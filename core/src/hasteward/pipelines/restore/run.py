@@ -18,6 +18,7 @@ from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Event, StepDone, Warned
 from hasteward.domain.plan import Plan
 from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
+from hasteward.domain.server_states import DataOperation, ServerState, reaction_to
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.gaps import SHRUNK, BackupGap
 from hasteward.domain.snapshots.identity import Identity, describe
@@ -194,7 +195,9 @@ class _RestoreRun:
             chosen = partial(destination.newest_unambiguous, command)
         elif self.identity is not None:
             origin = request.lineage.origin(self.identity.identifiers) if request.lineage else {}
-            self.owner = SnapshotOwner(self.cluster, self.identity, options.force, command, origin)
+            operation = DataOperation.ADD_TABLE if options.table else DataOperation.RESTORE
+            force = reaction_to(ServerState.NAMESAKE, operation).admits(force=options.force)
+            self.owner = SnapshotOwner(self.cluster, self.identity, force, command, origin)
             chosen = partial(self.owner.choose, context)
 
         def report(event: Event) -> None:

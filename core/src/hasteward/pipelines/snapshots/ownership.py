@@ -10,6 +10,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.reading import Unread, why_not
+from hasteward.domain.server_states import DataOperation, ServerState, reaction_to
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, describe, match_identity
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter
 from hasteward.domain.units import size
@@ -151,8 +152,9 @@ class SnapshotOwner:
 
         When a table is replaced, ``--force`` confirms the replacement, not the use of another cluster's rows.
         """
-        unforced = latest([taken], [SnapshotFilter()], self.identity, force=False, origin=self.origin)
-        if unforced is None or unforced.entry is None:
+        force = reaction_to(ServerState.NAMESAKE, DataOperation.REPLACE_TABLE).admits(force=self.force)
+        chosen = latest([taken], [SnapshotFilter()], self.identity, force=force, origin=self.origin)
+        if chosen is None or chosen.entry is None:
             raise self._other_cluster_error(taken.snapshot, "--force does not put its rows into a live table")
 
     def is_foreign(self, taken: Snapshot) -> bool:

@@ -71,13 +71,12 @@ class Operations(DatabaseOperations):
             ownership_by_name=self.wanted.ownership_by_name,
         )
 
-    def kept_data(self, *, reading: bool) -> KeptDataOperations:
+    def kept_data(self) -> KeptDataOperations:
         """Return the operations on the files that restores have kept in the destination directories."""
         from hasteward_standalone.files.restore.kept_data import discard, list_kept
         from hasteward_standalone.files.restore.kept_use import in_use
         from hasteward_standalone.files.restore.undo import undo_restore
 
-        del reading
         where = self.place()
         folders = tuple(self.wanted.targets.values())
         excluded = self.wanted.exclude_path

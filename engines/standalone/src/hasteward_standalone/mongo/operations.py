@@ -58,11 +58,10 @@ class Operations(DatabaseOperations):
 
         return restore(self.context, self.cluster, self._client(self.place()), source, options)
 
-    def kept_data(self, *, reading: bool) -> KeptDataOperations:
+    def kept_data(self) -> KeptDataOperations:
         """Return the operations on kept collections."""
         from hasteward_standalone.mongo.restore import kept_data, kept_use, undo
 
-        del reading
         client = self._client(self.place())
         return KeptDataOperations(
             partial(kept_data.list_kept, self.context, client),

@@ -84,12 +84,11 @@ class Operations(DatabaseOperations):
 
         return mysql.restore(self.context, self.cluster, self._server(self.place()), source, options)
 
-    def kept_data(self, *, reading: bool) -> KeptDataOperations:
+    def kept_data(self) -> KeptDataOperations:
         """Return the operations on kept schemas."""
         from hasteward_sql import mysql
         from hasteward_sql.mysql.restore.kept_usage import in_use
 
-        del reading
         server = self._server(self.place())
         return KeptDataOperations(
             partial(mysql.list_kept, self.context, server),

@@ -9,7 +9,7 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hasteward import Check, CheckStatus, InvalidInput, Refused, check_programs
+from hasteward import Check, CheckStatus, DataOperation, InvalidInput, Refused, check_programs
 from hasteward_standalone.operations import DatabaseOperations, KeptDataOperations
 
 if TYPE_CHECKING:
@@ -85,21 +85,20 @@ class Operations(DatabaseOperations):
         server = find_server(replace(self.context, databases=databases), self.cluster, self.wanted)
         return restore(self.context, self.cluster, server, source, options)
 
-    def kept_data(self, *, reading: bool) -> KeptDataOperations:
-        """Return the operations on kept databases. A standby is accepted only for `reading`."""
+    def kept_data(self) -> KeptDataOperations:
+        """Return the operations on kept databases."""
         from hasteward_sql.postgresql.restore.kept_data import discard, in_use, list_kept
         from hasteward_sql.postgresql.restore.undo import undo_restore
         from hasteward_standalone.postgres.restore import destination_of, writable_destination
 
-        if reading:
-            target = destination_of(self.cluster, self._server())
-        else:
-            target = writable_destination(self.context, self.cluster, self._server())
+        context, server = self.context, self._server()
+        target = destination_of(self.cluster, server)
+        writable = partial(writable_destination, context, self.cluster, server)
         return KeptDataOperations(
-            partial(list_kept, self.context, target),
-            partial(discard, self.context, target),
-            partial(undo_restore, self.context, target, notes_for=lambda _names: []),
-            partial(in_use, self.context, target),
+            partial(list_kept, context, target),
+            lambda chosen: discard(context, writable(DataOperation.DISCARD), chosen),
+            lambda run: undo_restore(context, writable(DataOperation.UNDO), run, notes_for=lambda _names: []),
+            partial(in_use, context, target),
         )
 
     def scratch_server(self) -> ServerKind:

@@ -3,24 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from hasteward import (
     ClusterRef,
+    DataOperation,
     EngineContext,
     HastewardError,
     Refused,
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
-    RunFailed,
     rounded_size,
 )
 from hasteward_sql.formatting import unseen_space
 from hasteward_sql.postgresql.collect.admission import usual_role_hosts
 from hasteward_sql.postgresql.collect.capacity import volumes
+from hasteward_sql.postgresql.collect.look import read_look
 from hasteward_sql.postgresql.collect.role import read_role
-from hasteward_sql.postgresql.collect.server import Server, state_of
+from hasteward_sql.postgresql.collect.server import Server
 from hasteward_sql.postgresql.restore import restore as restore_into
 from hasteward_sql.postgresql.restore.gates import space_needed
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, Destination, Texts
@@ -41,19 +43,24 @@ def restore(
     )
 
 
-def writable_destination(context: EngineContext, cluster: ClusterRef, server: Server) -> Destination:
-    """Return the server to restore into. For a standby, raise Refused with the name of its primary."""
-    if not server.in_recovery:
-        return destination_of(cluster, server)
-    upstream = read_role(context, server).upstream
-    of_upstream = f" of {upstream}" if upstream else ""
-    in_pod = context.via is None and not server.login.address.host
-    members = "--selector LABELS" if in_pod else "--db-host HOST,HOST"
-    raise Refused(
-        f"the server in {server.login} is a read-only standby{of_upstream}",
-        hint=f"run the command at the primary, or name all members with {members}: the primary is then found",
-        code="restore.standby",
-    )
+def writable_destination(
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server,
+    operation: DataOperation = DataOperation.RESTORE,
+) -> Destination:
+    """Return the server in which `operation` writes. For a standby, raise Refused with its primary's name."""
+    look = server.look
+    if look.role:
+        look = replace(look, source=read_role(context, server).upstream or "")
+    try:
+        look.admit(operation, tell=context.reporter.emit)
+    except Refused as refusal:
+        in_pod = context.via is None and not server.login.address.host
+        members = "--selector LABELS" if in_pod else "--db-host HOST,HOST"
+        refusal.hint += f", or name all members with {members}: the primary is then found"
+        raise
+    return destination_of(cluster, server)
 
 
 def destination_of(cluster: ClusterRef, server: Server) -> Destination:
@@ -99,18 +106,7 @@ def _texts(cluster: ClusterRef, server: Server) -> Texts:
 
 def _check_unchanged(before: Server, context: EngineContext) -> None:
     """Raise RunFailed if the server has become a standby or was replaced. This runs right before the swap."""
-    in_recovery, system_id = state_of(context, before.login)
-    if in_recovery:
-        what = "it is now a standby"
-    elif system_id != before.system_id:
-        what = "it now has another system identifier"
-    else:
-        return
-    raise RunFailed(
-        f"the server in {before.login} changed during the restore: {what}; nothing was swapped",
-        hint="run the same command again once the right server answers",
-        code="restore.changed",
-    )
+    before.look.require_unchanged(read_look(context, before.login))
 
 
 def _check_space(

@@ -119,8 +119,10 @@ def _script(data: RowDiffData, database: ComparedDatabaseData) -> Iterator[str]:
         yield f"{counted(reused, 'changed row')} may be new, with the key of a lost row; see the notes above."
     if inserts:
         yield _deleted_on_purpose(data)
-    if commands.review and (inserts or updates):
+    if commands.apply:
         yield "Review it, strike out the rows that should not come back, and apply it:"
+    elif commands.review and (inserts or updates):
+        yield "Do not apply it to the compared server as it is now. Review it, and strike out unwanted rows:"
     for command in (commands.write, commands.review, commands.apply):
         if command:
             yield f"  next: {command}"

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from hasteward import Check, CheckStatus, Refused
+from hasteward import Check, CheckStatus, Refused, RunFailed
 
 from tests.engines.sql.mysql.restore.test_concurrent_changes import server  # noqa: F401 - a fixture
 from tests.engines.sql.mysql.restore.test_schema_copies import become, oracle  # noqa: F401 - a fixture
@@ -61,3 +61,29 @@ def test_a_function_that_the_binary_log_forbids_is_refused_before_the_load(serve
             steward.restore()
     finally:
         server.sql("SET GLOBAL log_bin_trust_function_creators = ON")
+
+
+@pytest.mark.parametrize("moment", ["confirmation", "load"])
+def test_a_server_that_steps_down_meanwhile_keeps_its_data(server: Any, steward: Any, moment: str) -> None:
+    steward.backup()
+    server.sql("CREATE TABLE tiny.later (n INT)")
+
+    def step_down() -> None:
+        if any(name.startswith("hasteward_new") for name in server.schemas()):
+            server.sql("SET GLOBAL read_only = ON")
+
+    def confirm(_plan: object) -> bool:
+        server.sql("SET GLOBAL read_only = ON")
+        return True
+
+    if moment == "load":
+        steward.on_lease = step_down
+    else:
+        steward.approval = confirm
+    try:
+        with pytest.raises(RunFailed, match="it is now read-only; nothing was swapped"):
+            steward.restore()
+    finally:
+        server.sql("SET GLOBAL read_only = OFF")
+
+    assert (server.schemas(), server.sql("SELECT COUNT(*) FROM tiny.later")) == (["tiny"], "0\n")

@@ -391,28 +391,33 @@ class Server:
         """Return the output of statements in the client's batch format, or raise RunFailed."""
         return self._checked_output(self.attempt(context, sql))
 
-    def attempt(self, context: EngineContext, sql: str) -> Captured:
+    def attempt(self, context: EngineContext, sql: str, *, column_names: bool = False) -> Captured:
         """Run statements up to the first that fails, and return the client's output and exit status."""
-        command = self._query_command(sql)
+        command = self._query_command(sql, column_names=column_names)
         return capture(context, command.place, command.argv, feed=command.feed)
 
-    def _query_command(self, sql: str) -> Question:
+    def _query_command(self, sql: str, *, column_names: bool = False) -> Question:
         """Return the client command that runs `sql` in batch mode, with the password on standard input."""
-        options = [*self.asking(), "--batch", "--skip-column-names", "-e", sql]
+        headings = "--column-names" if column_names else "--skip-column-names"
+        options = [*self.asking(), "--batch", headings, "-e", sql]
         argv = self.words(self.client, options, password_file="/dev/stdin")  # noqa: S106 - not a password
         return Question(self.place, argv, self.feed)
 
     def _checked_output(self, answer: Captured) -> str:
         """Return the client's output as text. Raise RunFailed with its error message if it has failed."""
         if answer.exit_status != 0:
-            reason = one_line(_ECHO.sub("", _UNKNOWN.sub("", answer.stderr)))
-            raise RunFailed(
-                f"{self.client} in {self.where} exited with {answer.exit_status}: {reason}",
-                hint=connection_hint(reason, self.place, given=bool(self.password)),
-                code="sql.failed",
-            )
+            raise self.failure(answer)
         # a literal in a definition may be in another character set, or binary
         return answer.stdout.decode(errors="surrogateescape")
+
+    def failure(self, answer: Captured) -> RunFailed:
+        """Return the error for a run of the client that has failed."""
+        reason = one_line(_ECHO.sub("", _UNKNOWN.sub("", answer.stderr)))
+        return RunFailed(
+            f"{self.client} in {self.where} exited with {answer.exit_status}: {reason}",
+            hint=connection_hint(reason, self.place, given=bool(self.password)),
+            code="sql.failed",
+        )
 
     def load(
         self,

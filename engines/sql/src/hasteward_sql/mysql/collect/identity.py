@@ -3,46 +3,27 @@
 
 from __future__ import annotations
 
-from hasteward import BranchPosition, EngineContext, Identity, attempt, capture
+from hasteward import EngineContext, Identity, attempt, capture
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, SWAPPED, WAITING, is_ours, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
-from hasteward_sql.mysql.facts.branch import mariadb_branch, mysql_branch
+from hasteward_sql.mysql.collect.look import read_look
+from hasteward_sql.mysql.facts.look import SERVER_UUID
 from hasteward_sql.mysql.facts.quoting import batches, qualified
 
-SERVER = "server-uuid"
 ARIA = "aria-uuid"
 #: MariaDB has no server_uuid. Its Aria engine is always present and writes a UUID when the data directory is
 #: created. A socket ($4) may lead into a container, whose paths are not ours; that has another host name.
 _READ_ARIA_UUID = """[ -z "$4" ] || { [ "$4" -ef "$2" ] && [ "$3" = "$(exec uname -n)" ]; } || exit 0
 f=$1/aria_log_control; [ -r "$f" ] || exit 0; od -An -v -tx1 -j4 -N16 "$f" """
 _UUID_DIGITS = 32
-_MARIADB_GTIDS = ("gtid_current_pos", "gtid_binlog_state", "gtid_slave_pos", "log_slave_updates")
 
 
 def read_identity(context: EngineContext, server: Server) -> Identity:
     """Return the UUID that identifies the server, its branch, and whether it holds user data."""
-    identifiers = read_identifiers(context, server)
+    look = read_look(context, server)
+    identifiers = look.identifiers if server.flavour is Flavour.MYSQL else read_identifiers(context, server)
     has_data = attempt(f"the tables in {server.where}", lambda: holds_data(context, server))
-    return Identity(identifiers, has_data, read_branch(context, server))
-
-
-def read_branch(context: EngineContext, server: Server) -> BranchPosition | None:
-    """Return the server's branch, or None if it has no GTIDs.
-
-    A Galera member has none either: its GTIDs need not agree with those of the other members.
-    """
-    if server.galera:
-        return None
-    if server.flavour is Flavour.MYSQL:
-        ((executed,),) = server.rows(context, f"SELECT {as_hex('@@GLOBAL.gtid_executed')}")
-        return mysql_branch(executed or "")
-    (row,) = server.rows(
-        context, "SELECT " + ", ".join(as_hex(f"@@GLOBAL.{name}") for name in _MARIADB_GTIDS)
-    )
-    current, logged, replicated, logs_replicated = (value or "" for value in row)
-    return mariadb_branch(
-        current=current, logged=logged, replicated=replicated, logs_replicated=logs_replicated in {"1", "ON"}
-    )
+    return Identity(identifiers, has_data, look.branch)
 
 
 def read_identifiers(context: EngineContext, server: Server) -> dict[str, str]:
@@ -52,7 +33,7 @@ def read_identifiers(context: EngineContext, server: Server) -> dict[str, str]:
     directory, which works only on the server's own machine.
     """
     if server.flavour is Flavour.MYSQL:
-        return {SERVER: str(server.rows(context, f"SELECT {as_hex('@@server_uuid')}")[0][0])}
+        return {SERVER_UUID: str(server.rows(context, f"SELECT {as_hex('@@server_uuid')}")[0][0])}
     if server.address and not server.address.socket:
         return {}  # a data directory beside the client programs may be that of another server
     (row,) = server.rows(context, f"SELECT {', '.join(map(as_hex, ('@@datadir', '@@socket', '@@hostname')))}")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import NoReturn
 
 from hasteward import (
@@ -17,8 +18,10 @@ from hasteward import (
     Selection,
 )
 from hasteward_sql.comparison.compare import compare_rows
+from hasteward_sql.comparison.live_server import compare_admitted
 from hasteward_sql.comparison.tables import TableName
 from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.look import read_look
 from hasteward_sql.mysql.comparison.dialect import MysqlDialect
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
 
@@ -32,16 +35,25 @@ def compare_with_server(
 ) -> RowComparison:
     """Compare the rows of the backup `source` with the live rows of `server`.
 
-    `dump` writes a dump of the selected live data to a sink. `server` itself only decides the case of names,
-    and the client command that is suggested for putting rows back.
+    `dump` writes a dump of the selected live data to a sink. `server` is where the rows would be put back.
     """
+    look = read_look(context, server)
     client = client_command(server)
-    dialect = MysqlDialect(context.run.id, options, client=client, lower_case=server.lower_case)
+    dialect = MysqlDialect(
+        context.run.id,
+        options,
+        client=client,
+        lower_case=server.lower_case,
+        flavour=server.flavour,
+        look=look,
+    )
 
     def live_dump(sink: DumpSink, without_rows: Sequence[TableName]) -> DumpProof:
         return dump(sink, dialect.selection(without_rows))
 
-    return compare_rows(context, dialect, source, options, live_dump)
+    schema = options.database.lower() if server.lower_case == 1 else options.database
+    compare = partial(compare_rows, context, dialect, source, options, live_dump)
+    return compare_admitted(context, look, schema, compare)
 
 
 def compare_backups(context: EngineContext, source: RestoreSource, options: CompareOptions) -> RowComparison:

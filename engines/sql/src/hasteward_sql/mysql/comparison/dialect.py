@@ -15,6 +15,7 @@ from hasteward_sql.mysql.comparison.column_types import spelling
 from hasteward_sql.mysql.comparison.reader import SchemaReader
 from hasteward_sql.mysql.comparison.script import write_script
 from hasteward_sql.mysql.comparison.staging import literal_writer
+from hasteward_sql.mysql.facts.look import MysqlLook
 from hasteward_sql.mysql.facts.manifest import catalog_of
 from hasteward_sql.mysql.facts.scanner import unquoted
 from hasteward_sql.mysql.restore.server.checks import check_source
@@ -24,18 +25,28 @@ class MysqlDialect:
     """Serves one comparison.
 
     `client` is the command that logs in to the server, and `lower_case` is its lower_case_table_names. For a
-    comparison of two backups, the second backup tells both.
+    comparison of two backups, the second backup tells both, and the `flavour`; there is no `look` then.
     """
 
     def __init__(
-        self, run_id: str, options: CompareOptions, *, client: Sequence[str] = (), lower_case: int = 0
+        self,
+        run_id: str,
+        options: CompareOptions,
+        *,
+        client: Sequence[str] = (),
+        lower_case: int = 0,
+        flavour: Flavour = Flavour.MARIADB,
+        look: MysqlLook | None = None,
     ) -> None:
         if options.against is not None:
             catalog = catalog_of(options.against.manifest)
-            client = client or ["mysql" if catalog["flavour"] == Flavour.MYSQL else "mariadb"]
+            flavour = Flavour(catalog["flavour"])
+            client = client or ["mysql" if flavour is Flavour.MYSQL else "mariadb"]
             lower_case = catalog.get("lower_case_table_names", 0)
         self._run_id = run_id
         self._client = client
+        self._flavour = flavour
+        self._look = look
         self._lower_case = lower_case
         # with 2, a server ignores the case of names, but stores them as they were given
         self._schema = options.database.lower() if lower_case == 1 else options.database
@@ -91,7 +102,9 @@ class MysqlDialect:
 
     def write_script(self, script: Script) -> Iterable[bytes]:
         """Return the SQL that puts rows back, for the tables as the newer dump (read last) defines them."""
-        return write_script(replace(script, database=self._schema), self._readers[-1].tables, self._run_id)
+        script = replace(script, database=self._schema)
+        tables = self._readers[-1].tables
+        return write_script(script, tables, self._run_id, flavour=self._flavour, compared=self._look)
 
     def literals(self, table: TableName, columns: Sequence[str], values: Sequence[bytes]) -> bytes:
         """Return the `values` of a row as SQL literals on one line, in the types of the newer dump."""

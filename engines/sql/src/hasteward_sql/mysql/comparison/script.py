@@ -1,11 +1,12 @@
 # ruff: noqa: S608 - every name and value is quoted
-"""Writes the script that puts rows back, in one form for MariaDB, Galera and MySQL. Pure."""
+"""Writes the script that puts rows back, for MariaDB, Galera and MySQL. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
 from hasteward_sql.comparison.dialect import Script
+from hasteward_sql.mysql.collect.client import Flavour
 from hasteward_sql.mysql.comparison.checks import (
     check_parents,
     check_stored,
@@ -15,9 +16,11 @@ from hasteward_sql.mysql.comparison.checks import (
     is_absent,
 )
 from hasteward_sql.mysql.comparison.definition import DumpedTable
+from hasteward_sql.mysql.comparison.server_checks import check_server
 from hasteward_sql.mysql.comparison.staging import StagedRows
 from hasteward_sql.mysql.comparison.steps import LENIENT_MODE, STRICT_MODE, UTC, StepChain, comment, saved
 from hasteward_sql.mysql.comparison.values import text_sql
+from hasteward_sql.mysql.facts.look import MysqlLook
 from hasteward_sql.mysql.facts.quoting import identifier, qualified
 from hasteward_sql.mysql.restore.counters.number_feeds import NumberFeed, NumberForm
 
@@ -35,15 +38,26 @@ SET @hasteward_database = {database};
 SET @hasteward_check_whole_rows = {checks_whole_rows};
 -- TRUE commits even if triggers store other values than those below.
 SET @hasteward_accept_trigger_changes = FALSE;
+-- TRUE writes to a replica or a read-only server, for example to one of two primaries.
+SET @hasteward_accept_replica = FALSE;
+-- TRUE writes to a server that does not share the history of the compared server.
+SET @hasteward_accept_other_server = FALSE;
 
 """
 
 
-def write_script(script: Script, tables: Mapping[str, DumpedTable], run_id: str) -> Iterator[bytes]:
+def write_script(
+    script: Script,
+    tables: Mapping[str, DumpedTable],
+    run_id: str,
+    *,
+    flavour: Flavour,
+    compared: MysqlLook | None,
+) -> Iterator[bytes]:
     """Yield the SQL script that puts rows back, in pieces.
 
     The rows go into temporary tables first, and are then checked and applied in one transaction. `run_id`
-    keeps apart the temporary tables of two files in one session.
+    keeps apart the temporary tables of two files in one session. `compared` is the live server, if any.
     """
     yield "".join(map(comment, script.comments)).encode()
     staged = _staged_rows(script, tables, run_id)
@@ -51,7 +65,7 @@ def write_script(script: Script, tables: Mapping[str, DumpedTable], run_id: str)
         yield b"SELECT 'no rows to put back' AS result;\n"
         return
     steps = StepChain()
-    yield "".join(_opening(steps, script, staged)).encode()
+    yield "".join(_opening(steps, script, staged, flavour, compared)).encode()
     for rows in staged:
         yield f"\n{_heading(rows)}".encode()
         yield from rows.fill()
@@ -84,13 +98,21 @@ def _creates_rows(filler: DumpedTable, table: DumpedTable) -> bool:
     return table.name in filler.fills and not is_parent
 
 
-def _opening(steps: StepChain, script: Script, staged: Sequence[StagedRows]) -> Iterator[str]:
+def _opening(
+    steps: StepChain,
+    script: Script,
+    staged: Sequence[StagedRows],
+    flavour: Flavour,
+    compared: MysqlLook | None,
+) -> Iterator[str]:
     """Yield the start of the script: settings, session setup, temporary tables, and the transaction."""
     yield _CHARSET
     checks_whole_rows = "TRUE" if script.checks_whole_rows else "FALSE"
     yield _SETTINGS.format(database=text_sql(script.database), checks_whole_rows=checks_whole_rows)
     yield comment('Prepare the session. The rows to review follow, each part under a line "-- Table".')
     yield steps.open_session(script.database)
+    yield from check_server(steps, flavour, compared)
+    yield steps.fail_if_stopped()
     yield _ANNOUNCEMENT
     for rows in staged:
         yield steps.run(rows.create(), f"table {rows.table.name}: its temporary table could not be created")

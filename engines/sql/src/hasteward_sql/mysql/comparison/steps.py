@@ -111,7 +111,7 @@ class StepChain:
                     "(CAST(DATABASE() AS BINARY) = CAST(@hasteward_database AS BINARY)) IS NOT TRUE",
                     "the current database is not the one in @hasteward_database, at the top of the file",
                 ),
-                f"{self._raise()}\n",
+                self.fail_if_stopped(),
                 # This fails within a transaction, which may hold the writes of a file that was cut short.
                 self.run("SET TRANSACTION READ WRITE", "a transaction was open, and is now rolled back"),
             ]
@@ -154,6 +154,10 @@ class StepChain:
             "PREPARE hasteward_commit FROM @hasteward_commit;\n"
             f"{' '.join(' '.join(last_line).split())}\n"
         )
+
+    def fail_if_stopped(self) -> str:
+        """Return a line that ends a client's run with the reason, unless all steps so far have succeeded."""
+        return f"{self._raise()}\n"
 
     def _raise(self) -> str:
         """Return a statement that fails with the stored reason unless all steps have succeeded.

@@ -5,14 +5,23 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from hasteward import EngineContext, KeptData, KeptKind, Refused, Warned, end_orphans, require_listed
+from hasteward import (
+    DataOperation,
+    EngineContext,
+    KeptData,
+    KeptKind,
+    Refused,
+    Warned,
+    end_orphans,
+    require_listed,
+)
 from hasteward_sql.mysql.collect.catalog import NEW_PREFIX, OLD_PREFIX, is_ours, read_crossings
 from hasteward_sql.mysql.collect.client import Server, as_hex
 from hasteward_sql.mysql.collect.history import Recorder, Survey, read_survey
 from hasteward_sql.mysql.collect.lock import locked
 from hasteward_sql.mysql.collect.marks import interrupted_runs, mark_text, unmark_sql
 from hasteward_sql.mysql.facts.quoting import identifier
-from hasteward_sql.mysql.restore.server.checks import check_primary
+from hasteward_sql.mysql.restore.server.admission import admit_unforced
 from hasteward_sql.mysql.restore.server.cleanup import drop_ours
 from hasteward_sql.mysql.restore.server.write_barriers import has_barrier_triggers, remove_barriers
 
@@ -72,11 +81,7 @@ def discard(
 
     `grouped` says that the caller checks the other Galera members.
     """
-    try:
-        check_primary(context, server, force=False, grouped=grouped)
-    except Refused as error:
-        error.hint = "discard on the primary; in a Galera cluster, with the engine galera"
-        raise
+    admit_unforced(context, server, DataOperation.DISCARD, grouped=grouped)
     with locked(context, server) as held:
         survey = read_survey(held, server)
         require_listed(chosen, _kept_data(survey))

@@ -48,6 +48,7 @@ from hasteward_sql.mysql.restore.preflight.plan import RestoreTarget, prepare
 from hasteward_sql.mysql.restore.preflight.replica_filters import FILTERED
 from hasteward_sql.mysql.restore.programs.activation import activate
 from hasteward_sql.mysql.restore.programs.events import idle_scheduler
+from hasteward_sql.mysql.restore.server.admission import look_again
 from hasteward_sql.mysql.restore.server.blockers import is_blocked
 from hasteward_sql.mysql.restore.server.checks import check_movable, local_names
 from hasteward_sql.mysql.restore.server.cleanup import drop_ours, survey_again
@@ -91,6 +92,7 @@ def restore(
     if not context.approve(replace(target.plan, notes=(*doubts, *differences, *target.plan.notes))):
         return RestoreOutcome(planned_only=True)
     with locked(context, server) as locked_context:
+        look_again(locked_context, server, target.look)
         end_orphans(locked_context, server.place)
         survey = survey_again(locked_context, server, target.survey)
         check_empty(survey.schemas, (item.names.live for item in target.items if item.names.fresh))
@@ -243,6 +245,7 @@ class _Restore:
             self._raise_counters(loading)
         if group is not None:
             loading.checks += group.agree(context, [item.names.new for item in target.items])
+        look_again(context, server, target.look)
         return loading
 
     def _raise_counters(self, loading: LoadState) -> None:

@@ -13,6 +13,7 @@ from functools import partial
 
 from hasteward import (
     ClusterRef,
+    DataOperation,
     EngineContext,
     HastewardError,
     PhaseStarted,
@@ -40,12 +41,12 @@ from hasteward_sql.mysql.restore.preflight.plan import loading_name
 from hasteward_sql.mysql.restore.preflight.replacement_plan import plan_undo
 from hasteward_sql.mysql.restore.preflight.replica_filters import FILTERED, read_replica_filters
 from hasteward_sql.mysql.restore.programs.events import how_to_enable, live_events
+from hasteward_sql.mysql.restore.server.admission import admit_unforced, look_again
 from hasteward_sql.mysql.restore.server.blockers import blocker_notes
 from hasteward_sql.mysql.restore.server.checks import (
     check_functions,
     check_movable,
-    check_primary,
-    check_role,
+    check_prepared,
     count_sessions,
     describe_live,
 )
@@ -98,10 +99,11 @@ def undo_restore(
             hint="hasteward get backups   (restore from a backup instead)",
             code="undo.nothing_kept",
         )
-    if chosen:
-        check_role(context, server, force=False, grouped=grouped)
-    else:  # Only leftovers are removed.
-        check_primary(context, server, force=False, grouped=grouped)
+    look = admit_unforced(context, server, DataOperation.UNDO, grouped=grouped)
+    if refilled := [kept.live for kept in chosen if kept.only_rows]:
+        look.admit(DataOperation.REPLACE_TABLE, refilled, tell=context.reporter.emit)
+    if chosen:  # Otherwise only leftovers are removed.
+        check_prepared(context, server)
     _check_order(survey, chosen)
     notes = [] if run_to_undo == died_in_swap else _check_complete(survey, chosen, named=bool(run))
     if chosen:
@@ -112,6 +114,7 @@ def undo_restore(
     if not context.approve(replace(plan, title=title, notes=(*plan.notes, *notes))):
         return PutBack(run_to_undo, planned_only=True)
     with locked(context, server) as locked_context:
+        look_again(locked_context, server, look)
         end_orphans(locked_context, server.place)
         current = survey_again(locked_context, server, survey)
         _require_unchanged(chosen, planned=survey, current=current)

@@ -7,31 +7,34 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
-from hasteward import EngineContext, HastewardError, Refused, RunFailed
+from hasteward import EngineContext, HastewardError, Refused, RunFailed, ServerLook, ServerState
 from hasteward_sql.login import connection_hint
 from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.collect.look import LOOK_FIELDS, parse_look, read_look
 from hasteward_sql.postgresql.collect.pooler import check_session_pooling
 from hasteward_sql.postgresql.collect.programs import OLDEST, choose_programs
+from hasteward_sql.postgresql.facts.look import SYSTEM
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 
 #: `pinned` is false behind a pooler that ignores the settings which a client sends when it connects
-_FACTS_SQL = """
+_FACTS_SQL = f"""
 SELECT json_build_object('version', current_setting('server_version'),
-  'number', current_setting('server_version_num')::int, 'recovery', pg_is_in_recovery(),
-  'system', (SELECT system_identifier::text FROM pg_control_system()), 'superuser', r.rolsuper,
+  'number', current_setting('server_version_num')::int, {LOOK_FIELDS}, 'superuser', r.rolsuper,
   'directory', CASE WHEN r.rolsuper THEN current_setting('data_directory') END,
   'tcp', inet_server_addr() IS NOT NULL, 'started', pg_postmaster_start_time(),
   'scope', (SELECT setting FROM pg_settings WHERE name = 'cluster_name' AND source = 'command line'),
   'pinned', (SELECT source = 'client' FROM pg_settings WHERE name = 'array_nulls'))
 FROM pg_roles r WHERE r.rolname = current_user
-"""
+"""  # noqa: S608  constants
 #: PgBouncer's answer to these settings, unless it is told to ignore them
 _POOLER_ERROR = "unsupported startup parameter"
 #: the server, or a pooler, does not let this user into this database
 _DATABASE_CLOSED = re.compile(
     r'pg_hba\.conf|denied for database|database ".*" does not exist|no such database'
 )
+
+_NOT_SEEN = ServerLook("")
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +57,8 @@ class Server:
     started: str = ""
     #: the cluster_name on the server's command line, which is where Patroni puts its scope
     patroni_scope: str = ""
+    #: the server as it was at the login, without its branch
+    look: ServerLook = _NOT_SEEN
 
 
 def connect(context: EngineContext, login: Login) -> Server:
@@ -84,13 +89,14 @@ def connect(context: EngineContext, login: Login) -> Server:
         networked=bool(facts["tcp"] or login.address),
         started=str(facts["started"]),
         patroni_scope=str(facts["scope"] or ""),
+        look=parse_look(login, facts),
     )
 
 
 def state_of(context: EngineContext, login: Login) -> tuple[bool, str]:
     """Return whether the server of a connected `login` is in recovery now, and its system identifier."""
-    facts = query(context, login, _FACTS_SQL)
-    return bool(facts["recovery"]), str(facts["system"])
+    look = read_look(context, login)
+    return look.role is ServerState.STANDBY, look.identifiers[SYSTEM]
 
 
 def _log_in_to_any_database(context: EngineContext, login: Login) -> tuple[Login, Any]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 from hasteward import (
     CompareOptions,
@@ -15,12 +16,14 @@ from hasteward import (
     RestoreSource,
     RowComparison,
     RunFailed,
-    Warned,
+    ServerLook,
 )
 from hasteward_sql.comparison.compare import compare_rows
+from hasteward_sql.comparison.live_server import compare_admitted
 from hasteward_sql.comparison.tables import TableName
 from hasteward_sql.postgresql.collect.catalog import read_globals
 from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.collect.look import read_look
 from hasteward_sql.postgresql.comparison.dialect import PostgresDialect
 from hasteward_sql.postgresql.dump import Source, choose_databases, write
 from hasteward_sql.postgresql.facts.excluded_rows import ExcludedRows, Name
@@ -38,8 +41,8 @@ def compare_with_live(
 ) -> RowComparison:
     """Compare the rows of a snapshot with a fresh dump of the database in `server`."""
     database = options.database
-    # A standby cannot apply the script, so the command that is shown must not lead there.
-    dialect = PostgresDialect(database, server.primary if server.in_recovery else server.login)
+    look = read_look(context, server.login)
+    dialect = PostgresDialect(database, server.login, look)
     dialect.sections(snapshot.manifest)  # raises early if the snapshot lacks the database
     server_globals = read_globals(context, server.login)
     choice = choose_databases(server_globals).only([database])
@@ -49,9 +52,6 @@ def compare_with_live(
             hint=f"if it was dropped: hasteward restore --database {shlex.quote(database)}",
             code="dump.no_such_database",
         )
-    if server.in_recovery:
-        text = f"{server.login} is a standby and may lack the latest writes; apply the SQL on the primary"
-        context.reporter.emit(Warned("diff.standby", text))
 
     def dump_live(sink: DumpSink, unneeded: Sequence[TableName]) -> DumpProof:
         """Dump the live database, without the rows of tables that are `unneeded` or cannot be read."""
@@ -71,7 +71,8 @@ def compare_with_live(
             )
         return DumpProof(str(server.login), server.release.text, writer.sections, catalog)
 
-    return compare_rows(context, dialect, snapshot, options, dump_live)
+    compare = partial(compare_rows, context, dialect, snapshot, options, dump_live)
+    return compare_admitted(context, look, database, compare)
 
 
 def compare_snapshots(
@@ -81,7 +82,10 @@ def compare_snapshots(
 
     No connection is made: `login` only appears in the command that is shown to the user.
     """
-    return compare_rows(context, PostgresDialect(options.database, login), snapshot, options, _no_live_dump)
+    newer = options.against or snapshot
+    compared = ServerLook(newer.manifest.member, newer.manifest.identity)
+    dialect = PostgresDialect(options.database, login, compared)
+    return compare_rows(context, dialect, snapshot, options, _no_live_dump)
 
 
 def _no_live_dump(_sink: DumpSink, _unneeded: Sequence[TableName]) -> DumpProof:

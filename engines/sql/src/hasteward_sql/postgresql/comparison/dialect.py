@@ -6,7 +6,7 @@ import re
 import shlex
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from hasteward import InvalidInput, Manifest, RestoreOptions
+from hasteward import InvalidInput, Manifest, RestoreOptions, ServerLook
 from hasteward_sql.comparison.dialect import DumpReader, Script, TakeRows
 from hasteward_sql.comparison.tables import Column, TableName
 from hasteward_sql.postgresql.collect.client import Login
@@ -21,8 +21,12 @@ from hasteward_sql.postgresql.restore.gates import check_source
 class PostgresDialect:
     """The PostgreSQL-specific part of one comparison of the rows in a database."""
 
-    def __init__(self, database: str, login: Login | None = None) -> None:
-        """Prepare to compare `database`. `login` only appears in the command that is shown to the user."""
+    def __init__(self, database: str, login: Login | None = None, compared: ServerLook | None = None) -> None:
+        """Prepare to compare `database`. `login` only appears in the command that is shown to the user.
+
+        `compared` is the server that the script is meant for, as far as it is known.
+        """
+        self._compared = compared
         self._database = database
         self._login = login
         #: the first has read the snapshot, and the last what it is compared with
@@ -81,7 +85,7 @@ class PostgresDialect:
 
         The dump that was read last gives the encoding of the database that the script will change.
         """
-        return map(str.encode, write_script(script, self._readers[-1].encoding))
+        return map(str.encode, write_script(script, self._readers[-1].encoding, self._compared))
 
     def literals(self, table: TableName, columns: Sequence[str], values: Sequence[bytes]) -> bytes:  # noqa: ARG002 - every type is written as a string
         """Return the `values` of a row as SQL literals on one line."""

@@ -12,8 +12,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from importlib.resources import files
 
+from hasteward import ServerLook
 from hasteward_sql.comparison.dialect import Script, TableScript, UpdateGroup
 from hasteward_sql.comparison.tables import NULL
+from hasteward_sql.postgresql.comparison.server_checks import check_server
 from hasteward_sql.postgresql.comparison.values import unescaped
 from hasteward_sql.postgresql.facts.encoding import codec_of, decoded
 
@@ -40,6 +42,8 @@ SET LOCAL hasteward.check_whole_rows = {check_whole_rows};
 SET LOCAL hasteward.accept_trigger_changes = off;
 -- Triggers that must not fire, as in 'send_mail, touch'. You must own their tables, whose writers then wait.
 SET LOCAL hasteward.skip_triggers = '';
+-- on: write to another cluster than the compared one, or to its former primary.
+SET LOCAL hasteward.accept_other_server = off;
 
 -- The last line closes this block, so psql reports a file that was cut short.
 \if true
@@ -58,11 +62,7 @@ SELECT pg_catalog.set_config('search_path', pg_catalog.concat_ws(', ', 'pg_catal
         FROM pg_catalog.unnest(pg_catalog.current_schemas(false)) AS name), 'public',
     (SELECT pg_catalog.string_agg(extnamespace::pg_catalog.regnamespace::pg_catalog.text, ', ')
         FROM pg_catalog.pg_extension)), true) AS hasteward_search_path \gset
-DO $$ BEGIN
-    IF pg_is_in_recovery() THEN
-        RAISE 'Nothing was changed. This server is a standby.' USING HINT = 'Apply the file on the primary.';
-    END IF;
-END $$;
+{check_server}
 
 CREATE TEMPORARY TABLE hasteward_steps (
     number int, batch int, action text, schema_name text, table_name text,
@@ -138,8 +138,11 @@ class _Literals:
         return "".join(f"\\x{byte:02x}" for byte in stored)
 
 
-def write_script(script: Script, encoding: str) -> Iterator[str]:
-    """Yield the psql script in pieces. `encoding` is the encoding of the database that it will change."""
+def write_script(script: Script, encoding: str, compared: ServerLook | None = None) -> Iterator[str]:
+    """Yield the psql script in pieces. `encoding` is the encoding of the database that it will change.
+
+    `compared` is the server that the script is meant for, as far as it is known.
+    """
     yield from map(_comment, script.comments)
     steps = _steps(script.tables)
     if not steps:
@@ -150,6 +153,7 @@ def write_script(script: Script, encoding: str) -> Iterator[str]:
     yield _OPENING.format(
         database=literals.text(script.database),
         check_whole_rows="on" if script.checks_whole_rows else "off",
+        check_server=check_server(compared),
     )
     for step in steps:
         yield _declaration(step, literals)

@@ -27,3 +27,8 @@ def branch_of(system_id: str, *, timeline: int, lsn: int, history_file: str | No
         }
     past = {f"timeline {number}": ends[number] for number in sorted(ends)[-_MAX_PAST:]}
     return BranchPosition(system_id, {f"timeline {timeline}": lsn}, past)
+
+
+def timeline_of(branch: BranchPosition) -> int:
+    """Return the timeline of a branch that `branch_of` has made."""
+    return int(branch.name.removeprefix("timeline "))

@@ -9,12 +9,14 @@ from typing import NamedTuple
 
 from hasteward import (
     ClusterRef,
+    DataOperation,
     EngineContext,
     Manifest,
     Plan,
     RestoreOptions,
     RestoreSource,
     Reversal,
+    ServerLook,
     Step,
     counted,
     rounded_size,
@@ -51,13 +53,13 @@ from hasteward_sql.mysql.restore.preflight.needed_accounts import needed_account
 from hasteward_sql.mysql.restore.preflight.non_superuser import check_restore, check_swap
 from hasteward_sql.mysql.restore.preflight.replacement_plan import plan_restore
 from hasteward_sql.mysql.restore.preflight.replica_filters import ReplicaFilters, read_replica_filters
-from hasteward_sql.mysql.restore.preflight.write_access import check_takes_writes
 from hasteward_sql.mysql.restore.programs.events import EventStates, live_events
+from hasteward_sql.mysql.restore.server.admission import look_before_writing
 from hasteward_sql.mysql.restore.server.blockers import blocker_notes
 from hasteward_sql.mysql.restore.server.checks import (
     check_functions,
     check_movable,
-    check_role,
+    check_prepared,
     check_server,
     check_space,
     check_writable,
@@ -91,6 +93,8 @@ class RestoreTarget:
     filtered: bool
     #: the missing or empty schemas that can be set aside if the restore fails
     clearable: Sequence[SwapNames]
+    #: the server as the plan has seen it
+    look: ServerLook
 
 
 class _AccountPlan(NamedTuple):
@@ -118,8 +122,14 @@ def prepare(
     """
     manifest = source.manifest
     entries = entries_of(manifest, options)
-    notes = _check_destination(context, server, manifest, entries, options, grouped=grouped)
+    check_server(server, manifest, options)
+    look = look_before_writing(context, server, grouped=grouped)
+    require_idle(context, server)
     survey = read_survey(context, server)
+    notes = _admit(context, server, look, survey.schemas, options)
+    notes += check_space(context, server, entries, options)
+    if grouped:
+        notes += check_replicated(entries, options)
     followers = read_replica_filters(context, server, server.peers)
 
     # Filtered replicas, which may not be visible from here, follow only what is loaded under its own name.
@@ -171,30 +181,34 @@ def prepare(
         tablespaces=tablespaces,
         filtered=bool(followers.blocking(moved)),
         clearable=clearable,
+        look=look,
     )
 
 
-def _check_destination(
+def _admit(
     context: EngineContext,
     server: Server,
-    manifest: Manifest,
-    entries: Mapping[str, SchemaEntry],
+    look: ServerLook,
+    schemas: Mapping[str, Schema],
     options: RestoreOptions,
-    *,
-    grouped: bool,
 ) -> list[str]:
-    """Raise unless the server suits the snapshot, is writable, runs no other restore and has space.
-
-    Return notes for the plan. `entries` are the schemas to restore, and `grouped` means a Galera member.
-    """
-    check_server(server, manifest, options)
-    check_role(context, server, force=options.force, grouped=grouped)
-    check_takes_writes(context, server)
-    require_idle(context, server)
-    notes = check_space(context, server, entries, options)
-    if grouped:
-        notes += check_replicated(entries, options)
+    """Raise unless the state of the server, which has `schemas`, admits this restore. Return plan notes."""
+    names = local_names(server, options.databases)
+    operation = DataOperation.RESTORE
+    force = options.force
+    if options.table:
+        operation = DataOperation.ADD_TABLE
+        if names[0] in schemas and _replaces_table(server, schemas[names[0]], options):
+            operation = DataOperation.REPLACE_TABLE
+            force = options.explicit_force
+    notes = look.admit(operation, names, tell=context.reporter.emit, force=force)
+    check_prepared(context, server)
     return notes
+
+
+def _replaces_table(server: Server, live: Schema, options: RestoreOptions) -> bool:
+    """Return whether the restore replaces the rows of a table that the `live` schema has."""
+    return options.may_replace_table and local_names(server, [options.table])[0] in live.tables
 
 
 def _schemas_in_renames(items: Sequence[RestoreItem]) -> list[str]:
@@ -302,11 +316,11 @@ def preview(
     The recovery has yet to make the snapshot for that step, from the backup `source`. So this covers only the
     parts of `prepare` that do not depend on the snapshot's content.
     """
-    check_role(context, server, force=options.force)
-    check_takes_writes(context, server)
+    look = look_before_writing(context, server)
     require_idle(context, server)
     blank = SchemaEntry(charset="", collation="", bytes=0, tables={options.table: ""}, counts=None)
     survey = read_survey(context, server)
+    notes = _admit(context, server, look, survey.schemas, options)
     items = _build_items(
         context, server, dict.fromkeys(schemas, blank), survey.schemas, options, in_place=False
     )
@@ -314,7 +328,7 @@ def preview(
     replaced = _replaced_schemas(items)
     _check_replaceable(context, server, replaced)
     plan = _plan(context, cluster, server, source, items=items, options=options)
-    notes = [
+    notes += [
         f"the restore will also {step.text}"
         for step in leftover_steps(survey, [item.names.live for item in items])
     ]
@@ -434,7 +448,7 @@ def _build_items(
         taken.add(old)
         names = SwapNames(live_name, new, old, fresh=fresh)
         items.append(RestoreItem(name, names, entries[name], live, table=options.table))
-    if options.may_replace_table and local_names(server, [options.table])[0] in items[0].live.tables:
+    if _replaces_table(server, items[0].live, options):
         items = [_as_row_replacement(items[0])]
         _check_space_for_rows(context, server, items[0], options)
     if options.only_adds:

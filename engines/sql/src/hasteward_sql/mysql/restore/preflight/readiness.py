@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from hasteward import Check, CheckStatus, EngineContext, HastewardError, Refused
+from hasteward import Check, CheckStatus, DataOperation, EngineContext, HastewardError, Refused
 from hasteward_sql.mysql.collect.catalog import NEW_PREFIX, OLD_PREFIX, Schema, is_ours, read_schemas
 from hasteward_sql.mysql.collect.client import Server, as_hex
 from hasteward_sql.mysql.collect.privilege_checks import check_each_schema, check_routines
@@ -23,8 +23,8 @@ from hasteward_sql.mysql.restore.preflight.non_superuser import (
     needed_for_programs,
     needed_to_replace,
 )
-from hasteward_sql.mysql.restore.preflight.write_access import check_takes_writes
-from hasteward_sql.mysql.restore.server.checks import check_functions, check_primary, check_writable
+from hasteward_sql.mysql.restore.server.admission import admit_unforced
+from hasteward_sql.mysql.restore.server.checks import check_functions, check_writable
 
 #: The information_schema views of objects with a definer, each with the prefix of its schema column.
 _WITH_DEFINERS = {"VIEWS": "TABLE", "TRIGGERS": "TRIGGER", "ROUTINES": "ROUTINE", "EVENTS": "EVENT"}
@@ -56,7 +56,7 @@ def _warnings(context: EngineContext, server: Server, *, grouped: bool) -> Itera
     names = selection.databases or [name for name in visible if selection.holds(name) and not is_ours(name)]
     schemas = [visible.get(name, Schema(name, "", "")) for name in names]
     gates: list[Callable[[], object]] = [
-        partial(_check_server, context, server, grouped=grouped),
+        partial(admit_unforced, context, server, DataOperation.RESTORE, grouped=grouped),
         partial(check_writable, schemas),
         partial(check_functions, context, server, schemas),
     ]
@@ -71,12 +71,6 @@ def _warnings(context: EngineContext, server: Server, *, grouped: bool) -> Itera
     if server.sees_accounts and not selection.databases and server.privileges.lacks(["CREATE USER"]):
         grant = f"GRANT CREATE USER ON *.* TO {server.grantee} WITH GRANT OPTION"
         yield _warning(f"a restore as {server.user} would not bring back dropped accounts", grant)
-
-
-def _check_server(context: EngineContext, server: Server, *, grouped: bool) -> None:
-    """Raise Refused if the server is read-only or a replica. A Galera member passes only with `grouped`."""
-    check_takes_writes(context, server)
-    check_primary(context, server, force=False, grouped=grouped)
 
 
 def _privilege_gates(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward import EngineContext, InvalidInput, Plan, Refused, Reversal, RunFailed, Step, counted, some_of
+from hasteward import EngineContext, InvalidInput, Plan, Reversal, RunFailed, Step, counted, some_of
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.marks import KeptSchema
 from hasteward_sql.mysql.collect.privilege_checks import check_schema_privileges
@@ -18,9 +18,8 @@ from hasteward_sql.mysql.restore.preflight.non_superuser import (
     check_swap,
     check_system_users,
 )
-from hasteward_sql.mysql.restore.preflight.replica_filters import read_replica_filters
 from hasteward_sql.mysql.restore.server.blockers import is_blocked
-from hasteward_sql.mysql.restore.server.checks import check_primary, local_names
+from hasteward_sql.mysql.restore.server.checks import local_names
 from hasteward_sql.mysql.restore.table.row_replacement.checks import check_fit, check_kind
 from hasteward_sql.mysql.restore.table.row_replacement.live_table import ReplacedTable, read_count, read_table
 from hasteward_sql.mysql.restore.table.row_replacement.statements import may_lock
@@ -44,25 +43,7 @@ def plan_restore(context: EngineContext, server: Server, item: RestoreItem, *, k
     floats = [name for name, shape in table.columns.items() if shape.sql_type.split()[0] == "float"]
     if floats:
         notes.append(f"a backup has only six digits of these FLOAT columns, in every row: {some_of(floats)}")
-    notes += _require_primary(context, server)
     return replace(plan, notes=tuple(notes))
-
-
-def _require_primary(context: EngineContext, server: Server) -> list[str]:
-    """Raise Refused unless the server is a primary. A writable replica with replicas only gets a plan note.
-
-    --force does not override this check: the flag may have been given only to replace the rows, and does not
-    show that the user means to write to a replica.
-    """
-    try:
-        check_primary(context, server, force=False, grouped=server.galera)
-    except Refused as refusal:
-        if refusal.code == "restore.replica" and read_replica_filters(context, server, ()).followed:
-            # The server takes writes and passes them on, as in a pair of primaries.
-            return [f"FORCED past: {refusal.message}"]
-        refusal.hint = "restore into the primary, or make this server the primary first"
-        raise
-    return []
 
 
 def plan_undo(

@@ -13,7 +13,6 @@ from hasteward import (
     Manifest,
     Refused,
     RestoreOptions,
-    RunFailed,
     capture,
     counted,
     rounded_size,
@@ -27,8 +26,6 @@ from hasteward_sql.mysql.facts.quoting import batches, identifier, qualified
 
 _EXPORT = "hasteward export writes the snapshot to a file, for loading by hand"
 _SPACE_FACTOR = 1.3
-#: MySQL has SHOW REPLICA STATUS since this version
-_REPLICA_STATUS_SINCE = (8, 0, 22)
 _DATA_DIRECTORY = re.compile(r" DATA DIRECTORY ?= ?'")
 
 
@@ -146,40 +143,8 @@ def local_names(server: Server, names: Iterable[str]) -> list[str]:
     return lowered
 
 
-def check_primary(context: EngineContext, server: Server, *, force: bool, grouped: bool = False) -> None:
-    """Raise Refused if the server is read-only or a replica, unless `force` is set.
-
-    A Galera member is refused too, unless `grouped` says that the caller checks the other members.
-    """
-    settings = read_global_variables(context, server, "read_only", "wsrep_on")
-    if settings.get("wsrep_on") == "ON" and not grouped:
-        raise Refused(
-            "this server is part of a Galera cluster, and the other members have to be checked too",
-            hint="restore the cluster, with the engine galera",
-            code="restore.galera",
-        )
-    if settings.get("read_only", "OFF") not in {"OFF", "0"} and not force:
-        raise Refused(
-            "the server is read-only (read_only), so it is probably a replica",
-            hint="restore into its primary; --force if this is the server you mean",
-            code="restore.read_only",
-        )
-    if force:
-        return
-    if sources := _replication_sources(context, server):
-        raise Refused(
-            f"the server replicates from {sources}, so the restored data would exist on this replica only",
-            hint="restore into its source; --force if this is the server you mean",
-            code="restore.replica",
-        )
-
-
-def check_role(context: EngineContext, server: Server, *, force: bool, grouped: bool = False) -> None:
-    """Raise Refused if the server is not a writable primary, or prepared XA transactions may hold tables.
-
-    `force` admits a replica or a read-only server, and `grouped` admits a Galera member.
-    """
-    check_primary(context, server, force=force, grouped=grouped)
+def check_prepared(context: EngineContext, server: Server) -> None:
+    """Raise Refused if prepared XA transactions may hold tables."""
     if server.flavour is Flavour.MYSQL and server.privileges.lacks(["XA_RECOVER_ADMIN"]):
         return  # a prepared transaction that the user cannot list makes the swap time out
     if prepared := server.lines(context, "XA RECOVER"):
@@ -240,25 +205,6 @@ def check_movable(context: EngineContext, server: Server, schemas: Iterable[Sche
             hint="back up, DROP DATABASE, then restore with --snapshot: a missing schema is loaded in place",
             code="restore.data_directory",
         )
-
-
-def _replication_sources(context: EngineContext, server: Server) -> str:
-    """Return the hosts that the server replicates from, as text; "" if there are none or they are hidden.
-
-    Checking read_only is not enough, because a replica need not be read-only.
-    """
-    query = "SHOW ALL SLAVES STATUS"
-    if server.flavour is Flavour.MYSQL:
-        query = "SHOW REPLICA STATUS" if server.release >= _REPLICA_STATUS_SINCE else "SHOW SLAVE STATUS"
-    try:
-        rows = server.table(context, query)
-    except RunFailed:  # without the privilege to see it, the restore still goes on
-        return ""
-    # column 0 is the state of the connection, 1 the host; MariaDB has two more before them
-    host_column = 3 if server.flavour is Flavour.MARIADB else 1
-    return ", ".join(
-        sorted({row[host_column] for row in rows if len(row) > host_column and row[host_column]})
-    )
 
 
 def read_global_variables(context: EngineContext, server: Server, *names: str) -> dict[str, str]:

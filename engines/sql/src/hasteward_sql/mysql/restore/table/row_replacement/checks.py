@@ -26,8 +26,6 @@ def check_kind(server: Server, table: ReplacedTable) -> None:
         reason = f"its storage engine is {table.engine}"
     elif server.galera and not table.is_transactional:
         reason = f"Galera does not replicate {table.engine} tables"
-    elif table.schema.loading:
-        reason = "a restore has left its schema incomplete"
     else:
         return
     raise InvalidInput(
