@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
@@ -141,6 +142,24 @@ def test_a_backup_begins_again_if_the_lock_appears_after_the_repository_was_open
     assert "is saved and proven" in finish(backup)
 
 
+def test_files_whose_manifest_has_met_a_lock_are_not_proven_by_the_next_attempt(
+    machine: Machine, location: Path
+) -> None:
+    """A prune may have deleted their data in between."""
+    wrapper = machine.folder / "restic"
+    refuse_the_manifest_twice = f"""case "$*" in *type=manifest*)
+  until [ -n "$(ls {location}/snapshots)" ]; do sleep 0.1; done
+  {{ mkdir {machine.folder}/first || mkdir {machine.folder}/second; }} 2>/dev/null && exit 11
+esac
+exec """
+    wrapper.write_text(wrapper.read_text().replace("exec ", refuse_the_manifest_twice))
+
+    assert "the dump begins again" in machine.run("backup", "-c", "site")
+
+    listed = json.loads(machine.run("get", "backups", "--output=json", "--quiet"))["data"]["backups"]
+    assert sorted(backup["proven"] for backup in listed) == [False, True]
+
+
 def test_a_wait_runs_out_with_11_and_can_be_interrupted(
     machine: Machine, exclusive_lock: Path, location: Path
 ) -> None:
@@ -220,3 +239,29 @@ def test_a_prune_that_is_killed_between_its_steps_leaves_no_damage(machine: Mach
     assert "1 manifest without a backup" in machine.run("check")
     machine.run("prune", *ONLY_LAST)
     assert len([*location.glob("snapshots/*")]) == 3, "the backup, its manifest and the last check"
+
+
+def test_an_index_that_a_prune_is_rebuilding_is_no_damage(machine: Machine, location: Path) -> None:
+    machine.run("backup", "-c", "site")
+    (location / "hasteward-rebuilding-index").touch()
+    for index in location.glob("index/*"):
+        index.unlink()
+
+    assert "--rebuild-index" in machine.run("check", status=4)
+    assert len([*location.glob("snapshots/*")]) == 2, "nothing is recorded"
+
+
+def test_a_restore_test_without_its_lock_blames_no_backup_for_data_that_has_gone(
+    machine: Machine, exclusive_lock: Path, location: Path
+) -> None:
+    (machine.folder / "site/photo").write_bytes(os.urandom(100_000))
+    machine.run("backup", "-c", "site")
+    pack = max(location.glob("data/*/*"), key=lambda file: file.stat().st_size)
+    pack.chmod(0o600)
+    pack.write_bytes(bytes(pack.stat().st_size))
+
+    with in_place(exclusive_lock, location):
+        output = machine.run("verify", "-c", "site", "--retry-lock=1", status=11)
+
+    assert "perhaps because of a prune" in output
+    machine.run("verify", "-c", "site", status=22)
