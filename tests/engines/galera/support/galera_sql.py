@@ -219,10 +219,6 @@ class Database:
             (r"^SHOW GLOBAL STATUS LIKE '(Innodb_buffer_pool_pages_free)'", lambda found: [f"{found[1]}\t0"]),
             (r"information_schema\.(PROCESSLIST|EVENTS|KEY_COLUMN_USAGE)|VIEW_DEFINITION LIKE", lambda _: []),
             (r"@@datadir", lambda _: [_hex(self.datadir)]),
-            (
-                r"^SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'",
-                lambda _: [f"wsrep_cluster_state_uuid\t{HISTORY}"],
-            ),
             (rf"^SELECT 1 FROM {_TWO} LIMIT 1$", self._has_row),
             (
                 rf"^SELECT COUNT\(\*\) FROM \(SELECT 1 FROM {_TWO}",
@@ -245,7 +241,7 @@ class Database:
 
     def _look(self, pod: PodRef) -> list[str]:
         """A writable server without GTIDs, which replicates from nobody."""
-        variables = {"server_id": "1", "hostname": pod.name, "datadir": self.datadir}
+        variables = {"server_id": "1", "hostname": pod.name, "datadir": self.datadir, "socket": "/run/s"}
         variables |= dict.fromkeys(("gtid_current_pos", "gtid_binlog_state", "gtid_slave_pos"), "")
         lines = [f"@@{name}\t{_hex(value)}" for name, value in variables.items()]
         marked = [name for name, schema in self.schemas.items() if catalog.MARKER_TABLE in schema.own]

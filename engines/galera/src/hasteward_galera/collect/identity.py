@@ -16,10 +16,10 @@ from hasteward_galera.collect.login import require_password
 from hasteward_galera.resources import MARIADBS, ZERO, pod_of
 from hasteward_sql import mysql
 from hasteward_sql.mysql.collect.identity import holds_data
+from hasteward_sql.mysql.collect.look import read_look
 
 OBJECT = "mariadb-uid"
 HISTORY = "galera-uuid"
-_CLUSTER_UUID_SQL = "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'"
 
 
 def identify(context: EngineContext, cluster: ClusterRef) -> Identity:
@@ -52,8 +52,7 @@ def _identity_from(
 ) -> Identity:
     """Ask one member for Galera's cluster UUID and whether it holds data, and return the identity."""
     server = mysql.connect(context, pod_of(cluster, member), user="root", password=root_password)
-    status_row = server.plain(context, _CLUSTER_UUID_SQL).strip()
-    _variable, _, cluster_uuid = status_row.partition("\t")
+    cluster_uuid = read_look(context, server).galera_uuid
     identifiers = dict(object_identifiers)
     if cluster_uuid and cluster_uuid != ZERO:
         identifiers[HISTORY] = cluster_uuid

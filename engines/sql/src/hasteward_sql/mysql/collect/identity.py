@@ -5,9 +5,9 @@ from __future__ import annotations
 
 from hasteward import EngineContext, Identity, attempt, capture
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, SWAPPED, WAITING, is_ours, read_schemas
-from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
+from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.look import read_look
-from hasteward_sql.mysql.facts.look import SERVER_UUID
+from hasteward_sql.mysql.facts.look import DATA_DIRECTORY, HOST_NAME, MysqlLook
 from hasteward_sql.mysql.facts.quoting import batches, qualified
 
 ARIA = "aria-uuid"
@@ -21,23 +21,24 @@ _UUID_DIGITS = 32
 def read_identity(context: EngineContext, server: Server) -> Identity:
     """Return the UUID that identifies the server, its branch, and whether it holds user data."""
     look = read_look(context, server)
-    identifiers = look.identifiers if server.flavour is Flavour.MYSQL else read_identifiers(context, server)
+    identifiers = read_identifiers(context, server, look)
     has_data = attempt(f"the tables in {server.where}", lambda: holds_data(context, server))
     return Identity(identifiers, has_data, look.branch)
 
 
-def read_identifiers(context: EngineContext, server: Server) -> dict[str, str]:
+def read_identifiers(context: EngineContext, server: Server, look: MysqlLook | None = None) -> dict[str, str]:
     """Return the UUID that tells this server from others, keyed by its kind; {} if it cannot be read.
 
     MySQL has ``server_uuid``. MariaDB has none, so the UUID is read from the Aria control file in its data
     directory, which works only on the server's own machine.
     """
+    look = look or read_look(context, server)
     if server.flavour is Flavour.MYSQL:
-        return {SERVER_UUID: str(server.rows(context, f"SELECT {as_hex('@@server_uuid')}")[0][0])}
+        return dict(look.identifiers)
     if server.address and not server.address.socket:
         return {}  # a data directory beside the client programs may be that of another server
-    (row,) = server.rows(context, f"SELECT {', '.join(map(as_hex, ('@@datadir', '@@socket', '@@hostname')))}")
-    script_arguments = [value or "" for value in (*row, server.address.host)]
+    place = look.identifiers
+    script_arguments = [place[DATA_DIRECTORY], look.socket, place[HOST_NAME], server.address.host or ""]
     answer = capture(context, server.place, ["sh", "-c", _READ_ARIA_UUID, "sh", *script_arguments])
     digits = "".join(answer.stdout.decode("ascii", "replace").split())
     # The script prints nothing if the file is unreadable, or may belong to another server than the socket.

@@ -101,12 +101,13 @@ def read_look(context: EngineContext, server: Server) -> MysqlLook:
         source_ids=tuple(name for name in sources.ids if name not in {"", "0"}),
         gtids={name: values[name] for name in _GTIDS[server.flavour]},
         galera_uuid=values.get("wsrep_cluster_state_uuid", "") if server.galera else "",
+        socket=values["socket"],
     )
 
 
 def _look_sql(server: Server) -> str:
     """Return statements whose rows are a name and a value, followed by SHOW REPLICA STATUS."""
-    variables = (*_IDENTIFIERS[server.flavour].values(), *_GTIDS[server.flavour])
+    variables = ("socket", *_IDENTIFIERS[server.flavour].values(), *_GTIDS[server.flavour])
     settings = "'read_only', 'super_read_only', 'innodb_read_only', 'log_slave_updates'"
     readers = "FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'"
     markers = f"FROM information_schema.TABLES WHERE TABLE_NAME = '{MARKER_TABLE}'"

@@ -37,3 +37,5 @@ class MysqlLook(ServerLook):
     gtids: Mapping[str, str] = field(default_factory=dict)
     #: the UUID that the members of a Galera cluster share
     galera_uuid: str = ""
+    #: the path of the server's socket, on its own machine
+    socket: str = ""
