@@ -59,6 +59,11 @@ def test_the_plan_of_an_object_offers_no_command(cli: Cli) -> None:
     assert plan_of(cli, "--object", "refresh/4f2a")["notes"] == plan_of(cli)["notes"][:-1]
 
 
+def test_an_empty_owner_is_not_taken_for_none(cli: Cli, asked: list[RestoreOptions]) -> None:
+    assert cli(*RESTORE, "--owner", "", "--yes").code == ExitCode.INVALID
+    assert asked == []
+
+
 def test_an_engine_without_owners_refuses_the_flag(cli: Cli) -> None:
     refusal = cli(*RESTORE, "--owner", "app")
 

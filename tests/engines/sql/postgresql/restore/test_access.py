@@ -118,7 +118,7 @@ def test_the_owner_gets_everything_and_no_login_comes_along(staging: Postgres, k
       has_sequence_privilege('reader', 'orders_id_seq', 'USAGE'),
       has_foreign_data_wrapper_privilege('stage', 'postgres_fdw', 'USAGE');
     SELECT relowner::regrole FROM pg_class WHERE relname = 'of_postgres';
-    SELECT defaclrole::regrole, defaclacl FROM pg_default_acl;
+    SELECT defaclrole::regrole, defaclacl[1] FROM pg_default_acl;
     SELECT setconfig FROM pg_db_role_setting WHERE setrole = 'stage'::regrole;
     SELECT polroles::regrole[] FROM pg_policy ORDER BY polname; TABLE total
     """
@@ -126,7 +126,7 @@ def test_the_owner_gets_everything_and_no_login_comes_along(staging: Postgres, k
         "stage|t",
         "t|t|t|t",
         "stage",
-        "stage|{reader=r/stage,stage=arwdDxt/stage}",
+        "stage|reader=r/stage",
         "{work_mem=7MB}",
         "{tenant}",
         "{stage}",

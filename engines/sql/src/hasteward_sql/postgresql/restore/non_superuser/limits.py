@@ -211,8 +211,9 @@ def _check_roles(abilities: _Abilities, absent: set[str], needed: set[str], *, f
     """
     missed = sorted(absent & needed)
     if missed and not force:
+        alternative = "give the data to an existing role with --owner ROLE, leave them out with --force"
         raise _missing_attribute(
-            abilities, "CREATEROLE", f"the roles {some(missed)} are missing", "leave them out with --force"
+            abilities, "CREATEROLE", f"the roles {some(missed)} are missing", alternative
         )
     names = some([*missed, *sorted(absent - needed)])
     return f"{abilities.user} lacks CREATEROLE, so these roles and their privileges are left out: {names}"
@@ -286,7 +287,7 @@ def _check_owners(abilities: _Abilities, foreign: Collection[str], *, strict: bo
         raise Refused(
             text,
             hint=f"GRANT {', '.join(map(identifier, grantable))} TO {identifier(abilities.user)} first;"
-            " or --force",
+            " or name another owner with --owner ROLE; or --force",
             code="restore.not_owner",
         )
     return [text]
