@@ -11,7 +11,6 @@ import zlib
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from graphlib import CycleError, TopologicalSorter
-from heapq import nsmallest
 from typing import TypeVar
 
 _Table = TypeVar("_Table", str, tuple[str, str])
@@ -89,4 +88,4 @@ def referenced_tables(foreign_keys: Iterable[tuple[_Table, _Table]]) -> list[_Ta
 
 
 def _smallest(checksums: Iterable[int]) -> tuple[int, ...]:
-    return tuple(nsmallest(_SAMPLE_SIZE, set(checksums)))
+    return tuple(sorted(set(checksums))[:_SAMPLE_SIZE])

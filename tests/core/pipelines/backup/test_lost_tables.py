@@ -15,7 +15,7 @@ from hasteward.cli.render.gaps import gap_advice
 from hasteward.domain.backups.history import open_gaps
 from hasteward.domain.snapshots.manifest import MAX_BYTES
 from hasteward.pipelines.backup.run import BackupResult
-from hasteward.pipelines.snapshots.manifests import encode_manifest, read_manifest
+from hasteward.pipelines.snapshots.manifests import encode_within_limit, read_manifest
 from hasteward.scheduling.attention import attention_reasons
 from hasteward.scheduling.evidence import Gaps
 
@@ -317,20 +317,20 @@ def test_the_gap_of_an_earlier_release_gets_its_names_and_closes(site: Site, has
 @pytest.mark.no_cover
 def test_a_manifest_of_100000_tables_can_be_read_back_and_shows_their_losses(site: Site) -> None:
     def name(number: int) -> str:
-        return f"tenant_{number:06}.{'long_' * 25}name"
+        return f"tenant_{number:06}.{'long_' * 35}name"
 
     tables = site.server.tables["main"] = {
         name(number): range(number, number + 1) for number in range(100_000)
     }
     tables[name(7)] = range(200_000, 200_030)
-    good = site.night().snapshot
+    first = site.night()
     manifest = read_manifest(site.store, site.entries()[0])
     del tables[name(7)]
 
-    assert len(encode_manifest(replace(manifest, configuration={"file": "x" * 100_000}))) <= MAX_BYTES
+    assert len(site.store.files[first.manifest]) <= MAX_BYTES
     assert len(manifest.catalog["databases"]["main"]["rows"]) == 50_000
     assert [loss.name for loss in site.night().losses] == [name(7)]
-    assert good in site.prune()
+    assert first.snapshot in site.prune()
 
 
 def test_a_dropped_database_stands_for_its_tables_and_is_not_back_without_them(
@@ -409,3 +409,11 @@ def test_a_history_that_cannot_be_read_is_built_again(site: Site, tables: dict[s
     document = json.loads(site.store.files[last.manifest]) | {"history": {"peaks": [["later form"]]}}
     site.store.files[last.manifest] = json.dumps(document).encode()
     assert site.night().gaps == last.gaps
+
+
+def test_a_manifest_that_is_too_large_loses_its_smallest_tables(site: Site, tables: dict[str, range]) -> None:
+    site.night()
+    manifest = read_manifest(site.store, site.entries()[0])
+    huge = replace(manifest, member="x" * MAX_BYTES, history={"arrivals": [["main", "t", 0]]})
+    document = json.loads(encode_within_limit(huge))
+    assert (document["catalog"]["databases"]["main"]["rows"], document["history"]) == ({}, {"arrivals": []})

@@ -27,7 +27,7 @@ from hasteward.domain.snapshots.order import IN_ORDER, follows_tag
 from hasteward.domain.snapshots.tags import TREE_PROOF, selection_of, selection_tag
 from hasteward.domain.units import some_of
 from hasteward.pipelines.backup.gaps import BackupComparison, Baseline
-from hasteward.pipelines.snapshots.manifests import encode_manifest, fitting_manifest
+from hasteward.pipelines.snapshots.manifests import encode_within_limit, without_configuration
 from hasteward.ports.context import DumpProof, EngineContext
 from hasteward.ports.repository import Repository, Saved, SaveStream
 from hasteward.ports.tree import DAMAGED_PARENT, TreeRepository, Walk
@@ -312,14 +312,15 @@ class SnapshotSink:
             self._context.reporter.emit(Warned("backup.clock", text))
 
     def _save_manifest(self, manifest: Manifest) -> Saved:
-        """Commit the manifest snapshot, and cache the manifest for the size check of the next backup."""
-        manifest = fitting_manifest(replace(manifest, history=self.comparison.history))
+        """Commit the manifest snapshot, and cache the manifest for the comparison of the next backup."""
+        manifest = replace(manifest, history=self.comparison.history, configuration=self.configuration)
+        encoded = encode_within_limit(manifest)
         stream = self._open_manifest()
-        stream.write(encode_manifest(replace(manifest, configuration=self.configuration)))
+        stream.write(encoded)
         stream.end()
         saved = stream.commit()
         if self._cache:
-            self._cache.put(saved.snapshot_id, encode_manifest(manifest))
+            self._cache.put(saved.snapshot_id, without_configuration(encoded))
         return saved
 
 

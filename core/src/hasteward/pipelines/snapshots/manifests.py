@@ -20,8 +20,6 @@ if TYPE_CHECKING:
 
 #: the numbers of tables, and of rows in each list of the history, that are tried if a manifest is too large
 _SMALLER_COUNTS = (100_000, 50_000, 20_000, 5000, 1000, 0)
-#: the room that a manifest leaves for the host's configuration
-_CONFIGURATION_BYTES = 1024 * 1024
 
 
 class ManifestCache(Protocol):
@@ -86,15 +84,24 @@ def _fields_of(value: Any) -> dict[str, Any]:
     return {field.name: getattr(value, field.name) for field in fields(value)}
 
 
-def fitting_manifest(manifest: Manifest) -> Manifest:
-    """Return the manifest, without the sizes of its smallest parts if it could not be read back with them."""
+def encode_within_limit(manifest: Manifest) -> bytes:
+    """Return the manifest as JSON. If that is too large, leave out the sizes of its smallest parts."""
     fitting = with_largest_entries(manifest)
+    encoded = encode_manifest(fitting)
     for count in _SMALLER_COUNTS:
-        if len(encode_manifest(fitting)) <= MAX_BYTES - _CONFIGURATION_BYTES:
+        if len(encoded) <= MAX_BYTES:
             break
         history = fitting.history and {name: rows[:count] for name, rows in fitting.history.items()}
         fitting = replace(with_largest_tables(fitting, count), history=history)
-    return fitting
+        encoded = encode_manifest(fitting)
+    return encoded
+
+
+def without_configuration(encoded: bytes) -> bytes:
+    """Return an encoded manifest without the host's configuration, for a cache."""
+    document = json.loads(encoded)
+    document.pop("configuration", None)
+    return json.dumps(document).encode()
 
 
 @functools.cache
