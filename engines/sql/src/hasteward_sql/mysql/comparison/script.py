@@ -16,13 +16,13 @@ from hasteward_sql.mysql.comparison.checks import (
     is_absent,
 )
 from hasteward_sql.mysql.comparison.definition import DumpedTable
+from hasteward_sql.mysql.comparison.sequences import fed_sequences
 from hasteward_sql.mysql.comparison.server_checks import check_server
 from hasteward_sql.mysql.comparison.staging import StagedRows
 from hasteward_sql.mysql.comparison.steps import LENIENT_MODE, STRICT_MODE, UTC, StepChain, comment, saved
 from hasteward_sql.mysql.comparison.values import text_sql
 from hasteward_sql.mysql.facts.look import MysqlLook
-from hasteward_sql.mysql.facts.quoting import identifier, qualified
-from hasteward_sql.mysql.restore.counters.number_feeds import NumberFeed, NumberForm
+from hasteward_sql.mysql.facts.quoting import identifier
 
 #: Unlike SET NAMES, this also tells the client, which must know where a string ends.
 _CHARSET = "/*!\\C utf8mb4 */;\nSET NAMES utf8mb4;\n"
@@ -132,6 +132,10 @@ def _applying(steps: StepChain, staged: Sequence[StagedRows]) -> Iterator[str]:
     yield "\n" + comment("Check the live rows. A step acts only if all earlier steps have succeeded.")
     for rows in staged:
         yield from checks_before(steps, rows)
+    sequences = fed_sequences(staged)
+    for sequence in sequences:
+        yield "\n" + comment(f"Find out whether sequence {sequence.name} must be raised.")
+        yield from sequence.check(steps)
     yield "\n" + comment("Put the rows back.")
     yield from _writes(steps, staged)
     yield "\n" + comment("Where triggers have changed reviewed values, write them once more, and compare.")
@@ -142,9 +146,9 @@ def _applying(steps: StepChain, staged: Sequence[StagedRows]) -> Iterator[str]:
     for rows in staged:
         yield from check_stored(steps, rows)
     for rows in staged:
-        for feed in rows.table.feeds:
-            yield from _advance_sequence(steps, rows, feed)
         yield _add_to_summary(steps, rows)
+    for sequence in sequences:
+        yield from sequence.advance(steps)
     yield "\n" + comment("Commit if every step has succeeded. Otherwise roll back, and fail with the reason.")
     yield steps.commit()
 
@@ -269,33 +273,6 @@ def _update(steps: StepChain, rows: StagedRows, condition: str = "") -> str:
     assignments = ", ".join(f"live.{identifier(name)} = {value}" for name, value in values.items())
     statement = f"UPDATE {rows.joined()}\n  SET {assignments}\n  WHERE {steps.is_reached}{condition}"
     return steps.run(statement, f"table {rows.table.name}: a row could not be updated")
-
-
-def _advance_sequence(steps: StepChain, rows: StagedRows, feed: NumberFeed) -> Iterator[str]:
-    """Yield steps that advance a sequence past the restored numbers, so that none is given out twice.
-
-    SETVAL never lowers a sequence, and takes only a literal. AUTO_INCREMENT advances by itself. `feed` names
-    the sequence (`origin`) and the column that gets its numbers (`holder`).
-    """
-    staged_columns = {live.lower(): staged for live, staged in rows.written.items()}
-    if feed.form is NumberForm.COMPUTED or feed.holder.column not in staged_columns:
-        return
-    schema, name = feed.origin.table
-    sequence = identifier(name) if schema == rows.table.schema else qualified(schema, name)
-    digits = "[0-9]+$" if feed.form is NumberForm.SUFFIX else "^-?[0-9]+"
-    value = f"REGEXP_SUBSTR(staged.{identifier(staged_columns[feed.holder.column])}, '{digits}')"
-    numbers = f"SELECT CAST(NULLIF({value}, '') AS DECIMAL(65)) AS number FROM {rows.name} AS staged"
-    furthest = "IF(MIN(increment) < 0, MIN(number), MAX(number))"
-    # Numbers between its steps belong to somebody else, such as the other one of two primaries.
-    query = (
-        f"SELECT IFNULL(CONCAT({text_sql(f'DO SETVAL({sequence}, ')}, {furthest}, ')'), 'DO 0')\n"
-        f"  INTO @hasteward_advance FROM ({numbers}) AS numbers, {sequence} AS counter\n"
-        f"  WHERE {steps.is_reached} AND number BETWEEN minimum_value AND maximum_value\n"
-        "  AND NOT ABS(MOD(number - next_not_cached_value, GREATEST(ABS(increment), 1)))"
-    )
-    failure = f"table {rows.table.name}: sequence {name} could not be advanced"
-    yield steps.run(query, failure)
-    yield steps.run(f"EXECUTE IMMEDIATE IF({steps.is_reached}, @hasteward_advance, 'DO 0')", failure)
 
 
 def _add_to_summary(steps: StepChain, rows: StagedRows) -> str:

@@ -104,8 +104,9 @@ def restore(
             target = replace(target, accounts=tuple(name for name in target.accounts if name not in existing))
         target = replace(target, items=with_barriers(locked_context, server, source, target.items))
         recorder = Recorder(locked_context, server, survey, restored)
-        counters = CounterRaiser(locked_context, server)
+        counters = CounterRaiser(locked_context, server, is_one_moment=_has_exact_counters(source))
         outcome = _Restore(locked_context, server, source, options, target, recorder, counters).run(group)
+        counters.remember(item.names.old for item in target.items)
     for doubt in doubts:
         context.reporter.emit(Warned("recovery.doubt", doubt))
     for text in move.notes(target.accounts):
@@ -113,6 +114,11 @@ def restore(
     checks += [*outcome.checks, *counters.raised]
     skipped = (*skipped_objects(doubted_tables, options), *omissions.skipped)
     return replace(outcome, checks=tuple(checks), skipped=skipped)
+
+
+def _has_exact_counters(source: RestoreSource) -> bool:
+    """Return whether the snapshot's sequences have had every advance, unlike in a recovery or Galera."""
+    return "recovered" not in source.manifest.catalog and not catalog_of(source.manifest).get("galera")
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,13 +257,16 @@ class _Restore:
     def _raise_counters(self, loading: LoadState) -> None:
         """Raise the loaded AUTO_INCREMENT values and sequences, so that no number is given out twice."""
         items = self.target.items
-        if items[0].replaces_rows:  # the live table keeps its own counters
+        if items[0].replaces_rows:  # raised once the rows are replaced
             return
         if self.options.table:
             loaded, name = self._table_names()
-            self.counters.for_table(items[0].names, loaded, name, items[0].belongings or TableAttachments())
+            lags = self.counters.behind_table(
+                items[0].names, loaded, name, items[0].belongings or TableAttachments()
+            )
         else:
-            self.counters.for_schemas([item.names for item in items], loading.definitions)
+            lags = self.counters.behind_schemas([item.names for item in items], loading.definitions)
+        self.counters.raise_all(lags)
 
     def _table_names(self) -> tuple[str, str]:
         """Return the names of the one restored table: as it is loaded, and as it will be live."""
@@ -288,12 +297,13 @@ class _Restore:
         (item,) = self.target.items
         names = item.names
         _, name = self._table_names()
+        lags = self.counters.behind_rows((names.live, name), names.new)
         self._record_change()
         replace_rows(
             context, server, (names.live, name), source=names.new, old=names.old, rows=self._marker_rows
         )
         context.reporter.emit(StepDone("restore", f"the rows of {names.live}.{name} are replaced"))
-        self.counters.for_live_tables({(names.live, name)})
+        self.counters.raise_all(lags)
         is_kept = self.options.keep_old or not self._drop_old(item, read_schemas(context, server, names.old))
         kept = (names.old,) if is_kept else ()
         record_baselines(context, server, kept)

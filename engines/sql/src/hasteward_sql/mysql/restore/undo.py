@@ -34,7 +34,8 @@ from hasteward_sql.mysql.collect.lock import locked, require_idle
 from hasteward_sql.mysql.collect.marks import KeptSchema, interrupted_run, kept_name
 from hasteward_sql.mysql.dump.dump_program import check_ignored
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite
-from hasteward_sql.mysql.restore.counters.raiser import CounterRaiser
+from hasteward_sql.mysql.restore.counters import forecast
+from hasteward_sql.mysql.restore.counters.raiser import CounterRaiser, recorded_moves
 from hasteward_sql.mysql.restore.kept_usage import record_baselines
 from hasteward_sql.mysql.restore.preflight.non_superuser import check_swap
 from hasteward_sql.mysql.restore.preflight.plan import loading_name
@@ -108,6 +109,7 @@ def undo_restore(
     notes = [] if run_to_undo == died_in_swap else _check_complete(survey, chosen, named=bool(run))
     if chosen:
         notes += _check_server(context, server, survey, chosen)
+        notes += forecast.undo_notes(context, server, survey, chosen)
     plan = _plan(context, server, survey, chosen)
     location = f" in {server.where}" if server.address else ""
     title = f"undo the restore of run {run_to_undo} in {cluster}{location}"
@@ -290,18 +292,23 @@ def _put_back(
     announce = partial(recorder.swapped, undo=True)
     swaps = [names for kept, names in chosen.items() if not kept.table]
     pending_views: dict[str, bytes] = {}
+    counters = CounterRaiser(context, server)
+    replaces_rows = any(kept.only_rows for kept in chosen)
     try:
         with recorder.attempt():
+            lags = counters.behind_kept(chosen)
+            if not replaces_rows:
+                counters.raise_all(lags)
             if swaps:
-                counters = CounterRaiser(context, server)
-                counters.for_schemas([names for names in swaps if names.new], {})
                 pending_views = swap(context, server, swaps, announce=announce, rows={"undo": "1", "of": run})
                 counters.after_swap()
             for kept, names in chosen.items():
                 if kept.table:
                     _put_table_back(context, server, kept, names, survey, announce=announce)
+            if replaces_rows:
+                counters.raise_all(lags)
     except HastewardError as error:
-        if any(kept.only_rows for kept in chosen):
+        if replaces_rows:
             raise  # This error already describes the state of the table.
         raise RunFailed(
             f"{error.message}; schema {', '.join(kept.live for kept in chosen)} is not restored",
@@ -310,6 +317,8 @@ def _put_back(
         ) from error
     finish_swaps(context, server, swaps, pending_views)
     recorder.undone(run)
+    counters.set_back(recorded_moves(survey.marks.get(kept.name, {}) for kept in chosen))
+    counters.remember(names.old for names in chosen.values())
     undone = []
     for kept in chosen:
         message = _describe_result(survey, kept)
@@ -319,7 +328,7 @@ def _put_back(
     newly_kept = (
         names.old for kept, names in chosen.items() if kept.made or kept.only_rows or not kept.table
     )
-    return PutBack(run, tuple(undone), tuple(newly_kept))
+    return PutBack(run, (*undone, *counters.raised), tuple(newly_kept))
 
 
 def _describe_result(survey: Survey, kept: KeptSchema) -> str:
@@ -348,7 +357,6 @@ def _put_table_back(
         rows = {"undo": "1", "of": kept.run}
         replace_rows(context, server, table, source=kept.name, old=names.old, rows=rows)
         announce()  # only now, or an undo that was killed before its change would count as done
-        CounterRaiser(context, server).for_live_tables({table})
         return
     announce()
     if kept.live not in survey.schemas:

@@ -3,7 +3,6 @@ DO $apply$
 DECLARE
     strike CONSTANT text := 'Remove the line of that row from the file, or compare again.';
     step record;
-    counter record;
     child record;
     skipped record;
     skip_hint text;
@@ -13,11 +12,11 @@ DECLARE
     subject text;
     row_key text;
     total bigint;
-    furthest numeric;
     differing text[];
     assignments text;
     is_rewritten boolean := false;
-    report text[] := '{}';
+    report text[] := array(SELECT 'sequence ' || note
+        FROM unnest(string_to_array(rtrim(current_setting('hasteward.sequences'), '+'), E'\n')) AS note WHERE note <> '');
     error_table text;
     error_detail text;
     error_hint text;
@@ -56,40 +55,6 @@ BEGIN
         IF row_key IS NOT NULL THEN
             RAISE 'a row has changed since the comparison' USING HINT = strike
                 || ' With hasteward.check_whole_rows = off at the top, only the columns to put back are checked.';
-        END IF;
-    END LOOP;
-
-    -- Advance sequences past the values that come back. This is done first, so that nobody takes one meanwhile.
-    FOR counter IN
-        SELECT plan.name AS table_name, plan.staged, fields.staged AS field, seqrelid::regclass AS name,
-            seqincrement AS increment, sign(seqincrement::numeric) AS direction, seqmin, seqmax
-        FROM pg_temp.hasteward_plan AS plan
-        JOIN pg_temp.hasteward_fields AS fields USING (number)
-        JOIN pg_attribute AS stage ON stage.attrelid = to_regclass('pg_temp.hasteward_step_' || number)
-            AND stage.attnum = place AND stage.atttypid = ANY ('{int2, int4, int8, numeric}'::regtype[])
-        JOIN pg_attribute AS target ON target.attrelid = relation AND target.attname = fields.name
-        LEFT JOIN pg_attrdef ON adrelid = relation AND adnum = target.attnum
-        JOIN pg_sequence ON seqrelid = CASE
-            WHEN adbin IS NULL THEN pg_get_serial_sequence(plan.name, fields.name)::regclass::oid
-            WHEN pg_get_expr(adbin, adrelid) ~ '^\(?nextval\(''.*''::regclass\)(\)::\w+)?$' THEN (
-                SELECT min(refobjid) FROM pg_depend WHERE classid = 'pg_attrdef'::regclass
-                    AND objid = pg_attrdef.oid AND refclassid = 'pg_class'::regclass AND refobjid <> relation)
-            END
-        WHERE is_written ORDER BY number, place
-    LOOP
-        subject := counter.table_name;
-        EXECUTE format('SELECT max(%1$s * $1) * $1 FROM %2$s WHERE %1$s BETWEEN $2 AND $3', counter.field, counter.staged)
-            INTO furthest USING counter.direction, counter.seqmin, counter.seqmax;
-        CONTINUE WHEN furthest IS NULL OR (furthest - pg_sequence_last_value(counter.name)) * counter.direction <= 0;
-        IF (SELECT pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = counter.name) THEN
-            -- This keeps the increment. It makes nextval wait, and setval a part of the transaction.
-            EXECUTE format('ALTER SEQUENCE %s INCREMENT BY %s', counter.name, counter.increment);
-        END IF;
-        EXECUTE format('SELECT setval($1, (last_value + div($2 - last_value, $3) * $3)::bigint) FROM %s'
-            ' WHERE ($2 - last_value) * $3 >= 0', counter.name)
-            INTO total USING counter.name, furthest, counter.increment;
-        IF total IS NOT NULL THEN
-            report := report || format('sequence %s: advanced to %s', counter.name, total);
         END IF;
     END LOOP;
 

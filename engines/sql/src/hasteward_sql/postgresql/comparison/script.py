@@ -15,6 +15,7 @@ from importlib.resources import files
 from hasteward import ServerLook
 from hasteward_sql.comparison.dialect import Script, TableScript, UpdateGroup
 from hasteward_sql.comparison.tables import NULL
+from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.comparison.server_checks import check_server
 from hasteward_sql.postgresql.comparison.values import unescaped
 from hasteward_sql.postgresql.facts.encoding import codec_of, decoded
@@ -161,6 +162,7 @@ def write_script(script: Script, encoding: str, compared: ServerLook | None = No
     for step in steps:
         yield _heading(step)
         yield from _staging_inserts(step, _row_lines(step, literals))
+    yield sequences.for_staged_rows()
     yield _read_sql_file("apply.sql")
 
 

@@ -7,8 +7,9 @@ Tables have the names that they will have once the restore is live. `Arrivals` k
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 
 from hasteward import EngineContext
 from hasteward_sql.mysql.collect.catalog import Schema, is_ours, not_system_schema
@@ -18,14 +19,17 @@ from hasteward_sql.mysql.collect.parked_tables import TableName
 from hasteward_sql.mysql.facts.quoting import batches, qualified, text_literal
 from hasteward_sql.mysql.restore.counters.number_feeds import (
     NumberFeed,
+    NumberForm,
     NumberPlace,
     by_origin,
+    feeds_of_columns,
     feeds_of_default,
     feeds_of_key,
     feeds_of_programs,
     feeds_of_trigger,
     reached_from,
 )
+from hasteward_sql.mysql.restore.counters.rule import ColumnKey, Holder, known_state, narrowest_key
 
 _BITS = {"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32}
 _SEQUENCE_COLUMNS = "next_not_cached_value, minimum_value, maximum_value, increment, cache_size, cycle_option"
@@ -44,6 +48,15 @@ class Arrivals:
     replaced: set[str] = field(default_factory=set)
     #: the feeds of the triggers and foreign keys that are not created yet
     feeds: list[NumberFeed] = field(default_factory=list)
+    #: where the rows wait that replace the rows of a live table, by that table's name
+    rows: dict[TableName, TableName] = field(default_factory=dict)
+    #: Whether the arriving counters are exactly as they were beside the arriving rows. They are not after a
+    #: recovery or in Galera, because neither the binary log nor replication has every advance of a sequence.
+    is_one_moment: bool = True
+
+    def brings_rows(self, table: TableName) -> bool:
+        """Return whether the restore gives the table its rows."""
+        return table in self.tables or table in self.rows
 
     def add_schema(self, live: str, waiting: str, marks: Mapping[str, bytes]) -> None:
         """Record that the tables of the schema `waiting` will replace the tables of `live`.
@@ -86,7 +99,19 @@ class NumberCounter:
     cycles: bool = False
 
     def __str__(self) -> str:
-        return f"AUTO_INCREMENT of {self.place}" if self.place.column else f"sequence {self.place}"
+        return counter_name(self.place)
+
+    @property
+    def state(self) -> str:
+        """The counter in the form that the rule takes."""
+        return known_state(
+            upcoming=self.upcoming, final=self.last, step=self.step, cached=self.cached, cycles=self.cycles
+        )
+
+
+def counter_name(place: NumberPlace) -> str:
+    """Return how messages name the AUTO_INCREMENT of a column, or a sequence."""
+    return f"AUTO_INCREMENT of {place}" if place.column else f"sequence {place}"
 
 
 class CounterCatalog:
@@ -107,27 +132,107 @@ class CounterCatalog:
         A feed says that a column gets its numbers from a counter or from another column: by a default, a
         foreign key or a trigger. Each counter comes with the feeds that it must be compared with.
         """
-        auto_increment_limits, default_feeds = self._read_numbered_columns()
+        feeds_by_counter = {}
+        for counter, reached in self.reached.items():
+            affected = [feed for feed in reached if self.is_affected(feed)]
+            if counter.column and counter.table in self._restore.rows:
+                affected.insert(0, NumberFeed(counter, counter))
+            if affected and not counter.column:
+                # The other columns of a sequence show whether the application restarts it.
+                affected += [feed for feed in reached if not feed.copied and feed not in affected]
+            if affected:
+                feeds_by_counter[counter] = affected
+        return self._read_positions(feeds_by_counter)
+
+    def counters_at(self, places: Collection[NumberPlace]) -> list[NumberCounter]:
+        """Return those of these counters that exist, each with all columns that hold its numbers."""
+        feeds_by_counter = {}
+        for place in places:
+            if place in self.reached:
+                own_column = [NumberFeed(place, place)] if place.column else []
+                feeds_by_counter[place] = own_column + self.reached[place]
+        return self._read_positions(feeds_by_counter)
+
+    def has_table(self, table: TableName) -> bool:
+        """Return whether the server will have this table after the restore."""
+        return table in self._current_names
+
+    def holders(self, counter: NumberCounter) -> list[Holder]:
+        """Describe the columns of `counter` for the rule. A column that is computed from it is left out."""
+        restore = self._restore
+        counter_arrives = counter.place.table in restore.tables
+        holders = []
+        for feed in counter.feeds:
+            if feed.form is NumberForm.COMPUTED:
+                continue
+            table = feed.holder.table
+            current = qualified(*self._current_names[table])
+            after = qualified(*restore.rows[table]) if table in restore.rows else current
+            if counter_arrives:
+                has_lived_together = table in restore.tables and restore.is_one_moment
+            else:
+                has_lived_together = table not in restore.tables
+            holders.append(
+                Holder(
+                    feed,
+                    self._key_of(feed),
+                    after,
+                    before=current if has_lived_together else "",
+                    arriving=after if self.is_affected(feed) else "",
+                )
+            )
+        return holders
+
+    @cached_property
+    def reached(self) -> dict[NumberPlace, list[NumberFeed]]:
+        """Each counter of the server, with a link (feed) to each existing column that holds its numbers."""
+        auto_increment_limits, default_feeds = self._numbered_columns
         sequences = [
             NumberPlace(name)
             for name, (schema, table) in self._current_names.items()
             if table in self._restore.schemas[schema].sequences
         ]
         if not auto_increment_limits and not sequences:
-            return []
-        feeds = [*self._restore.feeds, *default_feeds, *self._key_feeds(), *self._trigger_feeds()]
+            return {}
+        feeds = [*self._restore.feeds, *default_feeds, *self.key_feeds, *self._trigger_feeds()]
         feeds_by_origin = by_origin(map(self._with_live_names, feeds))
-        feeds_by_counter = {}
+        reached = {}
         for counter in (*auto_increment_limits, *sequences):
-            affected = [feed for feed in reached_from(counter, feeds_by_origin) if self._is_affected(feed)]
-            if affected:
-                feeds_by_counter[counter] = [self._with_column_name(feed) for feed in affected]
-        return [
-            *self._auto_increments(feeds_by_counter, auto_increment_limits),
-            *self._sequences(feeds_by_counter),
-        ]
+            all_feeds = reached_from(counter, feeds_by_origin)
+            reached[counter] = [feed for feed in all_feeds if feed.holder.table in self._current_names]
+        return reached
 
-    def _read_numbered_columns(self) -> tuple[dict[NumberPlace, int], list[NumberFeed]]:
+    def _read_positions(self, fed: Mapping[NumberPlace, Sequence[NumberFeed]]) -> list[NumberCounter]:
+        """Read the next value of each counter in `fed`, which maps counters to their feeds."""
+        named = {place: list(map(self._with_column_name, feeds)) for place, feeds in fed.items()}
+        limits, _ = self._numbered_columns
+        return [*self._auto_increments(named, limits), *self._sequences(named)]
+
+    def _key_of(self, feed: NumberFeed) -> ColumnKey | None:
+        """Return the key that tells the series of a column's numbers.
+
+        No application restarts an AUTO_INCREMENT, and a column that a trigger copies into repeats numbers
+        anyway. So all their numbers count.
+        """
+        if feed.origin.column or feed.copied:
+            return ColumnKey()
+        if feed.siblings is not None:
+            return ColumnKey(feed.siblings)
+        return narrowest_key(feed.holder.column, self._unique_keys.get(feed.holder.table, {}).values())
+
+    @cached_property
+    def _unique_keys(self) -> dict[TableName, dict[str, list[str]]]:
+        """The columns of each unique key, by table and key name."""
+        keys: dict[TableName, dict[str, list[str]]] = {}
+        condition = "NON_UNIQUE = 0 ORDER BY SEQ_IN_INDEX"
+        for table, (key, column) in self._catalog_rows(
+            "STATISTICS", ("INDEX_NAME", "COLUMN_NAME"), condition
+        ):
+            keys.setdefault(table, {}).setdefault(key, []).append(column)
+        return keys
+
+    @cached_property
+    def _numbered_columns(self) -> tuple[dict[NumberPlace, int], list[NumberFeed]]:
         """Read the columns that get their numbers from a counter.
 
         Return the largest value that each AUTO_INCREMENT column's type can hold, and a feed (a link from
@@ -148,16 +253,13 @@ class CounterCatalog:
                 feeds += feeds_of_default(column, default)
         return limits, feeds
 
-    def _is_affected(self, feed: NumberFeed) -> bool:
+    def is_affected(self, feed: NumberFeed) -> bool:
         """Return whether the restore could leave a counter behind the numbers in a column that it fills.
 
-        That can happen if the counter (`feed.origin`) or the column (`feed.holder`) is restored, and the
-        column still exists afterwards.
+        That can happen if the counter (`feed.origin`) or the column (`feed.holder`) is restored.
         """
-        if feed.holder.table not in self._current_names:
-            return False
         counter_is_restored = feed.origin.table in self._restore.tables
-        column_is_restored = feed.holder.table in self._restore.tables
+        column_is_restored = self._restore.brings_rows(feed.holder.table)
         if feed.copied:
             # A trigger copies these numbers, as into an audit table, which may hold the ids of many tables.
             # So the column counts only if it stays live while the counter goes back to the backup.
@@ -186,18 +288,24 @@ class CounterCatalog:
             if name := self._live_names.get((str(schema), str(table))):
                 yield name, [value or "" for value in values]
 
-    def _key_feeds(self) -> Iterator[NumberFeed]:
-        """Yield a link (`NumberFeed`) from each referenced column to the foreign key column that uses it.
+    @cached_property
+    def key_feeds(self) -> list[NumberFeed]:
+        """A link (`NumberFeed`) from each referenced column to the foreign key column that uses it.
 
         Child rows hold the parent's ids, so the parent's counter must not give these out again.
         """
         parents = ("REFERENCED_TABLE_SCHEMA", "REFERENCED_TABLE_NAME", "REFERENCED_COLUMN_NAME")
-        rows = self._catalog_rows(
-            "KEY_COLUMN_USAGE", ("COLUMN_NAME", *parents), "REFERENCED_TABLE_NAME IS NOT NULL"
-        )
-        for table, (column, schema, parent, referenced) in rows:
-            origin = NumberPlace((schema, parent), referenced.lower())
-            yield NumberFeed(origin, NumberPlace(table, column.lower()))
+        condition = "REFERENCED_TABLE_NAME IS NOT NULL ORDER BY ORDINAL_POSITION"
+        rows = self._catalog_rows("KEY_COLUMN_USAGE", ("CONSTRAINT_NAME", "COLUMN_NAME", *parents), condition)
+        keys: dict[tuple[TableName, str], tuple[list[NumberPlace], list[NumberPlace]]] = {}
+        for table, (key, column, schema, parent, parent_column) in rows:
+            own, referenced = keys.setdefault((table, key), ([], []))
+            own.append(NumberPlace(table, column.lower()))
+            referenced.append(NumberPlace((schema, parent), parent_column.lower()))
+        feeds: list[NumberFeed] = []
+        for own, referenced in keys.values():
+            feeds += feeds_of_columns(own, referenced)
+        return feeds
 
     def _trigger_feeds(self) -> Iterator[NumberFeed]:
         """Find the columns that the server's triggers fill from a sequence, as in ``NEW.id = NEXTVAL(s)``.

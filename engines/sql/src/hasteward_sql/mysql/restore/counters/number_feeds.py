@@ -55,12 +55,16 @@ class NumberPlace:
 
 @dataclass(frozen=True, slots=True)
 class NumberFeed:
-    """The column `holder` gets its numbers from `origin`. `copied` means by a trigger from another column."""
+    """The column `holder` gets its numbers from `origin`. `copied` means by a trigger from another column.
+
+    If `holder` gets them through a foreign key, `siblings` are the other columns of that key.
+    """
 
     origin: NumberPlace
     holder: NumberPlace
     form: NumberForm = NumberForm.PLAIN
     copied: bool = False
+    siblings: tuple[str, ...] | None = field(default=None, compare=False)
 
 
 def feeds_of_default(column: NumberPlace, default: str) -> list[NumberFeed]:
@@ -99,8 +103,14 @@ def feeds_of_key(table: TableName, clause: str) -> Iterator[NumberFeed]:
     own_columns, rest = _split_list(words[words.index("(") + 1 :])
     parent, rest = _take_name(rest[2:], table[0])  # after ") REFERENCES"
     parent_columns, _ = _split_list(rest[1:])
-    for own, referenced in zip(own_columns, parent_columns, strict=True):
-        yield NumberFeed(_column(parent, referenced[0]), _column(table, own[0]))
+    own = [_column(table, name[0]) for name in own_columns]
+    return feeds_of_columns(own, [_column(parent, name[0]) for name in parent_columns])
+
+
+def feeds_of_columns(own: Sequence[NumberPlace], referenced: Sequence[NumberPlace]) -> Iterator[NumberFeed]:
+    """Yield a link (feed) from each `referenced` column of a foreign key to the key's `own` column."""
+    for holder, origin in zip(own, referenced, strict=True):
+        yield NumberFeed(origin, holder, siblings=tuple(other.column for other in own if other != holder))
 
 
 def _words(sql: str) -> list[str]:
@@ -333,7 +343,8 @@ def reached_from(counter: NumberPlace, feeds: dict[NumberPlace, list[NumberFeed]
     reached = list(dict.fromkeys(feeds.get(counter, ())))
     for feed in reached:  # grows while it is read
         for onward in feeds.get(feed.holder, ()):
-            further = replace(feed, holder=onward.holder, copied=feed.copied or onward.copied)
+            is_copied = feed.copied or onward.copied
+            further = replace(feed, holder=onward.holder, copied=is_copied, siblings=onward.siblings)
             if further not in reached:
                 reached.append(further)
     return [feed for feed in reached if feed.holder != counter]

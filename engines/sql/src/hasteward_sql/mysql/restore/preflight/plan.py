@@ -41,6 +41,7 @@ from hasteward_sql.mysql.dump.dump_program import check_ignored
 from hasteward_sql.mysql.facts.manifest import SchemaEntry, catalog_of, may_have_events
 from hasteward_sql.mysql.facts.privileges import TABLE_PRIVILEGES
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite, User, definers_in
+from hasteward_sql.mysql.restore.counters import forecast
 from hasteward_sql.mysql.restore.load.empty_schema import self_contained, stands_alone
 from hasteward_sql.mysql.restore.load.snapshot import RestoreItem
 from hasteward_sql.mysql.restore.preflight.copies import (
@@ -155,6 +156,7 @@ def prepare(
         notes += belongings.notes
 
     notes += check_restore(context, server, source, items, options)
+    notes += forecast.restore_notes(context, server, survey.schemas, items, options)
     notes += accounts.warnings
     if not options.only_adds:
         notes += _scope_notes(manifest, survey.schemas, list(entries), options, has_swaps=bool(replaced))
@@ -342,6 +344,10 @@ def preview(
     notes += blocker_notes(context, server, _locked_schemas(items, options))
     if _restores_dropped_table(items, options):
         notes.append("the table comes back with its foreign keys, triggers, sequences and grants")
+    # The recovered snapshot will have the sequences of its backup, unless a migration has changed them.
+    backed_up = catalog_of(source.manifest)["schemas"]
+    expected_items = [replace(item, entry=backed_up.get(item.name, blank)) for item in items]
+    notes += forecast.restore_notes(context, server, survey.schemas, expected_items, options)
     if not options.only_adds and server.sees_accounts:
         expected = _dropped_accounts(context, server, source.manifest, options.databases)
         notes.append(revival_note("accounts", options.databases, expected))

@@ -9,7 +9,6 @@ removes it.
 from __future__ import annotations
 
 import contextlib
-import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -20,7 +19,6 @@ from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.foreign_keys import (
     INCOMING_KEYS,
     OWN_KEYS,
-    ForeignKeyDefinition,
     read_keys,
     serialized,
 )
@@ -28,7 +26,7 @@ from hasteward_sql.mysql.collect.marks import MOVING, KeptSchema, create_marker_
 from hasteward_sql.mysql.collect.parked_tables import TableName, parked_name, read_links
 from hasteward_sql.mysql.dump.definitions import only_triggers, trigger_tables, triggers_on
 from hasteward_sql.mysql.dump.section_writer import read_definitions
-from hasteward_sql.mysql.facts.quoting import encoded, identifier, qualified, script, use
+from hasteward_sql.mysql.facts.quoting import identifier, qualified, script, use
 from hasteward_sql.mysql.facts.scanner import unquoted
 from hasteward_sql.mysql.facts.table_filter import FOREIGN_KEY
 from hasteward_sql.mysql.restore.programs.activation import loadable
@@ -38,7 +36,6 @@ from hasteward_sql.mysql.restore.table.dropped_table import (
     TableAttachments,
     triggers_of,
     warn_of_orphans,
-    warn_of_sequences,
 )
 from hasteward_sql.mysql.restore.table.unparking import unpark_table
 
@@ -101,14 +98,13 @@ def _sequences_sql(
 ) -> list[str]:
     """Return the statements that move the table's sequences into the live schema, if they are missing there.
 
-    Sequences that exist stay as they are, and may cause a warning. An undo does not remove the moved
+    Sequences that exist stay as they are. An undo does not remove the moved
     sequences, because other tables may use them too.
     """
     schemas = read_schemas(context, server, names.new, names.live)
     named = {name.lower() if server.lower_case else name for name in belongings.sequences}
     used = named & set(schemas[names.new].sequences)
     existing = set(schemas[names.live].sequences)
-    warn_of_sequences(context, server, sorted(used & existing), live=names.live, loaded=names.new)
     return [_rename_sql(((names.new, name), (names.live, name))) for name in sorted(used - existing)]
 
 
@@ -143,10 +139,9 @@ def move_back(context: EngineContext, server: Server, kept: KeptSchema, new: str
 
     # The run has removed the table, so put it back with the triggers and keys that were saved then.
     stored = read_marks(context, server, kept.name)
-    keys = [encoded(ForeignKeyDefinition(*key).clause) for key in json.loads(stored.get(OWN_KEYS, b"[]"))]
     if OWN_KEYS in stored:
         preparation.append(set_mark_sql(kept.name, MOVING, b"1"))
-    belongings = TableAttachments(stored.get("programs", b""), keys)
+    belongings = TableAttachments.stored_in(stored)
     parts = _as_parts(preparation)
     parts += _move_in_parts(server, ((kept.name, kept.table), live_table), belongings, marker_moves)
     _run_script(context, server, parts + clean_up, [kept.live, kept.name])

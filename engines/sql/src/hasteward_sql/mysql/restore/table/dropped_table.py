@@ -6,6 +6,7 @@ It also warns where the restored table no longer fits the live tables around it.
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -14,12 +15,12 @@ from hasteward import EngineContext, HastewardError, Manifest, RestoreSource, Wa
 from hasteward_sql.mysql.collect.accounts import own_grants, read_grants
 from hasteward_sql.mysql.collect.catalog import PUBLIC, Schema, account_name, read_account_names, read_schemas
 from hasteward_sql.mysql.collect.client import Server, plain_each
-from hasteward_sql.mysql.collect.foreign_keys import ForeignKeyDefinition, read_parents
+from hasteward_sql.mysql.collect.foreign_keys import OWN_KEYS, ForeignKeyDefinition, read_parents
 from hasteward_sql.mysql.collect.parked_tables import PARKED_PREFIX, ForeignKeyLink, TableName, read_links
 from hasteward_sql.mysql.dump.definitions import only_triggers, trigger_tables
 from hasteward_sql.mysql.facts.manifest import catalog_of
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite, definers_in
-from hasteward_sql.mysql.facts.quoting import identifier, qualified
+from hasteward_sql.mysql.facts.quoting import encoded, identifier, qualified
 from hasteward_sql.mysql.facts.scanner import (
     ANY_NAME,
     Chunks,
@@ -54,6 +55,12 @@ class TableAttachments:
     sequences: set[str] = field(default_factory=set)
     #: the foreign keys that other tables of its schema have into it
     incoming: list[ForeignKeyDefinition] = field(default_factory=list)
+
+    @classmethod
+    def stored_in(cls, marks: Mapping[str, bytes]) -> TableAttachments:
+        """Return the triggers and keys that an undo has saved in `marks` when it took the table out."""
+        keys = [encoded(ForeignKeyDefinition(*key).clause) for key in json.loads(marks.get(OWN_KEYS, b"[]"))]
+        return cls(marks.get("programs", b""), keys)
 
     def find_incoming(self, chunks: Chunks, *, table: TableName) -> Iterator[bytes]:
         """Pass a schema's dump through unchanged, and collect the foreign keys into `table` in `incoming`."""
@@ -162,26 +169,6 @@ def _read_table_grants(
         else:
             notes += [f"account {name} {reason}, so this is left out: {line}" for line in wanted]
     return grants, notes
-
-
-def warn_of_sequences(
-    context: EngineContext, server: Server, names: Collection[str], *, live: str, loaded: str
-) -> None:
-    """Warn about each sequence of the schema `live` that is behind its copy in the schema `loaded`.
-
-    A live sequence is not replaced. If it was recreated, it would repeat values that the restored table has.
-    """
-    for name in names:
-        # Galera's members are up to one step apart
-        behind = server.plain(
-            context,
-            f"SELECT b.next_not_cached_value FROM {qualified(live, name)} a, {qualified(loaded, name)} b"
-            " WHERE NOT a.cycle_option AND (b.next_not_cached_value + 0.0 - a.next_not_cached_value)"
-            " * IF(a.increment < 0, -1, 1) >= IF(a.increment, 1, @@global.auto_increment_increment)",
-        ).strip()
-        if behind:
-            text = f"sequence {name} is behind the snapshot: DO SETVAL({qualified(live, name)}, {behind}, 0)"
-            context.reporter.emit(Warned("restore.sequence", text))
 
 
 def warn_of_incoming(

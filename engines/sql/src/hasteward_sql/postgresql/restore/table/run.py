@@ -54,6 +54,7 @@ from hasteward_sql.postgresql.restore.model import (
 )
 from hasteward_sql.postgresql.restore.plan import leftover_steps, replica_steps, restore_title
 from hasteward_sql.postgresql.restore.preflight.admission import check_table_admission
+from hasteward_sql.postgresql.restore.preflight.counter_forecast import TableForecast
 from hasteward_sql.postgresql.restore.preflight.unlogged_tables import unlogged_notes
 from hasteward_sql.postgresql.restore.scripts.maintain_privilege import with_maintain
 from hasteward_sql.postgresql.restore.server.blockers import TableLocks
@@ -300,10 +301,11 @@ def _prepare(
     if replacement:
         check_logged(sorted(table.decoded(b".".join(member)) for member in table.members), unlogged)
         existing = replacement.table
+        counter_notes = TableForecast(context, login, database).replacement_notes(source, existing.name)
         return _TableWork(
             build=replacement.build(context, table),
             steps=[replacement.step("the loaded rows")],
-            notes=list(replacement.notes()),
+            notes=[*replacement.notes(), *counter_notes],
             locks=TableLocks(
                 context, login, database, existing.links, existing.oid, parents=existing.parents
             ),
@@ -358,7 +360,9 @@ def _prepare_addition(
         maintain=bool(with_maintain(source_major(source.manifest), destination.server.major)),
     )
     build = dropped.build(context, login, force=options.force)
-    return build, [*notes, *dropped.notes()]
+    notes += dropped.notes()
+    notes += TableForecast(context, login, database).dropped_notes(source, whole, surviving_sequences)
+    return build, notes
 
 
 def _build_for_copy(table: TableDefinition, staging: str, name: str, owner: str) -> TableBuild:
