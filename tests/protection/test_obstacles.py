@@ -53,7 +53,7 @@ TABLE = (
     Row(obstacles.moving_folder, "files.moving"),
     Row(obstacles.wiped_five_nights_ago, "backup.shrunk"),
     Row(obstacles.binary_log_off, "recovery.lost", ()),
-    Row(obstacles.no_position, "dump.no_position"),
+    Row(obstacles.no_position, "dump.no_recovery"),
     Row(obstacles.three_of_three_failed, "files.absent"),
     Row(obstacles.service_does_not_stop, "hook.refused", ()),
     Row(obstacles.bad_backup_of_a_selection, "verify.differs", ()),

@@ -53,17 +53,17 @@ def test_a_backup_with_binlog_lock_has_a_gap_while_it_gives_no_position(host: Ho
 
     wiki.sql("XA START 'x'; INSERT INTO b.t VALUES (1, ''); XA END 'x'; XA PREPARE 'x'")
     host.succeeds("run")
-    why = "no position in the binary log: an XA transaction is prepared"
-    assert (status(host), host.subjects) == ((20, ["dump.no_position"], why), [LOST])
+    why = "no point-in-time recovery can start from this backup: an XA transaction is prepared"
+    assert (status(host), host.subjects) == ((20, ["dump.no_recovery"], why), [LOST])
 
     wiki.sql("XA COMMIT 'x'")
     wiki.restart(*LOGGING, "--binlog-do-db=a")
     host.succeeds("run")
-    assert status(host) == (20, ["dump.no_position"], "the binary log is filtered by binlog_do_db")
+    assert status(host) == (20, ["dump.no_recovery"], "the binary log is filtered by binlog_do_db")
 
     wiki.restart()
     host.succeeds("run")
-    assert status(host) == (20, ["dump.no_position"], "the server writes no binary log")
+    assert status(host) == (20, ["dump.no_recovery"], "the server writes no binary log")
     assert host.subjects == [LOST]
 
 

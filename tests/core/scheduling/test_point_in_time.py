@@ -47,8 +47,8 @@ def gap(code: str, *, accepted: bool = False) -> Gaps:
         ([replace(WANTED, unread=True)], ["recovery.unread"]),
         ([replace(OFF, wanted=False)], []),
         ([replace(OFF, wanted=False), replace(OFF, configured=True), job("native-verify")], []),
-        ([WANTED, gap("dump.no_position")], ["dump.no_position"]),
-        ([WANTED, gap("dump.no_position", accepted=True)], []),
+        ([WANTED, gap("dump.no_recovery")], ["dump.no_recovery"]),
+        ([WANTED, gap("dump.no_recovery", accepted=True)], []),
         ([WANTED, gap("dump.stale")], ["dump.stale", *LOST]),
         ([NO_BASE, job("backup"), task(TaskKind.NATIVE)], LOST),
         ([NO_BASE, job("backup", last=None, due=None)], ["backup.missing"]),
@@ -81,6 +81,6 @@ def test_the_reason_has_the_remedy_and_the_way_to_decline() -> None:
 
 
 def test_a_backup_without_a_position_is_named_like_the_lost_recovery() -> None:
-    (reason,) = attention_reasons([gap("dump.no_position")], NOW)
+    (reason,) = attention_reasons([gap("dump.no_recovery")], NOW)
 
     assert reason.summary == "no point-in-time recovery"

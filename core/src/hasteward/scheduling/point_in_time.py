@@ -12,7 +12,7 @@ from hasteward.scheduling.evidence import Fact, Gaps, PointInTime, Promised, Sch
 from hasteward.scheduling.promise import TaskKind
 
 #: gap code: a backup that was asked for a position in the log has none
-NO_POSITION = "dump.no_position"
+NO_POSITION = "dump.no_recovery"
 #: the errors of a recovery that finds no backup to start from
 _NO_BASE = frozenset({"recovery.no_base", "recovery.no_base_backup"})
 

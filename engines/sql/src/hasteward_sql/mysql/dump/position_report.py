@@ -9,7 +9,7 @@ from hasteward_sql.mysql.dump.attempts import DumpAttempts
 from hasteward_sql.mysql.facts.manifest import Catalog
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
 
-_NO_POSITION = "dump.no_position"
+_IN_OPTION_FILE = "in the server's option file, restart it, and make a backup"
 
 
 def report_position(context: EngineContext, server: Server, attempts: DumpAttempts, catalog: Catalog) -> None:
@@ -19,23 +19,29 @@ def report_position(context: EngineContext, server: Server, attempts: DumpAttemp
     gap is stored with the backup, and so reaches the operator and machines that cannot ask the server.
     """
     emit = context.reporter.emit
-    if server.found.get(LOG_BIN) != "ON":
-        if attempts.binlog_lock:
-            hint = "set log_bin in the server's option file, restart it, and make a backup"
-            emit(Gap(_NO_POSITION, "the server writes no binary log", hint=hint))
-        return
-    text = attempts.record_position(catalog)
-    reason = catalog.get("no_position", "")
-    if reason and attempts.binlog_lock:
-        emit(Gap(_NO_POSITION, text))
-    elif "--binlog-lock" in reason:  # only the reasons that blame a busy server mention this option
-        emit(Warned(_NO_POSITION, text))
-    else:
+    if server.found.get(LOG_BIN) == "ON":
+        text = attempts.record_position(catalog)
+        # Only the reasons that blame a busy server mention this option.
+        is_too_busy = "--binlog-lock" in catalog.get("no_position", "")
         # A position that is missing, or holds only for some tables, limits point-in-time recovery.
-        emit(StepDone("dump", text, routine="binlog" in catalog))
-    if attempts.binlog_lock and not reason and (option := _read_filter(context, server)):
-        hint = f"remove {option} in the server's option file, restart it, and make a backup"
-        emit(Gap(_NO_POSITION, f"the binary log is filtered by {option}", hint=hint))
+        step = StepDone("dump", text, routine="binlog" in catalog)
+        emit(Warned("dump.no_position", text) if is_too_busy else step)
+    if attempts.binlog_lock and (gap := _recovery_gap(context, server, catalog)):
+        emit(gap)
+
+
+def _recovery_gap(context: EngineContext, server: Server, catalog: Catalog) -> Gap | None:
+    """Return why point-in-time recovery cannot start from the dump, or None if it can."""
+    if server.found.get(LOG_BIN) != "ON":
+        return Gap(
+            "dump.no_recovery", "the server writes no binary log", hint=f"set log_bin {_IN_OPTION_FILE}"
+        )
+    if reason := catalog.get("no_position"):
+        return Gap("dump.no_recovery", f"no point-in-time recovery can start from this backup: {reason}")
+    if option := _read_filter(context, server):
+        text = f"the binary log is filtered by {option}"
+        return Gap("dump.no_recovery", text, hint=f"remove {option} {_IN_OPTION_FILE}")
+    return None
 
 
 def _read_filter(context: EngineContext, server: Server) -> str:
