@@ -196,6 +196,7 @@ class _Restore:
             if self.options.keep_old or not self._drop_old(item, schemas):
                 kept.append(item.names.old)
         record_baselines(self.context, self.server, kept)
+        self.target.access.report(self.context, schemas)
         for text in self.target.lacks:
             self.context.reporter.emit(Warned("restore.account", text))
         return RestoreOutcome(

@@ -37,6 +37,7 @@ from hasteward_sql.mysql.facts.program_rewrite import Rewrite
 from hasteward_sql.mysql.restore.counters import forecast
 from hasteward_sql.mysql.restore.counters.raiser import CounterRaiser, recorded_moves
 from hasteward_sql.mysql.restore.kept_usage import record_baselines
+from hasteward_sql.mysql.restore.preflight.lost_access import AccessCheck, check_returning_access, objects_in
 from hasteward_sql.mysql.restore.preflight.non_superuser import check_swap
 from hasteward_sql.mysql.restore.preflight.plan import loading_name
 from hasteward_sql.mysql.restore.preflight.replacement_plan import plan_undo
@@ -110,6 +111,8 @@ def undo_restore(
     if chosen:
         notes += _check_server(context, server, survey, chosen)
         notes += forecast.undo_notes(context, server, survey, chosen)
+    access = _check_access(context, server, survey, chosen)
+    notes = [*access.notes, *notes]
     plan = _plan(context, server, survey, chosen)
     location = f" in {server.where}" if server.address else ""
     title = f"undo the restore of run {run_to_undo} in {cluster}{location}"
@@ -126,7 +129,24 @@ def undo_restore(
             current = read_survey(locked_context, server)
         outcome = _put_back(locked_context, server, run_to_undo, chosen, current)
         record_baselines(locked_context, server, outcome.kept)
+    access.report(context, {})
     return replace(outcome, undone=(*messages, *outcome.undone))
+
+
+def _check_access(
+    context: EngineContext, server: Server, survey: Survey, chosen: Iterable[KeptSchema]
+) -> AccessCheck:
+    """Find the accounts that lose access when the `chosen` schemas come back.
+
+    If the restore has only added a schema or a table, its undo plainly takes that from everybody.
+    """
+    returning = []
+    for kept in chosen:
+        if kept.name and not (kept.table or kept.made or kept.half) and kept.live in survey.schemas:
+            definitions = (survey.marks[kept.name].get(part, b"") for part in ("programs", "views"))
+            objects = objects_in(survey.schemas[kept.name].tables, *definitions)
+            returning.append((survey.schemas[kept.live], objects))
+    return check_returning_access(context, server, returning)
 
 
 def _require_unchanged(chosen: Iterable[KeptSchema], *, planned: Survey, current: Survey) -> None:

@@ -15,10 +15,10 @@ from typing import Any
 
 from hasteward_sql.postgresql.facts.access import DATABASE_OWNER, PUBLIC_SCHEMA
 from hasteward_sql.postgresql.facts.encoding import decoded, encoded
-from hasteward_sql.postgresql.facts.quoting import identifier
+from hasteward_sql.postgresql.facts.quoting import STRING, identifier, unquote
 from hasteward_sql.postgresql.facts.rights import PUBLIC, Action, Right, parse_right
 from hasteward_sql.postgresql.facts.statements import Chunks, Part, edited, masked, parts
-from hasteward_sql.postgresql.facts.table.names import DOTTED, STRING, WORD, unquote
+from hasteward_sql.postgresql.facts.table.names import DOTTED, WORD, QualifiedName
 
 #: Only a superuser can own these.
 _OF_SUPERUSERS = ("EVENT TRIGGER ", "FOREIGN DATA WRAPPER ", "SUBSCRIPTION ")
@@ -106,6 +106,15 @@ class Handover:
         owned = [right for right in self.rights if right.owner in {*self.former_owners, DATABASE_OWNER}]
         return {right.subject: right.owner for right in owned}
 
+    @cached_property
+    def _table_owners(self) -> dict[QualifiedName, str]:
+        """The former owner of each table."""
+        return {
+            QualifiedName.of(subject.removeprefix("TABLE ")): owner
+            for subject, owner in self._owners.items()
+            if subject.startswith("TABLE ")
+        }
+
     @property
     def left_out(self) -> set[str]:
         """The grantees that the target lacks, apart from the former owners."""
@@ -176,7 +185,7 @@ class Handover:
         policy = _POLICY.match(statement)
         if policy is None:
             return statement
-        table_owner = self._owners.get(f"TABLE {policy['table']}")
+        table_owner = self._table_owners.get(QualifiedName.of(policy["table"]))
         predecessors = {self.dumped_owner, table_owner} - set(self.dumped_superusers)
         roles: list[str] = []
         for role in policy_roles(statement):

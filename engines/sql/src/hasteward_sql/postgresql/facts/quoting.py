@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from hasteward import InvalidInput
+
+#: an SQL string constant
+STRING: Final = r"'[^']*(?:''[^']*)*'"
 
 
 def _reject_zero_byte(text: str) -> str:
@@ -22,6 +27,14 @@ def literal(value: str) -> str:
     """Return `value` as an SQL string constant, spelled as PostgreSQL's quote_literal does."""
     quoted = "'" + _reject_zero_byte(value).replace("'", "''") + "'"
     return "E" + quoted.replace("\\", "\\\\") if "\\" in quoted else quoted
+
+
+def unquote(word: str) -> str:
+    """Return an SQL identifier or string without its quotes, and with doubled quotes made single."""
+    quote = word[0]
+    if quote not in "\"'":
+        return word
+    return word[1:-1].replace(quote + quote, quote)
 
 
 def byte_literal(text: bytes) -> bytes:

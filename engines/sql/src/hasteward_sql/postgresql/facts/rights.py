@@ -13,9 +13,8 @@ from typing import Final
 
 from hasteward_sql.postgresql.facts.encoding import decoded
 from hasteward_sql.postgresql.facts.ownership import if_exists
-from hasteward_sql.postgresql.facts.quoting import identifier
+from hasteward_sql.postgresql.facts.quoting import STRING, identifier, unquote
 from hasteward_sql.postgresql.facts.statements import Chunks, parts
-from hasteward_sql.postgresql.facts.table.names import STRING, unquote
 
 #: in place of a role's name: every role
 PUBLIC: Final = ""

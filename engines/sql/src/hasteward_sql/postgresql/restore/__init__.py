@@ -15,7 +15,6 @@ from hasteward import (
     MAY_SKIP,
     EngineContext,
     HastewardError,
-    InvalidInput,
     Manifest,
     PhaseStarted,
     Plan,
@@ -117,8 +116,6 @@ def restore(
     server = survey_server(context, destination.login, loading=not options.table)
     require_free(context, destination.login, server.holders)
     context = with_unique_job(context, server)
-    if options.table and options.owner:
-        raise InvalidInput("--owner and --table exclude each other", code="setting.conflict")
     if options.table:
         return restore_table(
             context, destination, server, source, options, notes_for=notes_for, check_capacity=check_capacity

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from hasteward import (
@@ -22,6 +22,7 @@ from hasteward import (
     rounded_size,
     some_of,
 )
+from hasteward_sql.lost_access import as_estimate
 from hasteward_sql.mysql.collect.accounts import (
     compare_accounts,
     may_create_accounts,
@@ -50,6 +51,7 @@ from hasteward_sql.mysql.restore.preflight.copies import (
     local_counterparts,
     rewrite_of,
 )
+from hasteward_sql.mysql.restore.preflight.lost_access import AccessCheck, check_restored_access
 from hasteward_sql.mysql.restore.preflight.needed_accounts import needed_accounts
 from hasteward_sql.mysql.restore.preflight.non_superuser import check_restore, check_swap
 from hasteward_sql.mysql.restore.preflight.replacement_plan import plan_restore
@@ -96,6 +98,7 @@ class RestoreTarget:
     clearable: Sequence[SwapNames]
     #: the server as the plan has seen it
     look: ServerLook
+    access: AccessCheck = field(default_factory=AccessCheck)
 
 
 class _AccountPlan(NamedTuple):
@@ -158,6 +161,8 @@ def prepare(
     notes += check_restore(context, server, source, items, options)
     notes += forecast.restore_notes(context, server, survey.schemas, items, options)
     notes += accounts.warnings
+    access = _check_access(context, server, source, items, accounts.to_create)
+    notes = [*access.notes, *notes]
     if not options.only_adds:
         notes += _scope_notes(manifest, survey.schemas, list(entries), options, has_swaps=bool(replaced))
     notes += copy_notes(manifest, items, options, accounts.twins)
@@ -183,6 +188,7 @@ def prepare(
         tablespaces=tablespaces,
         filtered=bool(followers.blocking(moved)),
         clearable=clearable,
+        access=access,
         look=look,
     )
 
@@ -225,6 +231,20 @@ def _schemas_in_renames(items: Sequence[RestoreItem]) -> list[str]:
 def _replaced_schemas(items: Sequence[RestoreItem]) -> list[Schema]:
     """Return the live schemas that have content and are replaced as a whole."""
     return [item.live for item in items if not (item.names.fresh or item.table)]
+
+
+def _check_access(
+    context: EngineContext,
+    server: Server,
+    source: RestoreSource,
+    items: Sequence[RestoreItem],
+    new_accounts: Sequence[str],
+) -> AccessCheck:
+    """Find the accounts that lose access when `items` are restored and the `new_accounts` are created."""
+    if server.scratch:
+        return AccessCheck()
+    replaced = {item.name: item.live for item in items if not (item.names.fresh or item.table)}
+    return check_restored_access(context, server, source, replaced, new_accounts)
 
 
 def _restores_dropped_table(items: Sequence[RestoreItem], options: RestoreOptions) -> bool:
@@ -348,9 +368,13 @@ def preview(
     backed_up = catalog_of(source.manifest)["schemas"]
     expected_items = [replace(item, entry=backed_up.get(item.name, blank)) for item in items]
     notes += forecast.restore_notes(context, server, survey.schemas, expected_items, options)
+    expected: list[str] = []
     if not options.only_adds and server.sees_accounts:
         expected = _dropped_accounts(context, server, source.manifest, options.databases)
         notes.append(revival_note("accounts", options.databases, expected))
+    saved = [item for item in items if item.name in catalog_of(source.manifest)["schemas"]]
+    access = _check_access(context, server, source, saved, expected)
+    notes = [*as_estimate(access.lines, source.snapshot_id), *access.limits, *notes]
     if not options.table:
         notes.append("remote servers and tablespaces that were dropped after this moment may come back")
     return replace(plan, notes=(*plan.notes, *notes), after=survey.restores.last)

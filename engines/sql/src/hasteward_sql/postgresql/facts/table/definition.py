@@ -13,9 +13,9 @@ from dataclasses import dataclass, field, replace
 
 from hasteward import InvalidInput
 from hasteward_sql.postgresql.facts.encoding import codec_of, printable
-from hasteward_sql.postgresql.facts.quoting import identifier
+from hasteward_sql.postgresql.facts.quoting import STRING, identifier, unquote
 from hasteward_sql.postgresql.facts.statements import QUALIFIED, Chunks, Part, parts, unquoted
-from hasteward_sql.postgresql.facts.table.names import STRING, QualifiedName, unquote
+from hasteward_sql.postgresql.facts.table.names import QualifiedName
 
 #: schema and name, in the encoding of the database
 Key = tuple[bytes, ...]

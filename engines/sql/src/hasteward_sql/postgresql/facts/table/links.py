@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from hasteward_sql.postgresql.facts.encoding import printable
-from hasteward_sql.postgresql.facts.quoting import identifier, literal
-from hasteward_sql.postgresql.facts.table.names import DOTTED, STRING, WORD, QualifiedName, unquote
+from hasteward_sql.postgresql.facts.quoting import STRING, identifier, literal, unquote
+from hasteward_sql.postgresql.facts.table.names import DOTTED, WORD, QualifiedName
 
 #: Errors which mean that a statement does not fit the current schema or data; not locks or a full disk.
 _MISFIT = (

@@ -7,25 +7,16 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from hasteward_sql.postgresql.facts.encoding import printable
-from hasteward_sql.postgresql.facts.quoting import identifier, literal
+from hasteward_sql.postgresql.facts.quoting import STRING, identifier, literal, unquote
 
 #: Narrower than `statements.NAME`, so that it can be searched for in expressions. Other names are quoted.
 WORD: Final = r'(?:"(?:[^"]|"")*"|\w+)'
 DOTTED: Final = rf"{WORD}\.{WORD}"
-STRING: Final = r"'[^']*(?:''[^']*)*'"
 _TOKEN = re.compile(
     rf'(?P<tag>\$(?:[A-Za-z_]\w*)?\$).*?(?P=tag)|(?P<regclass>{STRING})(?=::"?regclass\b)|{STRING}'
     rf"|(?P<name>{DOTTED})(?P<call>\()?|{WORD}",
     re.DOTALL,
 )
-
-
-def unquote(word: str) -> str:
-    """Return an SQL identifier or string without its quotes, and with doubled quotes made single."""
-    quote = word[0]
-    if quote not in "\"'":
-        return word
-    return word[1:-1].replace(quote + quote, quote)
 
 
 class QualifiedName(NamedTuple):

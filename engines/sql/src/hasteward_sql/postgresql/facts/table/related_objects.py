@@ -8,9 +8,10 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
 
+from hasteward_sql.postgresql.facts.quoting import unquote
 from hasteward_sql.postgresql.facts.table.definition import Statement, TableDefinition
 from hasteward_sql.postgresql.facts.table.links import Link, links_in
-from hasteward_sql.postgresql.facts.table.names import DOTTED, WORD, QualifiedName, names_in, unquote
+from hasteward_sql.postgresql.facts.table.names import DOTTED, WORD, QualifiedName, names_in
 
 _ALTER = rf"ALTER TABLE (?:ONLY )?{DOTTED}\s+"
 _TABLE = re.compile(r"CREATE (?:UNLOGGED )?TABLE ")

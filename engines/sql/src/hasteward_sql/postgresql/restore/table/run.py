@@ -15,6 +15,7 @@ from hasteward import (
     DataOperation,
     EngineContext,
     InvalidInput,
+    Manifest,
     PhaseStarted,
     Plan,
     Refused,
@@ -28,8 +29,10 @@ from hasteward import (
     rounded_size,
 )
 from hasteward_sql.postgresql.collect.client import Login, query
-from hasteward_sql.postgresql.facts.encoding import decoded, printable
+from hasteward_sql.postgresql.facts.encoding import decoded, encoded, printable
+from hasteward_sql.postgresql.facts.new_owner import RoleUses
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
+from hasteward_sql.postgresql.facts.rights import Action, Right
 from hasteward_sql.postgresql.facts.table.definition import TableDefinition, find_table
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.facts.table.privileges import ObjectPrivileges, read_privileges
@@ -55,6 +58,7 @@ from hasteward_sql.postgresql.restore.model import (
 from hasteward_sql.postgresql.restore.plan import leftover_steps, replica_steps, restore_title
 from hasteward_sql.postgresql.restore.preflight.admission import check_table_admission
 from hasteward_sql.postgresql.restore.preflight.counter_forecast import TableForecast
+from hasteward_sql.postgresql.restore.preflight.new_owner import NewOwner, check_owner
 from hasteward_sql.postgresql.restore.preflight.unlogged_tables import unlogged_notes
 from hasteward_sql.postgresql.restore.scripts.maintain_privilege import with_maintain
 from hasteward_sql.postgresql.restore.server.blockers import TableLocks
@@ -155,9 +159,15 @@ def restore_table(
     ServerLook(texts.where, half_loaded=half_loaded).admit(operation, [database], tell=context.reporter.emit)
     check_table_admission(context, destination, server.databases[database], options)
 
+    owner = check_owner(context, destination, server, options.owner) if options.owner else None
     dumped = read_table(source, database, options.table, whole=not options.rename)
+    if owner:
+        dumped = _given_to(owner, dumped, manifest, database)
     work = _prepare(context, destination, source, dumped, options)
     notes = [*notes_for(()), *printable(work.notes)]
+    if owner and dumped.whole and not work.replacement:
+        uses = RoleUses.of(encoded(statement.text) for statement in dumped.whole.statements)
+        notes += printable(list(owner.security_notes(uses)))
     section = manifest.section(f"database:{database}")
     assert section is not None  # noqa: S101  check_source made sure; for the type checker
     # The capacity check takes databases, so the rows are presented as a database of their size.
@@ -260,6 +270,12 @@ def plan_replacement(
             " --replace-table replaces the rows",
             code="restore.name_taken",
         ).of_existing_table()
+    if options.owner and options.owner != existing.owner:
+        raise Refused(
+            f"table {existing} belongs to {existing.owner}, and keeps its owner when its rows are replaced",
+            hint=f"omit --owner; or first: ALTER TABLE {name.sql} OWNER TO {identifier(options.owner)}",
+            code="restore.not_owner",
+        )
     return RowReplacement.planned(context, login, existing, keep=options.keep_old)
 
 
@@ -283,6 +299,21 @@ def read_table(source: RestoreSource, database: str, wanted: str, *, whole: bool
         else:
             sequences = decoded(b"".join(map(bytes, stored)))
     return DumpedTable(table, definitions, privileges, sequences)
+
+
+def _given_to(owner: NewOwner, dumped: DumpedTable, manifest: Manifest, database: str) -> DumpedTable:
+    """Return the `dumped` table of `database` as if `owner` had owned it and its other objects."""
+    former_owners = {name: privileges.owner for name, privileges in dumped.rights.items() if privileges.owner}
+    rights = [Right(Action.OWN, f"TABLE {name.sql}", (former,)) for name, former in former_owners.items()]
+    handover = owner.handover(manifest, database, rights)
+    statements = [replace(stored, text=handover.policy(stored.text)) for stored in dumped.table.statements]
+    table = replace(dumped.table, statements=tuple(statements))
+    return replace(
+        dumped,
+        table=table,
+        whole=whole_table(table) if dumped.whole else None,
+        rights={name: privileges.given_to(owner.name) for name, privileges in dumped.rights.items()},
+    )
 
 
 def _prepare(
@@ -342,6 +373,12 @@ def _prepare_addition(
     notes = _check_live(destination, live, dumped, options)
     # The first of these roles gets the objects whose dumped owner is missing or cannot be given them.
     possible_owners = live["owners"]
+    if options.owner and options.owner not in possible_owners:
+        raise Refused(
+            f"{login.user} cannot give {table} to {options.owner}, which may not create tables beside it",
+            hint=f"GRANT CREATE ON SCHEMA {identifier(table.schema)} TO {identifier(options.owner)} first",
+            code="restore.not_owner",
+        )
     owners = {}
     for name, privileges in dumped.rights.items():
         owners[name] = privileges.owner if privileges.owner in possible_owners else possible_owners[0]
