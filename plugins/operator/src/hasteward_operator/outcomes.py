@@ -206,7 +206,7 @@ def _join_items(texts: object) -> str:
     return "; ".join(map(str, texts)) if isinstance(texts, list | tuple) else ""
 
 
-def describe_success(task: Task, outcome: Outcome) -> str:  # noqa: C901  a case for each kind
+def describe_success(task: Task, outcome: Outcome) -> str:  # noqa: C901, PLR0912  a case for each kind
     """Describe in one line what a successful task has done."""
     facts: Mapping[str, object] = outcome.facts
     count = partial(number_in, facts)
@@ -239,6 +239,8 @@ def describe_success(task: Task, outcome: Outcome) -> str:  # noqa: C901  a case
             text = "the data was recovered from the database's own logs, and read"
         case TaskKind.PRUNE:
             text = f"{counted(count('removed'), 'backup')} removed, {count('kept')} kept"
+            if pinned := count("keptAfterLoss"):
+                text += f" ({pinned} only pinned after losses)"
         case TaskKind.CHECK:
             text = "no damage found"
         case TaskKind.STATS:

@@ -163,6 +163,17 @@ def test_a_table_that_is_restored_raises_an_alert_each_time(site: Site, tables: 
     assert needed <= site.prune()
 
 
+def test_a_table_that_is_filled_with_the_same_rows_day_by_day_alerts_once(
+    site: Site, tables: dict[str, range]
+) -> None:
+    site.night()
+    alerts = set()
+    for count in (0, 250, 500, 750, 1000) * 3:
+        tables["orders"] = ORDERS[:count]
+        alerts |= {gap.id for gap in site.night().gaps}
+    assert len(alerts) == 1
+
+
 def test_lost_rows_that_are_put_back_behind_newer_rows_count_as_restored(
     site: Site, tables: dict[str, range]
 ) -> None:

@@ -50,7 +50,7 @@ class Missing(NamedTuple):
 
     `copy` is the backup from which to restore it, and `left` what the loss has left of it. `sample` is of the
     data that went. `gap` is the key of the open gap that names the part, and `was_alerted` stays set after
-    that gap was accepted.
+    that gap was accepted. `steps` counts the backups in which some of the same data has come back.
     """
 
     kind: DataKind
@@ -61,6 +61,7 @@ class Missing(NamedTuple):
     age: int = 0
     gap: str = ""
     was_alerted: bool = False
+    steps: int = 0
 
     @property
     def is_pending(self) -> bool:
@@ -146,7 +147,8 @@ def encode_history(history: History) -> dict[str, list[Any]]:
 
 def _encode_missing(part: Part, loss: Missing) -> list[Any]:
     sample = " ".join(sorted(loss.sample))
-    return [*part, loss.kind, *loss.copy, loss.left, loss.since, sample, loss.age, loss.gap, loss.was_alerted]
+    state = (loss.age, loss.gap, loss.was_alerted, loss.steps)
+    return [*part, loss.kind, *loss.copy, loss.left, loss.since, sample, *state]
 
 
 def decode_history(lists: Mapping[str, list[Any]] | None) -> History | None:
@@ -173,7 +175,7 @@ def decode_history(lists: Mapping[str, list[Any]] | None) -> History | None:
 
 
 def _decode_missing(row: list[Any]) -> tuple[Part, Missing]:
-    container, member, kind, size, run, time, left, since, sample, age, gap, was_alerted = row
+    container, member, kind, size, run, time, left, since, sample, age, gap, was_alerted, steps = row
     copy = Copy(size, run, time)
-    loss = Missing(DataKind(kind), copy, left, since, frozenset(sample.split()), age, gap, was_alerted)
+    loss = Missing(DataKind(kind), copy, left, since, frozenset(sample.split()), age, gap, was_alerted, steps)
     return Part(container, member), loss

@@ -213,7 +213,7 @@ class Comparison:
         missing = {}
         for part, loss in known.missing.items():
             if not self._is_back(part, loss):
-                missing[part] = loss._replace(age=min(loss.age + 1, RECENT_BACKUPS))
+                missing[part] = self._aged(part, loss)
             elif not self._was_restored(part, loss):
                 regrown[part] = now
         refills: Counter[Part] = Counter()
@@ -242,6 +242,12 @@ class Comparison:
     def _remembered(self, times: Mapping[Part, int]) -> dict[Part, int]:
         return {part: time for part, time in times.items() if self._remembers(time)}
 
+    def _aged(self, part: Part, loss: Missing) -> Missing:
+        """Return the record of a part that is still missing, one backup later."""
+        has_grown = self.after.size(part) > self.before.size(part)
+        is_step = has_grown and bool(loss.sample & self.after.sample(part))
+        return loss._replace(age=min(loss.age + 1, RECENT_BACKUPS), steps=loss.steps + is_step)
+
     def _is_back(self, part: Part, loss: Missing) -> bool:
         """Return whether a missing part was restored, or has grown back to half of its size."""
         size = self.after.size(part)
@@ -258,7 +264,8 @@ class Comparison:
         """
         sample = self.after.sample(part)
         if loss.sample & sample:
-            return True
+            # A restore may span two backups. Data that takes longer is written anew, though it looks alike.
+            return loss.steps <= 1
         has_other_data = loss.sample and sample and sample != self.before.sample(part)
         if has_other_data or part in self.known.recurring or not (sample or loss.was_alerted):
             return False

@@ -132,7 +132,8 @@ class PruneData(Result):
 
     def summarize(self) -> dict[str, Any]:
         """Return the counts that a Job reports to the operator."""
-        return {"removed": len(self.removed), "kept": len(self.kept)}
+        pinned = {"keptAfterLoss": self.kept_after_loss} if self.kept_after_loss else {}
+        return {"removed": len(self.removed), "kept": len(self.kept), **pinned}
 
 
 @dataclass(frozen=True, slots=True)
