@@ -78,6 +78,7 @@ ADDED = {
     "RestoreOptions.skip_broken": "only with --skip-broken",
     "SnapshotFilter.required": "set in the Job",
     "SnapshotFilter.table": "set in the Job",
+    "SnapshotTags.branch": "only in results",
     "SnapshotTags.pin": "only in results",
     "StepDone.routine": "only in replies, where an older release drops it",
 }
