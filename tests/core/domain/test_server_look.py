@@ -37,17 +37,17 @@ def test_a_primary_admits_everything_in_silence(operation: DataOperation) -> Non
 def test_a_hint_names_force_only_where_it_helps() -> None:
     assert said(REPLICA, DataOperation.RESTORE) == [
         "restore.replica",
-        "the server in db1 replicates from db0, so the change would be made on this replica only",
+        "the server replicates from db0, so the change would be made on this replica only",
         "run the command at the primary, or give --force if this is the server you mean",
     ]
     assert said(READ_ONLY, DataOperation.UNDO, force=True) == [
         "restore.read_only",
-        "the server in db1 is read-only (read_only), so it is probably a replica",
+        "the server is read-only (read_only), so it is probably a replica",
         "run the command at the primary, or make this server the primary first",
     ]
     assert said(LOCKED, DataOperation.RESTORE, force=True) == [
         "restore.read_only",
-        "the server in db1 is read-only (read_only) for app",
+        "the server is read-only (read_only) for app",
         "run the command at the primary; if this is the server you mean: SET it",
     ]
     assert said(replace(STANDBY, source="db0"), DataOperation.RESTORE, force=True) == [
@@ -59,8 +59,8 @@ def test_a_hint_names_force_only_where_it_helps() -> None:
 
 def test_the_plan_names_all_that_is_forced() -> None:
     assert said(replace(READ_ONLY, role=ServerState.RELAY), DataOperation.RESTORE, force=True) == [
-        "FORCED past: the server in db1 is read-only (read_only)",
-        "FORCED past: the server in db1 replicates from another server",
+        "FORCED past: the server is read-only (read_only)",
+        "FORCED past: the server replicates from another server",
     ]
 
 

@@ -108,11 +108,11 @@ class ServerLook:
             names = ", ".join(name for name in self.half_loaded if name in databases)
             return f"a restore has left {names} incomplete"
         if state is ServerState.READ_ONLY:
-            return f"the server in {self.where} is read-only ({self.read_only})"
+            return f"the server is read-only ({self.read_only})"
         if state is ServerState.STANDBY:
             of_source = f" of {self.source}" if self.source else ""
             return f"the server in {self.where} is a read-only standby{of_source}"
-        return f"the server in {self.where} replicates from {self.source or 'another server'}"
+        return f"the server replicates from {self.source or 'another server'}"
 
     def _warning(self, state: ServerState, operation: DataOperation, databases: Collection[str]) -> Warned:
         seen = self._describe(state, databases)
@@ -126,7 +126,7 @@ class ServerLook:
 
     def _takes_no_writes(self) -> Refused:
         return Refused(
-            f"the server in {self.where} is read-only ({self.read_only}) for {self.user}",
+            f"the server is read-only ({self.read_only}) for {self.user}",
             hint=f"run the command at the primary; if this is the server you mean: {self.read_only_remedy}",
             code="restore.read_only",
         )
