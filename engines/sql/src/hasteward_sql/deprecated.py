@@ -157,7 +157,7 @@ MOVED = {
     "postgresql.restore.role": "postgresql.restore.server.load_role",
     "postgresql.restore.search_path": "postgresql.restore.edits.search_path",
     "postgresql.restore.selection": "postgresql.restore.preflight.selection",
-    "postgresql.restore.sequences": "postgresql.restore.scripts.sequences",
+    "postgresql.restore.sequences": "postgresql.sequences",
     "postgresql.restore.server_settings": "postgresql.restore.scripts.server_settings",
     "postgresql.restore.skipping": "postgresql.restore.edits.skipped_objects",
     "postgresql.restore.sql": "postgresql.restore.scripts.databases",
@@ -411,7 +411,6 @@ MOVED_NAMES = {
         "replaying": "with_script_from_stdin",
         "restricts": "supports_restrict",
     },
-    "postgresql.restore.scripts.sequences": {"advanced": "parse_advanced"},
     "postgresql.restore.scripts.server_settings": {"server_settings": "server_setting_statements"},
     "postgresql.restore.server.cleanup": {"drop_made": "drop_created", "drop_ours": "drop_own_database"},
     "postgresql.restore.server.history": {"with_free_job": "with_unique_job"},
@@ -427,6 +426,7 @@ MOVED_NAMES = {
         "fit_into": "resolve_name_conflicts",
     },
     "postgresql.restore.table.load": {"Build": "TableBuild"},
+    "postgresql.sequences": {"advanced": "parse_advanced"},
 }
 
 MERGED = {
@@ -435,4 +435,5 @@ MERGED = {
     "mysql.recovery.dropped_keys": "mysql.recovery.doubts",
     "mysql.restore.preflight.write_access": "mysql.restore.server.admission",
     "mysql.write_access": "mysql.restore.server.admission",
+    "postgresql.restore.scripts.sequences": "postgresql.sequences",
 }

@@ -25,6 +25,7 @@ BEGIN
     LOOP
       -- The holders with arriving rows come first. If none has a number ahead, nothing else is read.
       EXIT WHEN NOT (is_concerned OR holder.is_new);
+      CONTINUE WHEN holder.arriving IS NULL AND holder.relkind = 'r' AND pg_relation_size(holder.relation) = 0;
       far_end := greatest(least(bound, holder.capacity), -holder.capacity);
       CONTINUE WHEN (far_end - upcoming) * step < 0;
       -- A placeholder such as 2147483647 would leave the application without any number.
@@ -68,8 +69,6 @@ BEGIN
           (4, holder.live, false, true, true, NOT holder.is_new AND holder.arriving IS NULL)
         ) sides(number, rows, arrives, is_before, is_after, is_needed) WHERE is_needed ORDER BY number
       LOOP
-        CONTINUE WHEN side.rows = holder.live AND holder.relkind = 'r'
-          AND pg_relation_size(holder.relation) = 0;
         reading := jsonb_build_object('holder', holder.relation || holder.name, 'is_first', key.is_first,
           'width', cardinality(key.others), 'is_reference', holder.siblings IS NOT NULL,
           'is_after', side.is_after, 'is_before', side.is_before OR side.number = 1 AND NOT holder.is_new);
@@ -124,31 +123,34 @@ BEGIN
       END LOOP;
     END LOOP;
 
-    WITH seen AS (
-      SELECT *, CASE WHEN step > 0 THEN highest ELSE lowest END AS last_held
-      FROM jsonb_to_recordset(readings) r(holder text, is_first bool, width int, is_reference bool,
-        is_before bool, is_after bool, lowest numeric, highest numeric, series jsonb, repeats bool,
-        repeated_share numeric, series_furthest numeric)),
-    restart AS (
-      SELECT (SELECT series FROM seen WHERE width > 0 AND NOT is_reference
-          AND (is_before AND repeated_share > 0 OR NOT is_first AND repeated_share > 0.5)
-        ORDER BY series DESC LIMIT 1) AS newest),
-    counted AS (
-      SELECT CASE
-          WHEN width = 0 THEN last_held
-          WHEN newest IS NULL THEN CASE WHEN width > 0 OR NOT (repeats AND has_all_keys) THEN last_held END
-          WHEN width > 0 AND series >= newest AND NOT EXISTS (SELECT FROM seen closed
-            WHERE closed.is_before AND NOT closed.is_reference AND closed.series = seen.series
-              AND closed.series_furthest IS NOT NULL) THEN series_furthest
-          END AS number,
-        width IS NOT NULL OR NOT has_all_keys
-          OR NOT EXISTS (SELECT FROM seen earlier WHERE earlier.is_before AND earlier.holder = seen.holder)
-          AS is_reason,
-        upcoming IN (lowest, highest) AS is_next
-      FROM seen, restart WHERE is_after)
-    SELECT CASE WHEN step > 0 THEN max(number) ELSE min(number) END INTO furthest FROM counted
-    WHERE number IS NOT NULL
-    HAVING bool_or(is_reason) AND (NOT cycles OR bool_or(is_next) AND min(abs(bound - number)) >= abs(step));
+    -- Decide which numbers count. `newest` is the newest series if the application restarts the sequence.
+    IF readings <> '[]' THEN
+      WITH seen AS (
+        SELECT *, CASE WHEN step > 0 THEN highest ELSE lowest END AS last_held
+        FROM jsonb_to_recordset(readings) r(holder text, is_first bool, width int, is_reference bool,
+          is_before bool, is_after bool, lowest numeric, highest numeric, series jsonb, repeats bool,
+          repeated_share numeric, series_furthest numeric)),
+      restart AS (
+        SELECT (SELECT series FROM seen WHERE width > 0 AND NOT is_reference
+            AND (is_before AND repeated_share > 0 OR NOT is_first AND repeated_share > 0.5)
+          ORDER BY series DESC LIMIT 1) AS newest),
+      counted AS (
+        SELECT CASE
+            WHEN width = 0 THEN last_held
+            WHEN newest IS NULL THEN CASE WHEN width > 0 OR NOT (repeats AND has_all_keys) THEN last_held END
+            WHEN width > 0 AND series >= newest AND NOT EXISTS (SELECT FROM seen closed
+              WHERE closed.is_before AND NOT closed.is_reference AND closed.series = seen.series
+                AND closed.series_furthest IS NOT NULL) THEN series_furthest
+            END AS number,
+          width IS NOT NULL OR NOT has_all_keys
+            OR NOT EXISTS (SELECT FROM seen earlier WHERE earlier.is_before AND earlier.holder = seen.holder)
+            AS is_reason,
+          upcoming IN (lowest, highest) AS is_next
+        FROM seen, restart WHERE is_after)
+      SELECT CASE WHEN step > 0 THEN max(number) ELSE min(number) END INTO furthest FROM counted
+      WHERE number IS NOT NULL
+      HAVING bool_or(is_reason) AND (NOT cycles OR bool_or(is_next) AND min(abs(bound - number)) >= abs(step));
+    END IF;
 
     IF furthest IS NOT NULL THEN
       -- The application may be using the sequence. This makes nextval wait, so that setval cannot go

@@ -308,7 +308,7 @@ def test_sequences_advance_in_their_own_steps_and_only_with_the_rows(shop: Shop)
         CREATE SEQUENCE down INCREMENT -1; CREATE SEQUENCE tens INCREMENT 10;
         CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, ahead serial, first serial,
           d bigint DEFAULT nextval('down'), a int DEFAULT nextval('tens'), b numeric DEFAULT nextval('tens'));
-        INSERT INTO t OVERRIDING SYSTEM VALUE VALUES (0, 1, 1, -7, 45, 3), (5, 2, 1, -2, 1, 22);
+        INSERT INTO t OVERRIDING SYSTEM VALUE VALUES (0, 1, 1, -7, 41, 3), (5, 2, 0, -2, 1, 72);
     """)
     shop.lose("TRUNCATE t RESTART IDENTITY; SELECT setval('t_ahead_seq', 100)")
     shop.sql("ALTER TABLE t ADD CONSTRAINT obstacle CHECK (id > 0)")

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from hasteward import EngineContext, HastewardError, Plan, RecoveryOptions, RestoreOptions, Selection, some_of
 from hasteward_sql.comparison.replaced_keys import NOT_CHECKED_YET
+from hasteward_sql.counters import raise_notes
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
@@ -21,6 +22,7 @@ from hasteward_sql.postgresql.restore.load.early_rename import vacancy_notes
 from hasteward_sql.postgresql.restore.model import Destination, LiveDatabase, ServerSurvey
 from hasteward_sql.postgresql.restore.plan import DatabaseUsage, Replacement, describe_replaced
 from hasteward_sql.postgresql.restore.preflight.admission import check_admission, check_table_admission
+from hasteward_sql.postgresql.restore.preflight.counter_forecast import TableForecast
 from hasteward_sql.postgresql.restore.preflight.lost_access import (
     AccessCheck,
     Incoming,
@@ -76,6 +78,7 @@ def with_restore(
     owner = check_owner(context, destination, server, options.owner) if options.owner else None
     context = with_unique_job(context, server)
     replaced = []
+    replacement = None
     if options.table:
         replacement = _check_table_restore(context, destination, databases, unlogged, options)
         if replacement:
@@ -87,6 +90,7 @@ def with_restore(
     absent = [name for name in options.databases if name not in server.databases]
     notes += [_absent_database_note(name, server, asked) for name in absent]
     notes += _server_notes(server, options, asked)
+    notes += _counter_notes(context, destination, options, replacement)
     if not options.table:
         names = [live.name for live in databases] + absent
         is_renamed = bool(options.rename) and [options.rename] != names
@@ -173,6 +177,21 @@ def _check_table_restore(
         check_logged([".".join(replacement.table.name)], unlogged.get(database.name, ()))
     check_table_admission(context, destination, database, options)
     return replacement
+
+
+def _counter_notes(
+    context: EngineContext,
+    destination: Destination,
+    options: RestoreOptions,
+    replacement: RowReplacement | None,
+) -> list[str]:
+    """Return the plan's note on the sequences that may be raised. The recovered rows are not known yet."""
+    if replacement:
+        table = replacement.table
+        return TableForecast(context, destination.login, table.database).unread_notes(table.name)
+    if options.table and options.rename:  # A copy has no sequences.
+        return []
+    return raise_notes(["any recovered sequence that is behind a key"])
 
 
 def _server_notes(server: ServerSurvey, options: RestoreOptions, asked: RecoveryOptions) -> list[str]:

@@ -120,6 +120,11 @@ class TableForecast:
             counter.name for column, counter in feeding if _lags(counter, numbers, table, column)
         )
 
+    def unread_notes(self, table: QualifiedName) -> list[str]:
+        """Name all live sequences of a `table` whose incoming rows are not known yet."""
+        (feeding,) = self._feeding([table])
+        return raise_notes(counter.name for _, counter in feeding)
+
     def dropped_notes(
         self, source: RestoreSource, whole: WholeTable, surviving: Sequence[QualifiedName]
     ) -> list[str]:
