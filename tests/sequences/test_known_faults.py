@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -241,6 +242,27 @@ def test_others_act_as_soon_as_a_swap_shows(
         game.play(command, swapping)
     game.play(UNDO)
     assert game.play(RESTORE).run.status == 0
+
+
+@on("postgres", long=("mariadb",))
+def test_ids_that_are_reused_after_truncate_are_never_taken_for_the_lost_rows(game: Game) -> None:
+    moves.write(game)
+    game.play(BACKUP)
+    truncate = {
+        "postgres": "TRUNCATE invoices, postings",
+        "mariadb": "SET foreign_key_checks = 0; TRUNCATE invoices; TRUNCATE postings",
+    }[game.target.kind]
+    game.world(game.target.sql(f"{truncate}; ALTER SEQUENCE numbers RESTART", "shop"))
+    moves.write(game)
+
+    compared = game.ask("diff", "--rows", "-c", "app", "--database", "shop", *game.target.ways[0])
+    assert compared.stdout.count(b"1 key may have been reused") == 2
+    assert not re.search(b"next:.*--(changed|trust-key)", compared.stdout)
+    for command in (moves.in_place(game, "invoices"), UNDO):
+        run = game.play(command).run
+        notes = " ".join(run.plan["notes"])
+        assert run.status == 0
+        assert re.search(r"invoices may have been reused.*\(number 1\).* 1 row of \w+.postings", notes)
 
 
 @on(long=("postgres", "mariadb"))

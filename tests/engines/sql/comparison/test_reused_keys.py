@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.engines.sql.comparison.support.comparison_kit import Shop, only_postgresql
@@ -80,3 +82,82 @@ def test_the_posts_of_a_user_who_has_only_changed_need_no_trust(shop: Shop) -> N
     shop.apply()
 
     assert shop.rows("posts") == ["10|1"]
+
+
+def notes_on_keys(notes: list[str]) -> list[str]:
+    """The notes of a plan that concern keys in doubt, without the names of schemas."""
+    chosen = [note for note in notes if re.search("reused|different row|unique value|each key|keys of", note)]
+    return [re.sub(r"\b(public|store)\.", "", note) for note in chosen]
+
+
+def plan_of_restore(shop: Shop, *arguments: str) -> list[str]:
+    done = shop.hasteward("restore", "--table", "users", "--dry-run", "--output=json", *arguments)
+    return notes_on_keys(done.data["plan"]["notes"])
+
+
+def test_a_restore_and_its_undo_name_the_reused_keys_and_the_rows_that_refer_to_them(shop: Shop) -> None:
+    create(shop)
+    shop.backup()
+    truncate_and_sign_up(shop)
+    expected = [
+        "2 keys of users may have been reused, and will stand for a different row than now (id 1 to 2)",
+        "these rows refer to such a key, and will belong to a different row: 1 row of posts (author)",
+    ]
+
+    assert plan_of_restore(shop, "--replace-table") == expected
+    done = shop.hasteward("restore", "--table", "users", "--replace-table", "--yes", "--output=json")
+
+    assert shop.rows("users")[0] == "1|ann|it's admin"
+    assert notes_on_keys([warning["message"] for warning in done.envelope["warnings"]]) == expected
+    undone = shop.hasteward("undo", "--yes", "--output=json")
+    assert notes_on_keys(undone.data["plan"]["notes"]) == expected
+    assert shop.rows("users") == ["1|zoe|user", "2|yan|user"]
+
+
+def test_a_restore_after_an_update_doubts_only_the_links_to_a_row_with_another_unique_value(
+    shop: Shop,
+) -> None:
+    create(shop)
+    shop.backup()
+    shop.sql("UPDATE users SET role = 'x'; UPDATE users SET login = 'bobby' WHERE id = 2")
+    assert plan_of_restore(shop, "--replace-table") == []
+
+    shop.sql("UPDATE users SET login = 'zoe' WHERE id = 1")
+
+    (note,) = plan_of_restore(shop, "--replace-table")
+    assert note == (
+        "a unique value differs under 2 keys of users (id 1 to 2); if that is another row, these rows will"
+        " belong to it: 1 row of posts (author)"
+    )
+
+
+def test_the_restore_of_a_dropped_table_names_the_tables_that_refer_to_it(shop: Shop) -> None:
+    create(shop)
+    shop.backup()
+    shop.sql(
+        "DROP TABLE users CASCADE" if shop.is_postgresql else "SET foreign_key_checks = 0; DROP TABLE users"
+    )
+
+    (note,) = plan_of_restore(shop)
+
+    assert note.startswith("the rows of posts will refer to the backup's rows by key")
+
+
+@only_postgresql
+@pytest.mark.long
+def test_a_partition_is_judged_by_itself_and_a_lost_foreign_key_still_counts(shop: Shop) -> None:
+    shop.sql("""
+        CREATE TABLE everybody (id int PRIMARY KEY, at timestamptz, data bytea) PARTITION BY RANGE (id);
+        CREATE TABLE users PARTITION OF everybody FOR VALUES FROM (0) TO (10);
+        CREATE TABLE others PARTITION OF everybody DEFAULT;
+        INSERT INTO everybody SELECT n, now(), 'x\\134' FROM generate_series(1, 30) n;
+        CREATE TABLE posts (author int CONSTRAINT author REFERENCES users);
+        INSERT INTO posts VALUES (1), (2)""")
+    shop.backup()
+    shop.sql("""ALTER TABLE posts DROP CONSTRAINT author;
+        DELETE FROM users WHERE id <> 2; INSERT INTO users VALUES (1, now(), 'y')""")
+
+    assert plan_of_restore(shop, "--replace-table") == [
+        "1 key of users may have been reused, and will stand for a different row than now (id 1)",
+        "these rows refer to such a key, and will belong to a different row: 1 row of posts (author)",
+    ]

@@ -5,12 +5,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from hasteward_sql.mysql.comparison.column_types import NUMBERS
-from hasteward_sql.mysql.comparison.definition import TRANSACTIONAL
 from hasteward_sql.mysql.comparison.staging import StagedRows
 from hasteward_sql.mysql.comparison.steps import StepChain
-from hasteward_sql.mysql.comparison.values import text_sql
 from hasteward_sql.mysql.facts.quoting import identifier, qualified
+from hasteward_sql.mysql.restore.rows.column_types import NUMBERS
+from hasteward_sql.mysql.restore.rows.definition import TRANSACTIONAL
+from hasteward_sql.mysql.restore.rows.values import text_sql
 
 
 def checks_before(steps: StepChain, rows: StagedRows) -> Iterator[str]:

@@ -11,13 +11,13 @@ from hasteward import CompareOptions, Manifest, Selection
 from hasteward_sql.comparison.dialect import Script, TakeRows
 from hasteward_sql.comparison.tables import Column, TableName
 from hasteward_sql.mysql.collect.client import Flavour
-from hasteward_sql.mysql.comparison.column_types import spelling
 from hasteward_sql.mysql.comparison.reader import SchemaReader
 from hasteward_sql.mysql.comparison.script import write_script
 from hasteward_sql.mysql.comparison.staging import literal_writer
 from hasteward_sql.mysql.facts.look import MysqlLook
 from hasteward_sql.mysql.facts.manifest import catalog_of
 from hasteward_sql.mysql.facts.scanner import unquoted
+from hasteward_sql.mysql.restore.rows.column_types import spelling
 from hasteward_sql.mysql.restore.server.checks import check_source
 
 

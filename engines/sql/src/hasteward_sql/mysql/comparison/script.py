@@ -15,14 +15,14 @@ from hasteward_sql.mysql.comparison.checks import (
     differs,
     is_absent,
 )
-from hasteward_sql.mysql.comparison.definition import DumpedTable
 from hasteward_sql.mysql.comparison.sequences import fed_sequences
 from hasteward_sql.mysql.comparison.server_checks import check_server
 from hasteward_sql.mysql.comparison.staging import StagedRows
 from hasteward_sql.mysql.comparison.steps import LENIENT_MODE, STRICT_MODE, UTC, StepChain, comment, saved
-from hasteward_sql.mysql.comparison.values import text_sql
 from hasteward_sql.mysql.facts.look import MysqlLook
 from hasteward_sql.mysql.facts.quoting import identifier
+from hasteward_sql.mysql.restore.rows.definition import DumpedTable
+from hasteward_sql.mysql.restore.rows.values import text_sql
 
 #: Unlike SET NAMES, this also tells the client, which must know where a string ends.
 _CHARSET = "/*!\\C utf8mb4 */;\nSET NAMES utf8mb4;\n"

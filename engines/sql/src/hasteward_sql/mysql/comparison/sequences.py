@@ -11,7 +11,6 @@ from dataclasses import dataclass
 
 from hasteward_sql.mysql.comparison.staging import StagedRows
 from hasteward_sql.mysql.comparison.steps import StepChain
-from hasteward_sql.mysql.comparison.values import text_sql
 from hasteward_sql.mysql.facts.quoting import identifier, qualified
 from hasteward_sql.mysql.restore.counters.number_feeds import NumberFeed, NumberForm
 from hasteward_sql.mysql.restore.counters.rule import (
@@ -21,6 +20,7 @@ from hasteward_sql.mysql.restore.counters.rule import (
     rule_statements,
     sequence_state,
 )
+from hasteward_sql.mysql.restore.rows.values import text_sql
 
 
 @dataclass(frozen=True, slots=True)

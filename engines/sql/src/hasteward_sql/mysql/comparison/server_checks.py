@@ -13,7 +13,6 @@ from collections.abc import Iterator
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, OLD_PREFIX
 from hasteward_sql.mysql.collect.client import Flavour
 from hasteward_sql.mysql.comparison.steps import StepChain
-from hasteward_sql.mysql.comparison.values import text_sql
 from hasteward_sql.mysql.facts.look import (
     DATA_DIRECTORY,
     HOST_NAME,
@@ -21,6 +20,7 @@ from hasteward_sql.mysql.facts.look import (
     SERVER_UUID,
     MysqlLook,
 )
+from hasteward_sql.mysql.restore.rows.values import text_sql
 
 #: An error shows 200 characters of a reason.
 _ON_THE_PRIMARY = "apply the file on the primary, or see @hasteward_accept_replica at its top"

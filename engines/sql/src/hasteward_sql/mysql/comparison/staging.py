@@ -8,10 +8,15 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from hasteward_sql.comparison.dialect import TableScript, UpdateGroup
-from hasteward_sql.mysql.comparison.column_types import NUMBERS, base_type
-from hasteward_sql.mysql.comparison.definition import DumpedTable
-from hasteward_sql.mysql.comparison.values import WriteLiteral, binary_literal, number_literal, string_literal
 from hasteward_sql.mysql.facts.quoting import identifier
+from hasteward_sql.mysql.restore.rows.column_types import NUMBERS, base_type
+from hasteward_sql.mysql.restore.rows.definition import DumpedTable
+from hasteward_sql.mysql.restore.rows.values import (
+    WriteLiteral,
+    binary_literal,
+    number_literal,
+    string_literal,
+)
 
 _STATEMENT_BYTES = 256 * 1024
 _LONG_VARCHAR = re.compile(r"var(?:char|binary)\(\d{3,}\)")

@@ -9,8 +9,8 @@ transaction that was rolled back has lost its savepoint.
 
 from __future__ import annotations
 
-from hasteward_sql.mysql.comparison.values import printable, text_sql
 from hasteward_sql.mysql.facts.quoting import identifier
+from hasteward_sql.mysql.restore.rows.values import printable, text_sql
 
 #: takes every value that a table can hold, and keeps a key of 0
 LENIENT_MODE = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION"

@@ -44,6 +44,7 @@ from hasteward_sql.mysql.restore.kept_usage import record_baselines
 from hasteward_sql.mysql.restore.load.empty_schema import check_empty, make_live, publish
 from hasteward_sql.mysql.restore.load.snapshot import LoadState, RestoreItem, load, remove_loaded
 from hasteward_sql.mysql.restore.preflight.barrier_plan import triggered_tables, with_barriers
+from hasteward_sql.mysql.restore.preflight.key_check import marker_rows
 from hasteward_sql.mysql.restore.preflight.plan import RestoreTarget, prepare
 from hasteward_sql.mysql.restore.preflight.replica_filters import FILTERED
 from hasteward_sql.mysql.restore.programs.activation import activate
@@ -300,9 +301,9 @@ class _Restore:
         _, name = self._table_names()
         lags = self.counters.behind_rows((names.live, name), names.new)
         self._record_change()
-        replace_rows(
-            context, server, (names.live, name), source=names.new, old=names.old, rows=self._marker_rows
-        )
+        rows = self._marker_rows | marker_rows(self.target.key_doubts)
+        replace_rows(context, server, (names.live, name), source=names.new, old=names.old, rows=rows)
+        self.target.key_doubts.warn(context)
         context.reporter.emit(StepDone("restore", f"the rows of {names.live}.{name} are replaced"))
         self.counters.raise_all(lags)
         is_kept = self.options.keep_old or not self._drop_old(item, read_schemas(context, server, names.old))

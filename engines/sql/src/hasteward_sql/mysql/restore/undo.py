@@ -28,6 +28,7 @@ from hasteward import (
     end_orphans,
     outdated,
 )
+from hasteward_sql.comparison.replaced_keys import KeyDoubts
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.history import Recorder, Survey, read_survey
 from hasteward_sql.mysql.collect.lock import locked, require_idle
@@ -37,6 +38,7 @@ from hasteward_sql.mysql.facts.program_rewrite import Rewrite
 from hasteward_sql.mysql.restore.counters import forecast
 from hasteward_sql.mysql.restore.counters.raiser import CounterRaiser, recorded_moves
 from hasteward_sql.mysql.restore.kept_usage import record_baselines
+from hasteward_sql.mysql.restore.preflight.key_check import doubts_of_undo, marker_rows
 from hasteward_sql.mysql.restore.preflight.lost_access import AccessCheck, check_returning_access, objects_in
 from hasteward_sql.mysql.restore.preflight.non_superuser import check_swap
 from hasteward_sql.mysql.restore.preflight.plan import loading_name
@@ -116,7 +118,8 @@ def undo_restore(
     plan = _plan(context, server, survey, chosen)
     location = f" in {server.where}" if server.address else ""
     title = f"undo the restore of run {run_to_undo} in {cluster}{location}"
-    if not context.approve(replace(plan, title=title, notes=(*plan.notes, *notes))):
+    key_doubts = _key_doubts(context, server, survey, chosen)
+    if not context.approve(replace(plan, title=title, notes=(*key_doubts.notes, *plan.notes, *notes))):
         return PutBack(run_to_undo, planned_only=True)
     with locked(context, server) as locked_context:
         look_again(locked_context, server, look)
@@ -127,7 +130,7 @@ def undo_restore(
         locked_context.reporter.emit(PhaseStarted("undo", title))
         if messages:
             current = read_survey(locked_context, server)
-        outcome = _put_back(locked_context, server, run_to_undo, chosen, current)
+        outcome = _put_back(locked_context, server, run_to_undo, chosen, current, key_doubts=key_doubts)
         record_baselines(locked_context, server, outcome.kept)
     access.report(context, {})
     return replace(outcome, undone=(*messages, *outcome.undone))
@@ -147,6 +150,23 @@ def _check_access(
             objects = objects_in(survey.schemas[kept.name].tables, *definitions)
             returning.append((survey.schemas[kept.live], objects))
     return check_returning_access(context, server, returning)
+
+
+def _key_doubts(
+    context: EngineContext, server: Server, survey: Survey, chosen: Iterable[KeptSchema]
+) -> KeyDoubts:
+    """Return the doubts about the keys of the table that gets its rows back; none for any other undo."""
+    for kept in chosen:
+        if kept.only_rows and not _is_interrupted(survey, kept):
+            live = survey.schemas[kept.live]
+            marks = survey.marks[kept.name]
+            return doubts_of_undo(context, server, live, kept.table, kept=kept.name, marks=marks)
+    return KeyDoubts()
+
+
+def _is_interrupted(survey: Survey, kept: KeptSchema) -> bool:
+    """Return whether the run that has kept these rows, or its undo, has stopped halfway."""
+    return any(other.half and kept.run in {other.run, other.of} for other in survey.kept)
 
 
 def _require_unchanged(chosen: Iterable[KeptSchema], *, planned: Survey, current: Survey) -> None:
@@ -272,8 +292,7 @@ def _plan(
     session_counts = count_sessions(context, server)
     for kept, names in chosen.items():
         if kept.only_rows:  # such a run has kept nothing else
-            interrupted = any(other.half and kept.run in {other.run, other.of} for other in survey.kept)
-            plan = plan_undo(context, server, kept, names.old, interrupted=interrupted)
+            plan = plan_undo(context, server, kept, names.old, interrupted=_is_interrupted(survey, kept))
             return replace(plan, steps=(*steps, *plan.steps), after=survey.restores.last)
         steps.append(Step(_describe_step(kept, names.old), Reversal.REVERSIBLE))
         live = survey.schemas.get(kept.live)
@@ -302,7 +321,13 @@ def _describe_step(kept: KeptSchema, old: str) -> str:
 
 
 def _put_back(
-    context: EngineContext, server: Server, run: str, planned: Mapping[KeptSchema, SwapNames], survey: Survey
+    context: EngineContext,
+    server: Server,
+    run: str,
+    planned: Mapping[KeptSchema, SwapNames],
+    survey: Survey,
+    *,
+    key_doubts: KeyDoubts,
 ) -> PutBack:
     """Carry out the approved undo of `run`: swap its schemas back, or put its table back, and report that."""
     # `finish_interrupted` may already have done some of the planned work.
@@ -324,7 +349,9 @@ def _put_back(
                 counters.after_swap()
             for kept, names in chosen.items():
                 if kept.table:
-                    _put_table_back(context, server, kept, names, survey, announce=announce)
+                    _put_table_back(
+                        context, server, kept, names, survey, announce=announce, key_doubts=key_doubts
+                    )
             if replaces_rows:
                 counters.raise_all(lags)
     except HastewardError as error:
@@ -367,6 +394,7 @@ def _put_table_back(
     survey: Survey,
     *,
     announce: Callable[[], None],
+    key_doubts: KeyDoubts,
 ) -> None:
     """Undo the restore of one table: put its old rows back, or move the table back to where it was.
 
@@ -374,9 +402,10 @@ def _put_table_back(
     """
     if kept.only_rows:
         table = (kept.live, kept.table)
-        rows = {"undo": "1", "of": kept.run}
+        rows = {"undo": "1", "of": kept.run} | marker_rows(key_doubts)
         replace_rows(context, server, table, source=kept.name, old=names.old, rows=rows)
         announce()  # only now, or an undo that was killed before its change would count as done
+        key_doubts.warn(context)
         return
     announce()
     if kept.live not in survey.schemas:

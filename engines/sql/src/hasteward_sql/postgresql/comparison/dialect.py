@@ -10,12 +10,12 @@ from hasteward import InvalidInput, Manifest, RestoreOptions, ServerLook
 from hasteward_sql.comparison.dialect import DumpReader, Script, TakeRows
 from hasteward_sql.comparison.tables import Column, TableName
 from hasteward_sql.postgresql.collect.client import Login
-from hasteward_sql.postgresql.comparison.reader import RowReader
 from hasteward_sql.postgresql.comparison.script import row_literals, write_script
-from hasteward_sql.postgresql.comparison.values import keeps_values
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.quoting import conninfo, identifier
 from hasteward_sql.postgresql.restore.gates import check_source
+from hasteward_sql.postgresql.restore.rows.reader import RowReader
+from hasteward_sql.postgresql.restore.rows.values import keeps_values
 
 
 class PostgresDialect:

@@ -17,8 +17,8 @@ from hasteward_sql.comparison.dialect import Script, TableScript, UpdateGroup
 from hasteward_sql.comparison.tables import NULL
 from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.comparison.server_checks import check_server
-from hasteward_sql.postgresql.comparison.values import unescaped
 from hasteward_sql.postgresql.facts.encoding import codec_of, decoded
+from hasteward_sql.postgresql.restore.rows.values import unescaped
 
 #: The server needs many times the size of a statement in memory.
 _STATEMENT_SIZE = 256 * 1024

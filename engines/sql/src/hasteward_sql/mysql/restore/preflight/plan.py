@@ -22,6 +22,7 @@ from hasteward import (
     rounded_size,
     some_of,
 )
+from hasteward_sql.comparison.replaced_keys import NOT_CHECKED_YET, KeyDoubts
 from hasteward_sql.lost_access import as_estimate
 from hasteward_sql.mysql.collect.accounts import (
     compare_accounts,
@@ -51,6 +52,7 @@ from hasteward_sql.mysql.restore.preflight.copies import (
     local_counterparts,
     rewrite_of,
 )
+from hasteward_sql.mysql.restore.preflight.key_check import doubts_of_restore, notes_on_dropped_table
 from hasteward_sql.mysql.restore.preflight.lost_access import AccessCheck, check_restored_access
 from hasteward_sql.mysql.restore.preflight.needed_accounts import needed_accounts
 from hasteward_sql.mysql.restore.preflight.non_superuser import check_restore, check_swap
@@ -96,6 +98,8 @@ class RestoreTarget:
     filtered: bool
     #: the missing or empty schemas that can be set aside if the restore fails
     clearable: Sequence[SwapNames]
+    #: of the table whose rows are replaced, if there is one
+    key_doubts: KeyDoubts
     #: the server as the plan has seen it
     look: ServerLook
     access: AccessCheck = field(default_factory=AccessCheck)
@@ -157,6 +161,9 @@ def prepare(
         belongings = read_attachments(context, server, source, table, live=item.live, rewrite=item.rewrite)
         items = (replace(item, belongings=belongings),)
         notes += belongings.notes
+        notes += notes_on_dropped_table(
+            context, server, (item.names.live, *local_names(server, [item.table]))
+        )
 
     notes += check_restore(context, server, source, items, options)
     notes += forecast.restore_notes(context, server, survey.schemas, items, options)
@@ -175,9 +182,9 @@ def prepare(
     first_steps = leftover_steps(survey, [item.names.live for item in items])
     first_steps += _creation_steps(accounts.to_create, servers, tablespaces)
     plan = _plan(context, cluster, server, source, items=items, options=options)
-    plan = replace(
-        plan, steps=(*first_steps, *plan.steps), notes=(*plan.notes, *notes), after=survey.restores.last
-    )
+    key_doubts = _key_doubts(context, server, source, items)
+    notes = [*key_doubts.notes, *plan.notes, *notes]
+    plan = replace(plan, steps=(*first_steps, *plan.steps), notes=tuple(notes), after=survey.restores.last)
     return RestoreTarget(
         items=items,
         accounts=accounts.to_create,
@@ -190,7 +197,19 @@ def prepare(
         clearable=clearable,
         access=access,
         look=look,
+        key_doubts=key_doubts,
     )
+
+
+def _key_doubts(
+    context: EngineContext, server: Server, source: RestoreSource, items: Sequence[RestoreItem]
+) -> KeyDoubts:
+    """Return the doubts about the keys of the table whose rows are replaced; none for any other restore."""
+    for item in items:
+        if item.replaces_rows:
+            (name,) = local_names(server, [item.table])
+            return doubts_of_restore(context, server, item.live, name, source=source, dumped_schema=item.name)
+    return KeyDoubts()
 
 
 def _admit(
@@ -364,6 +383,8 @@ def preview(
     notes += blocker_notes(context, server, _locked_schemas(items, options))
     if _restores_dropped_table(items, options):
         notes.append("the table comes back with its foreign keys, triggers, sequences and grants")
+    if any(item.replaces_rows for item in items):
+        notes.append(NOT_CHECKED_YET)
     # The recovered snapshot will have the sequences of its backup, unless a migration has changed them.
     backed_up = catalog_of(source.manifest)["schemas"]
     expected_items = [replace(item, entry=backed_up.get(item.name, blank)) for item in items]

@@ -13,13 +13,13 @@ from hasteward_sql.comparison.tables import SEPARATOR, TableName
 from hasteward_sql.counters import CounterPosition, NumberRange, raise_notes, set_back_notes, widened
 from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.collect.client import Login, query, query_all
-from hasteward_sql.postgresql.comparison.reader import RowReader
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.marks import RaisedSequence
 from hasteward_sql.postgresql.facts.table.links import Link
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.facts.table.related_objects import TableObjectKind, WholeTable
 from hasteward_sql.postgresql.restore.model import DatabaseRestore
+from hasteward_sql.postgresql.restore.rows.reader import RowReader
 
 #: How much of a snapshot a plan reads for this, which takes about a second.
 _MOST_BYTES = 16 * 1024 * 1024

@@ -27,11 +27,11 @@ from hasteward_sql.postgresql.collect.client import (
     read_only_session,
     without_prompt,
 )
-from hasteward_sql.postgresql.comparison.reader import RowReader
-from hasteward_sql.postgresql.comparison.values import fold_of
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, printable
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
+from hasteward_sql.postgresql.restore.rows.reader import RowReader
+from hasteward_sql.postgresql.restore.rows.values import fold_of
 from hasteward_sql.postgresql.restore.table.existing_table import FAMILY, ExistingTable
 
 #: the comment on a table of kept rows that tells an undo what the restore has found

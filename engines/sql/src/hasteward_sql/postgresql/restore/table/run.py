@@ -74,6 +74,7 @@ from hasteward_sql.postgresql.restore.table.dropped_table import (
     resolve_name_conflicts,
 )
 from hasteward_sql.postgresql.restore.table.existing_table import read_existing
+from hasteward_sql.postgresql.restore.table.key_check import doubts_of_restore
 from hasteward_sql.postgresql.restore.table.load import TableBuild, TableLoad
 from hasteward_sql.postgresql.restore.table.row_replacement import ReplacingLoad, RowReplacement, check_logged
 
@@ -333,8 +334,10 @@ def _prepare(
         check_logged(sorted(table.decoded(b".".join(member)) for member in table.members), unlogged)
         existing = replacement.table
         counter_notes = TableForecast(context, login, database).replacement_notes(source, existing.name)
+        build = replacement.build(context, table)
+        replacement = replace(replacement, doubts=doubts_of_restore(context, login, existing, source))
         return _TableWork(
-            build=replacement.build(context, table),
+            build=build,
             steps=[replacement.step("the loaded rows")],
             notes=[*replacement.notes(), *counter_notes],
             locks=TableLocks(

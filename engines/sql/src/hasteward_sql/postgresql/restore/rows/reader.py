@@ -10,11 +10,11 @@ from typing import Any
 from hasteward import TableNote, Unproven
 from hasteward_sql.comparison.dialect import TakeRows
 from hasteward_sql.comparison.tables import NULL, SEPARATOR, Table, TableName
-from hasteward_sql.postgresql.comparison.schema import Relation, Schema, names_of
-from hasteward_sql.postgresql.comparison.values import Respelling, in_utf8, respelling
 from hasteward_sql.postgresql.facts.encoding import encoded, printable
 from hasteward_sql.postgresql.facts.statements import END_OF_ROWS, QUALIFIED, Part, Splitter
 from hasteward_sql.postgresql.names import AIDS_SCHEMA, NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql.restore.rows.schema import Relation, Schema, names_of
+from hasteward_sql.postgresql.restore.rows.values import Respelling, in_utf8, respelling
 
 _COPY = re.compile(rb"COPY (%s) (.*)FROM stdin;\n" % QUALIFIED, re.DOTALL)
 _ENCODING = re.compile(rb"SET client_encoding = '(\w+)';")

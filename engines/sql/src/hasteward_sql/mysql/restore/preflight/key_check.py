@@ -21,9 +21,9 @@ from hasteward_sql.comparison.tables import TableName as ComparedName
 from hasteward_sql.mysql.collect.catalog import Schema
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.parked_tables import ForeignKeyLink, TableName, read_links
-from hasteward_sql.mysql.comparison.reader import SchemaReader
 from hasteward_sql.mysql.dump.dump_program import definitions_options, dump_command, rows_options
 from hasteward_sql.mysql.facts.quoting import qualified
+from hasteward_sql.mysql.restore.rows.reader import TableReader
 from hasteward_sql.mysql.restore.server.blockers import session_sql
 
 #: the row of a kept schema's marker table that tells an undo what the restore has found
@@ -115,7 +115,7 @@ class _Sides:
         for _, chunks in source.read([f"tables:{dumped_schema}"]):
             for chunk in chunks:
                 reader.write(chunk)
-        tables = reader.finish({})
+        tables = reader.finish(_blank_catalog(dumped_schema))
         table = self._table_in(tables, self.table)
         referrers = []
         for child in tables.values():
@@ -145,9 +145,9 @@ class _Sides:
         argv, feed = dump_command(server, options)
         what = f"the dump of {'.'.join(place)}"
         download(context, server.place, argv, reader.write, what=what, algorithm=server.algorithm, feed=feed)
-        return self._table_in(reader.finish({}), place[1])
+        return self._table_in(reader.finish(_blank_catalog(place[0])), place[1])
 
-    def _reader(self, place: TableName, take: TakeLines) -> SchemaReader:
+    def _reader(self, place: TableName, take: TakeLines) -> TableReader:
         """Return a reader of the tables of a schema that passes on only the rows of the table `place`."""
         schema, name = place
         folded = self._folded(name)
@@ -155,7 +155,7 @@ class _Sides:
         def take_rows(_table: ComparedName, lines: bytes) -> None:
             take(list(reader.tables[folded].stored), lines)
 
-        reader = SchemaReader(schema, take_rows, lambda table: table == (folded,), self._folded)
+        reader = TableReader(schema, take_rows, lambda table: table == (folded,), self._folded)
         reader.begin("tables", schema)
         return reader
 
@@ -168,6 +168,11 @@ class _Sides:
 
     def _folded(self, name: str) -> str:
         return name.lower() if self.server.lower_case else name
+
+
+def _blank_catalog(schema: str) -> dict[str, object]:
+    """Return a manifest's catalog that casts no doubt on any table of `schema`."""
+    return {"schemas": {schema: {}}}
 
 
 def _next_numbers(table: Table) -> dict[str, int | None]:

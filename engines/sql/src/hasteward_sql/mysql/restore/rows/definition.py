@@ -6,10 +6,10 @@ import re
 from dataclasses import dataclass, field
 
 from hasteward_sql.comparison.tables import Column
-from hasteward_sql.mysql.comparison.column_types import fold_of
 from hasteward_sql.mysql.facts.row_digest import Columns
 from hasteward_sql.mysql.facts.scanner import NAME, TEXT, clauses, unquoted
 from hasteward_sql.mysql.restore.counters.number_feeds import NumberFeed, NumberPlace, feeds_of_default
+from hasteward_sql.mysql.restore.rows.column_types import fold_of
 
 #: the storage engines that can roll back
 TRANSACTIONAL = ("INNODB", "ROCKSDB", "TOKUDB")

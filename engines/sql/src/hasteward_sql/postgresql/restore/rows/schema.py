@@ -8,10 +8,10 @@ from dataclasses import dataclass, field, replace
 
 from hasteward_sql.comparison.tables import Column, ForeignKey, TableName
 from hasteward_sql.counters import CounterPosition
-from hasteward_sql.postgresql.comparison.values import fold_of
 from hasteward_sql.postgresql.facts.encoding import decoded, printable
 from hasteward_sql.postgresql.facts.statements import NAME, QUALIFIED, masked, unquoted
 from hasteward_sql.postgresql.facts.table.definition import ListedColumn, listed_columns, parse_definition
+from hasteward_sql.postgresql.restore.rows.values import fold_of
 
 Key = tuple[str, ...]
 
