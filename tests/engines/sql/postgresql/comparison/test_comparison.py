@@ -13,9 +13,9 @@ import pytest
 
 from hasteward import CompareOptions, DumpProof, HostRef, InvalidInput
 from hasteward_sql.postgresql.comparison.dialect import PostgresDialect
-from hasteward_sql.postgresql.comparison.reader import RowReader
-from hasteward_sql.postgresql.comparison.values import keeps_values
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
+from hasteward_sql.postgresql.restore.rows.reader import RowReader
+from hasteward_sql.postgresql.restore.rows.values import keeps_values
 from hasteward_standalone.plugin import plugin
 
 from tests.engines.cnpg.support.cnpg_kit import MemorySink, stored
