@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hasteward import EngineContext, RestoreOptions, RunFailed
+from hasteward import DataOperation, EngineContext, RestoreOptions, RunFailed, ServerLook
 from hasteward_sql.postgresql.collect.admission import (
     Rejection,
     find_rejection,
@@ -51,7 +51,10 @@ def connection_notes(destination: Destination, server: ServerSurvey, options: Re
 def check_table_admission(
     context: EngineContext, destination: Destination, live: LiveDatabase, options: RestoreOptions
 ) -> None:
-    """Raise RunFailed if the role that loads a table cannot enter the `live` database."""
+    """Raise if the state of the `live` database forbids a table's restore, or if the load cannot enter."""
+    look = ServerLook(destination.texts.where, half_loaded=(live.name,) if live.incomplete else ())
+    operation = DataOperation.REPLACE_TABLE if options.may_replace_table else DataOperation.ADD_TABLE
+    look.admit(operation, [live.name], tell=context.reporter.emit)
     hosts = _load_role_hosts(destination, options)
     # The user's own login loads the table.
     if not hosts:

@@ -12,7 +12,6 @@ from functools import partial
 from typing import Any
 
 from hasteward import (
-    DataOperation,
     EngineContext,
     InvalidInput,
     Manifest,
@@ -23,7 +22,6 @@ from hasteward import (
     RestoreOutcome,
     RestoreSource,
     Reversal,
-    ServerLook,
     Step,
     counted,
     rounded_size,
@@ -155,9 +153,6 @@ def restore_table(
     leftover, _ = find_leftovers(server)
     if database not in server.databases:
         raise no_database(texts.whole, database)
-    half_loaded = tuple(name for name, live in server.databases.items() if live.incomplete)
-    operation = DataOperation.REPLACE_TABLE if options.may_replace_table else DataOperation.ADD_TABLE
-    ServerLook(texts.where, half_loaded=half_loaded).admit(operation, [database], tell=context.reporter.emit)
     check_table_admission(context, destination, server.databases[database], options)
 
     owner = check_owner(context, destination, server, options.owner) if options.owner else None
