@@ -57,7 +57,8 @@ def test_what_the_user_names_is_done_to_a_reused_key() -> None:
     trusted = compare(sides, trusted_keys=("customers",))
 
     assert changed.writes[2:] == ["update customers 1", "insert orders 7"]
-    assert (changed.codes["customers"][0], changed.for_review) == ("rows.reused_key_overwritten", [])
+    (note,) = changed.result.tables[0].notes
+    assert (note.text.endswith("1 row whose key may have been reused"), changed.for_review) == (True, [])
     assert (trusted.writes[2:], trusted.codes, trusted.for_review) == (["insert orders 7"], {}, [])
 
 

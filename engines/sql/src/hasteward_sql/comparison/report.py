@@ -111,18 +111,12 @@ def _obstacles(repair: TableRepair) -> Iterator[TableNote]:
 
 
 def _reused_keys(repair: TableRepair) -> Iterator[TableNote]:
-    """Yield notes on the changed rows that may be new rows under the keys of lost rows."""
+    """Yield a note on the changed rows that may be new rows under the keys of lost rows."""
     if left_alone := repair.reused - repair.reused_and_updated:
         yield TableNote(
             "rows.reused_key",
             f"{counted(left_alone, 'key')} may have been reused for other rows, as after TRUNCATE; the live"
             " rows stay, and the SQL file lists the lost rows at its end, for you to insert under new keys",
-        )
-    if repair.reused_and_updated:
-        yield TableNote(
-            "rows.reused_key_overwritten",
-            f"--changed overwrites {counted(repair.reused_and_updated, 'row')} whose key may have been reused"
-            " for another row; strike out the rows that are new",
         )
 
 
@@ -174,11 +168,14 @@ def _about_updates(repair: TableRepair) -> Iterator[TableNote]:
     """Yield notes on the columns that the script updates: ``--changed`` columns, and nulled foreign keys."""
     updated = _updated_columns(repair)
     if named := sorted(updated & repair.named_columns):
-        yield TableNote(
-            "rows.overwrites",
+        text = (
             f"column {', '.join(named)} is put back in every row where it differs, so later writes to it are"
-            " lost, unless you strike their rows out of the file",
+            " lost, unless you strike their rows out of the file"
         )
+        if repair.reused_and_updated:
+            reused = counted(repair.reused_and_updated, "row")
+            text += f"; that includes {reused} whose key may have been reused"
+        yield TableNote("rows.overwrites", text)
     if relinked := sorted(updated - repair.named_columns):
         yield TableNote(
             "rows.relinked",
