@@ -17,6 +17,9 @@ ROOT = Path(__file__).resolve().parents[2]
 FILLED = "…"
 #: methods that make a Refused of a code and a text
 HELPERS = ("_refuse", "refused")
+#: How many names are followed from a refusal. Many fields are called `text` or `hint` and are passed on to
+#: each other, so the number of paths grows exponentially.
+_MAX_DEPTH = 4
 
 
 @dataclass(frozen=True, order=True)
@@ -110,7 +113,7 @@ class Reader:
                 if _is(callee, self.function.name) and parameter in names[: len(given)]:
                     yield from Reader(source, None).texts(given[names.index(parameter)])
 
-    def texts(self, node: ast.expr) -> list[str]:
+    def texts(self, node: ast.expr) -> list[str]:  # noqa: C901  a case for each kind of expression
         """Each text that the expression may be."""
         found: list[str] = []
         match node:
@@ -124,6 +127,8 @@ class Reader:
                 found = self.texts(one) + self.texts(other)
             case ast.BoolOp(values=values):
                 found = [text for value in values for text in self.texts(value) if text != FILLED]
+            case _ if len(self.met) >= _MAX_DEPTH:
+                pass
             case ast.Name(id=name) if name not in self.met:
                 found = self._named(name)
             case ast.Call(func=ast.Attribute(attr="hint"), args=[ast.Constant(value=str() as word), *_]):

@@ -46,6 +46,7 @@ READ = {
     "delete-timeout": "Overrides `deleteTimeout`.",
     "restore-to": "The other namespaces that may restore the cluster's backups, separated by commas.",
     "may-shrink": "Patterns for databases and paths that may shrink without an alert, separated by commas.",
+    "point-in-time": "`true` reports a cluster that gives no point-in-time recovery; `false` never does.",
     "accept-gaps": "The ids of the gaps that are accepted, separated by commas.",
 }
 WRITTEN = {

@@ -800,7 +800,7 @@ MOVED_NAMES = {
     "domain.backups.retention_policy": {"before": "subtract_duration", "widened": "widen_policy"},
     "domain.backups.size_check": {"COMPARED": "COMPARED_BACKUPS", "NOISE": "NOISE_BYTES"},
     "domain.backups.sizes": {
-        "SizeLoss": "domain.backups.losses.Loss",
+        "SizeLoss": "domain.backups.losses.SizeLoss",
         "describe_losses": "domain.snapshots.lost_data.describe_losses",
         "described": "describe_losses",
     },

@@ -10,7 +10,7 @@ import pytest
 from hasteward.domain.backups.sizes import (
     RECORDED_ENTRIES,
     WHOLE,
-    Part,
+    BackupPart,
     Sizes,
     comparable_sizes,
     sizes_of,
@@ -20,8 +20,8 @@ from hasteward.domain.backups.sizes import (
 from hasteward.domain.snapshots.lost_data import DataKind
 from hasteward.domain.snapshots.manifest import Manifest, Section
 
-SHOP = Part("shop")
-ORDERS = Part("shop", "orders")
+SHOP = BackupPart("shop")
+ORDERS = BackupPart("shop", "orders")
 
 
 def manifest(catalog: dict[str, Any], *dumped: tuple[str, int]) -> Manifest:
@@ -51,14 +51,14 @@ def members(sizes: Sizes) -> dict[str, int]:
     [
         ({}, {}),
         ({"databases": ["shop", "not dumped"]}, {SHOP: 30}),
-        ({"schemas": {"shop": {"bytes": 900}, "wiki": {"bytes": 7}}}, {SHOP: 30, Part("wiki"): 7}),
-        ({"folders": {"/srv": {"bytes": 7}}}, {Part("/srv"): 7}),
+        ({"schemas": {"shop": {"bytes": 900}, "wiki": {"bytes": 7}}}, {SHOP: 30, BackupPart("wiki"): 7}),
+        ({"folders": {"/srv": {"bytes": 7}}}, {BackupPart("/srv"): 7}),
         ({"databases": {"shop": {"rows": 7}}}, {SHOP: 30}),
         ({"databases": {"shop": {"rows": {"orders": "many"}}}}, {SHOP: 30}),
     ],
 )
 def test_a_part_has_the_size_of_its_sections_or_else_that_in_the_catalog(
-    catalog: dict[str, Any], expected: dict[Part, int]
+    catalog: dict[str, Any], expected: dict[BackupPart, int]
 ) -> None:
     sizes = sizes_of(manifest(catalog, ("shop", 10), ("roles", 5), ("shop", 20)))
     assert (sizes.of, sizes.member_kinds) == ({WHOLE: 100, **expected}, {})
@@ -82,11 +82,11 @@ def test_tables_and_collections_are_the_members_of_their_database(key: str, kind
 
 def test_measured_files_are_the_members_of_their_path() -> None:
     catalog = {"folders": ["/srv"], "samples": {"/srv/wiki": "9@1"}}
-    wiki = Part("/srv", "/srv/wiki")
+    wiki = BackupPart("/srv", "/srv/wiki")
 
     sizes = sizes_of(replace(manifest(catalog), file_sizes={"/srv": 100, "/srv/wiki": 90}))
 
-    assert (sizes.of, sizes.sample(wiki)) == ({WHOLE: 100, Part("/srv"): 100, wiki: 90}, {"9@1"})
+    assert (sizes.of, sizes.sample(wiki)) == ({WHOLE: 100, BackupPart("/srv"): 100, wiki: 90}, {"9@1"})
     assert (sizes.paths, sizes.kind(wiki.owner), sizes.kind(wiki)) == (["/srv"], DataKind.PATH, DataKind.FILE)
 
 

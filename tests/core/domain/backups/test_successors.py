@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.backups.sizes import Part, Sizes
+from hasteward.domain.backups.sizes import BackupPart, Sizes
 from hasteward.domain.backups.successors import family_of, match_successors, renamed_tables
 from hasteward.domain.snapshots.lost_data import DataKind
 
 
-def files(**sizes: int) -> dict[Part, int]:
-    return {Part("/d1", f"/d1/{name}"): size for name, size in sizes.items()}
+def files(**sizes: int) -> dict[BackupPart, int]:
+    return {BackupPart("/d1", f"/d1/{name}"): size for name, size in sizes.items()}
 
 
 @pytest.mark.parametrize(
@@ -24,7 +24,7 @@ def files(**sizes: int) -> dict[Part, int]:
     ],
 )
 def test_a_family_is_a_name_without_its_numbers_dates_and_ids(name: str, family: str) -> None:
-    assert family_of(Part("/d1", f"/d1/{name}")) == Part("/d1", family)
+    assert family_of(BackupPart("/d1", f"/d1/{name}")) == BackupPart("/d1", family)
 
 
 @pytest.mark.parametrize(
@@ -50,8 +50,8 @@ def test_a_successor_of_like_name_and_size_replaces_one_member(
 def test_without_samples_only_a_new_table_of_the_same_size_is_a_renamed_one(
     new: str, size: int, is_renamed: bool
 ) -> None:
-    orders = Part("shop", "orders")
+    orders = BackupPart("shop", "orders")
     before = Sizes({orders: 100_000}, member_kinds={"shop": DataKind.TABLE})
-    assert renamed_tables([orders], before, Sizes({Part(new, "sales"): size})) == (
+    assert renamed_tables([orders], before, Sizes({BackupPart(new, "sales"): size})) == (
         {orders} if is_renamed else set()
     )

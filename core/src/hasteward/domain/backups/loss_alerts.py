@@ -13,7 +13,7 @@ from typing import NamedTuple
 from hasteward.domain.backups.loss_history import Missing
 from hasteward.domain.backups.losses import TABLE_KINDS, TRIVIAL_ROWS_BYTES, Comparison
 from hasteward.domain.backups.size_check import has_collapsed, has_shrunk
-from hasteward.domain.backups.sizes import WHOLE, Part
+from hasteward.domain.backups.sizes import WHOLE, BackupPart
 from hasteward.domain.backups.successors import family_of
 
 #: A database or path with fewer bytes than this raises no alert by its size.
@@ -25,12 +25,14 @@ _EMPTIED = 0.1
 class Alert(NamedTuple):
     """The `missing` parts of the `subject`: a database, a path or the whole backup, with its `usual` size."""
 
-    subject: Part
+    subject: BackupPart
     usual: int
-    missing: dict[Part, Missing]
+    missing: dict[BackupPart, Missing]
 
 
-def find_alerts(comparison: Comparison, is_silenced: Callable[[Part], bool], *, by_size: bool) -> list[Alert]:
+def find_alerts(
+    comparison: Comparison, is_silenced: Callable[[BackupPart], bool], *, by_size: bool
+) -> list[Alert]:
     """Return one alert if the whole backup has collapsed, otherwise those about databases and paths.
 
     The unreported losses of the last few backups count too, because a backup may meet a deletion half done.
@@ -55,7 +57,11 @@ class Alerts:
     """
 
     def __init__(
-        self, comparison: Comparison, is_silenced: Callable[[Part], bool], *, counts_recent: bool = False
+        self,
+        comparison: Comparison,
+        is_silenced: Callable[[BackupPart], bool],
+        *,
+        counts_recent: bool = False,
     ) -> None:
         self._counts_recent = counts_recent
         self._comparison = comparison
@@ -82,7 +88,7 @@ class Alerts:
         """
         if not self._suspects:
             return []
-        missing: dict[Part, dict[Part, Missing]] = defaultdict(dict)
+        missing: dict[BackupPart, dict[BackupPart, Missing]] = defaultdict(dict)
         for part, loss in (self._suspects | self._pending).items():
             missing[part.owner][part] = loss
         alerts = []
@@ -93,7 +99,7 @@ class Alerts:
                 alerts.append(Alert(container, usual, missing[container]))
         return alerts
 
-    def _has_lost_tables(self, database: Part, missing: dict[Part, Missing]) -> bool:
+    def _has_lost_tables(self, database: BackupPart, missing: dict[BackupPart, Missing]) -> bool:
         """Return whether the missing tables held most of the rows, or one that others refer to is emptied."""
         tables = [part for part, loss in missing.items() if loss.kind in TABLE_KINDS]
         for table in self._referenced.intersection(tables):
@@ -104,11 +110,11 @@ class Alerts:
         return lost > TRIVIAL_ROWS_BYTES and has_shrunk(rows - lost, rows)
 
     @cached_property
-    def _referenced(self) -> set[Part]:
+    def _referenced(self) -> set[BackupPart]:
         return {*self._before.referenced, *self._after.referenced}
 
     @cached_property
-    def _suspects(self) -> dict[Part, Missing]:
+    def _suspects(self) -> dict[BackupPart, Missing]:
         """The new losses that are neither ordinary nor named by an open gap."""
         missing = self._comparison.history.missing
         parts = (loss.part for loss in self._comparison.losses if not loss.is_replaced)
@@ -119,7 +125,7 @@ class Alerts:
         }
 
     @cached_property
-    def _pending(self) -> dict[Part, Missing]:
+    def _pending(self) -> dict[BackupPart, Missing]:
         """The unreported losses of the last few backups, which may be earlier steps of the same deletion."""
         families = set(map(family_of, self._suspects))
         pending = {}
@@ -129,10 +135,10 @@ class Alerts:
                 pending[part] = loss
         return pending
 
-    def _comes_and_goes(self, part: Part) -> bool:
+    def _comes_and_goes(self, part: BackupPart) -> bool:
         return self._known.comes_and_goes(part) and not self._comparison.new.is_empty
 
-    def _is_ordinary(self, part: Part) -> bool:
+    def _is_ordinary(self, part: BackupPart) -> bool:
         """Return whether the size of a part is left out of all sums, so that it hides and raises no alert."""
         owner = part.owner
         is_short_lived = owner in self._known.new_databases and owner not in self._after.of
@@ -143,7 +149,7 @@ class Alerts:
         return is_leaf and self._comes_and_goes(part)
 
     @cached_property
-    def _usual_of_leaves(self) -> Counter[Part]:
+    def _usual_of_leaves(self) -> Counter[BackupPart]:
         """The size of each leaf before it began to shrink; 0 if its shrinking is ordinary."""
         comparison = self._comparison
         usual = Counter({part: comparison.recent(part).size for part in comparison.leaves})
@@ -158,16 +164,16 @@ class Alerts:
         return usual
 
     @cached_property
-    def _usual_of_members(self) -> Counter[Part]:
+    def _usual_of_members(self) -> Counter[BackupPart]:
         """The sum of the usual sizes of its members, for each database and path."""
-        sums: Counter[Part] = Counter()
+        sums: Counter[BackupPart] = Counter()
         for part, size in self._usual_of_leaves.items():
             if part.member:
                 sums[part.owner] += size
         return sums
 
     @cached_property
-    def _usual(self) -> Counter[Part]:
+    def _usual(self) -> Counter[BackupPart]:
         """The usual size of each database and path and of the whole backup, without what is ordinary."""
         before = self._before
         usual = Counter({part: before.size(part) for part in (WHOLE, *before.containers)})
@@ -179,19 +185,19 @@ class Alerts:
             usual[WHOLE] -= usual.pop(container)
         return usual
 
-    def _steady_size(self, subject: Part) -> int:
+    def _steady_size(self, subject: BackupPart) -> int:
         """Return the usual size, or the size before a rise that may be only a short peak."""
         rise = self._known.rises.get(subject)
         return min(self._usual[subject], rise.size) if rise else self._usual[subject]
 
-    def current_size(self, subject: Part) -> int:
+    def current_size(self, subject: BackupPart) -> int:
         """Return the new size of a database, a path or the whole backup, without what is ordinary."""
         return max(0, self._after.size(subject) - self._ordinary_bytes[subject])
 
     @cached_property
-    def _ordinary_bytes(self) -> Counter[Part]:
+    def _ordinary_bytes(self) -> Counter[BackupPart]:
         """The bytes of the new backup that are left out, for each database and path and for the whole."""
-        ordinary: Counter[Part] = Counter()
+        ordinary: Counter[BackupPart] = Counter()
         for part, size in self._after.of.items():
             # A member has to be left out of both backups, or of neither.
             if part.member and self._comparison.has_members(part.owner) and self._is_ordinary(part):

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
-from hasteward.domain.backups.sizes import Part
+from hasteward.domain.backups.sizes import BackupPart
 from hasteward.domain.snapshots.lost_data import DataKind
 
 #: Losses in this many backups in a row count as one, because a backup may meet a deletion half done.
@@ -79,17 +79,17 @@ class History:
     the bytes that a family has lost in a clean-up, and has then gained in new members.
     """
 
-    peaks: Mapping[Part, Peak] = field(default_factory=dict)
-    rises: Mapping[Part, Rise] = field(default_factory=dict)
-    missing: Mapping[Part, Missing] = field(default_factory=dict)
-    regrown: Mapping[Part, int] = field(default_factory=dict)
-    recurring: Mapping[Part, int] = field(default_factory=dict)
-    thinned: Mapping[Part, int] = field(default_factory=dict)
-    arrivals: Mapping[Part, int] = field(default_factory=dict)
-    new_databases: Mapping[Part, int] = field(default_factory=dict)
-    refills: Mapping[Part, int] = field(default_factory=dict)
+    peaks: Mapping[BackupPart, Peak] = field(default_factory=dict)
+    rises: Mapping[BackupPart, Rise] = field(default_factory=dict)
+    missing: Mapping[BackupPart, Missing] = field(default_factory=dict)
+    regrown: Mapping[BackupPart, int] = field(default_factory=dict)
+    recurring: Mapping[BackupPart, int] = field(default_factory=dict)
+    thinned: Mapping[BackupPart, int] = field(default_factory=dict)
+    arrivals: Mapping[BackupPart, int] = field(default_factory=dict)
+    new_databases: Mapping[BackupPart, int] = field(default_factory=dict)
+    refills: Mapping[BackupPart, int] = field(default_factory=dict)
 
-    def comes_and_goes(self, part: Part) -> bool:
+    def comes_and_goes(self, part: BackupPart) -> bool:
         """Return whether the part is known to shrink and to grow back, as a queue or a log does."""
         return part in self.regrown or part in self.recurring
 
@@ -101,16 +101,16 @@ class History:
         has_older_peak = any(peak.copy.run != run for peak in self.peaks.values())
         return not has_older_peak and replace(self, peaks={}, rises={}) == History()
 
-    def named_by(self, gap: str) -> dict[Part, Missing]:
+    def named_by(self, gap: str) -> dict[BackupPart, Missing]:
         """Return the missing parts of the gap with this key."""
         return {part: missing for part, missing in self.missing.items() if missing.gap == gap}
 
-    def with_missing(self, missing: Mapping[Part, Missing], *, gap: str) -> History:
+    def with_missing(self, missing: Mapping[BackupPart, Missing], *, gap: str) -> History:
         """Return the history in which an alert has reported these parts, under the key `gap` if any."""
         reported = {part: loss._replace(gap=gap, was_alerted=True) for part, loss in missing.items()}
         return replace(self, missing={**self.missing, **reported})
 
-    def with_gaps(self, is_open: Callable[[Part, str], bool]) -> History:
+    def with_gaps(self, is_open: Callable[[BackupPart, str], bool]) -> History:
         """Return the history in which a part stays in its gap only if `is_open` holds for it and the key."""
         missing = {
             part: loss if is_open(part, loss.gap) else loss._replace(gap="")
@@ -118,7 +118,7 @@ class History:
         }
         return replace(self, missing=missing)
 
-    def without_pending(self, parts: Collection[Part]) -> History:
+    def without_pending(self, parts: Collection[BackupPart]) -> History:
         """Return the history in which the losses of these parts count towards no later alert."""
         settled = {
             part: self.missing[part]._replace(age=RECENT_BACKUPS) for part in self.missing.keys() & parts
@@ -145,7 +145,7 @@ def encode_history(history: History) -> dict[str, list[Any]]:
     return {name: rows[:MAX_ROWS] for name, rows in lists.items() if rows}
 
 
-def _encode_missing(part: Part, loss: Missing) -> list[Any]:
+def _encode_missing(part: BackupPart, loss: Missing) -> list[Any]:
     sample = " ".join(sorted(loss.sample))
     state = (loss.age, loss.gap, loss.was_alerted, loss.steps)
     return [*part, loss.kind, *loss.copy, loss.left, loss.since, sample, *state]
@@ -157,16 +157,16 @@ def decode_history(lists: Mapping[str, list[Any]] | None) -> History | None:
         return None
     try:
         peaks = {
-            Part(container, member): Peak(Copy(size, run, time), since, is_falling)
+            BackupPart(container, member): Peak(Copy(size, run, time), since, is_falling)
             for container, member, size, run, time, since, is_falling in lists.get("peaks", ())
         }
         rises = {
-            Part(container, member): Rise(size, age)
+            BackupPart(container, member): Rise(size, age)
             for container, member, size, age in lists.get("rises", ())
         }
         missing = dict(map(_decode_missing, lists.get("missing", ())))
         numbers = {
-            name: {Part(container, member): number for container, member, number in lists.get(name, ())}
+            name: {BackupPart(container, member): number for container, member, number in lists.get(name, ())}
             for name in _NUMBERS
         }
     except (TypeError, ValueError):
@@ -174,8 +174,8 @@ def decode_history(lists: Mapping[str, list[Any]] | None) -> History | None:
     return History(peaks, rises, missing, **numbers)
 
 
-def _decode_missing(row: list[Any]) -> tuple[Part, Missing]:
+def _decode_missing(row: list[Any]) -> tuple[BackupPart, Missing]:
     container, member, kind, size, run, time, left, since, sample, age, gap, was_alerted, steps = row
     copy = Copy(size, run, time)
     loss = Missing(DataKind(kind), copy, left, since, frozenset(sample.split()), age, gap, was_alerted, steps)
-    return Part(container, member), loss
+    return BackupPart(container, member), loss

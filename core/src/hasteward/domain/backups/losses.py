@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from hasteward.domain.backups.loss_history import RECENT_BACKUPS, Copy, History, Missing, Peak, Rise
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
-from hasteward.domain.backups.sizes import WHOLE, Part, Sizes
+from hasteward.domain.backups.sizes import WHOLE, BackupPart, Sizes
 from hasteward.domain.backups.successors import family_of, match_successors, renamed_tables
 from hasteward.domain.snapshots.lost_data import DataKind
 
@@ -42,7 +42,7 @@ class Backup(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Loss:
+class SizeLoss:
     """A part that has less than half of its recent size left. `after` is None if it has gone.
 
     `copies` are the backups to keep: the last that had the part at its recent size, and the previous backup
@@ -50,7 +50,7 @@ class Loss:
     grown back after its last loss, or `is_replaced` by a successor.
     """
 
-    part: Part
+    part: BackupPart
     kind: DataKind
     after: int | None
     copies: tuple[Copy, ...]
@@ -64,7 +64,7 @@ class Loss:
         return self.copies[0].size - (self.after or 0)
 
 
-def without_trivial(losses: Sequence[Loss]) -> list[Loss]:
+def without_trivial(losses: Sequence[SizeLoss]) -> list[SizeLoss]:
     """Return the losses, which are largest first, without as many of the smallest as are trivial together."""
     remaining = list(losses)
     dropped: Counter[bool] = Counter()
@@ -87,41 +87,41 @@ class Comparison:
         self.after = new.sizes
 
     @cached_property
-    def leaves(self) -> list[Part]:
+    def leaves(self) -> list[BackupPart]:
         """The parts of the last backup that are compared by themselves, and not by their members."""
         before, after = self.before, self.after
         members = [part for part in before.of if part.member and after.measures(part)]
         containers = [part for part in before.containers if not self.has_members(part)]
         return [*members, *containers] if before.containers else [WHOLE]
 
-    def has_members(self, container: Part) -> bool:
+    def has_members(self, container: BackupPart) -> bool:
         """Return whether the members of a database or path can be compared."""
         name = container.container
-        return name in self.before.member_kinds and self.after.measures(Part(name, "any"))
+        return name in self.before.member_kinds and self.after.measures(BackupPart(name, "any"))
 
-    def recent(self, part: Part) -> Copy:
+    def recent(self, part: BackupPart) -> Copy:
         """Return the recent size of a part, with the last backup that had it at about that size."""
         peak = self.known.peaks.get(part)
         return peak.copy if peak else self._last_copy(part)
 
-    def _last_copy(self, part: Part) -> Copy:
+    def _last_copy(self, part: BackupPart) -> Copy:
         return Copy(self.before.size(part), self.last.run, self.last.time)
 
     @cached_property
-    def _shrunk(self) -> list[Part]:
+    def _shrunk(self) -> list[BackupPart]:
         """The leaves that have less than half of their recent size, and were not just renamed."""
         halved = [part for part in self.leaves if has_shrunk(self.after.size(part), self.recent(part).size)]
         renamed = renamed_tables(halved, self.before, self.after)
         return [part for part in halved if part not in renamed]
 
     @cached_property
-    def _gone(self) -> dict[Part, int]:
+    def _gone(self) -> dict[BackupPart, int]:
         """The sizes of the members that have gone from a database or path that still exists."""
         gone = (part for part in self._shrunk if part.member and part not in self.after.of)
         return {part: self.before.size(part) for part in gone if part.owner in self.after.of}
 
     @cached_property
-    def _arrivals(self) -> dict[Part, int]:
+    def _arrivals(self) -> dict[BackupPart, int]:
         """When each member was first seen that is new, and has not yet taken the place of another."""
         arrivals = {part: time for part, time in self.known.arrivals.items() if part in self.after.of}
         for part in self.after.of:
@@ -130,31 +130,31 @@ class Comparison:
         return arrivals
 
     @cached_property
-    def _successors(self) -> dict[Part, Part]:
+    def _successors(self) -> dict[BackupPart, BackupPart]:
         return match_successors(self._gone, {part: self.after.size(part) for part in self._arrivals})
 
     @cached_property
-    def _replaced(self) -> set[Part]:
+    def _replaced(self) -> set[BackupPart]:
         """The members that have a successor, or went in a clean-up of a size that has grown back before."""
         replaced = set(self._successors)
         if not self.known.refills:
             return replaced
         families = {part: family_of(part) for part in self._gone if part not in replaced}
-        cleaned: Counter[Part] = Counter()
+        cleaned: Counter[BackupPart] = Counter()
         for part, family in families.items():
             cleaned[family] += self._gone[part]
         usual = {family for family, size in self.known.refills.items() if cleaned[family] <= 1.5 * size}
         return replaced | {part for part, family in families.items() if family in usual}
 
     @cached_property
-    def losses(self) -> list[Loss]:
+    def losses(self) -> list[SizeLoss]:
         """What the new backup has lost, the largest loss first.
 
         A database, a path or the whole backup is among them if it has gone, or if the losses inside it do
         not explain its shrinking.
         """
         losses = [self._loss(part) for part in self._shrunk]
-        explained: Counter[Part] = Counter()
+        explained: Counter[BackupPart] = Counter()
         for part in self._shrunk:
             explained[part.owner] += self.before.size(part)
         for container in self.before.containers:
@@ -165,7 +165,7 @@ class Comparison:
             losses.append(self._loss(WHOLE))
         return sorted(losses, key=lambda loss: (-loss.lost, loss.part))
 
-    def _has_unexplained_loss(self, part: Part, explained: int) -> bool:
+    def _has_unexplained_loss(self, part: BackupPart, explained: int) -> bool:
         """Return whether `part` has gone, or halved even without the bytes `explained` by its members."""
         if part not in self.after.of:
             return True
@@ -174,7 +174,7 @@ class Comparison:
         is_noise = explained > 0 and rest - self.after.size(part) <= NOISE_BYTES
         return has_shrunk(self.after.size(part), rest) and not is_noise
 
-    def _loss(self, part: Part) -> Loss:
+    def _loss(self, part: BackupPart) -> SizeLoss:
         recent = self.recent(part)
         last = self._last_copy(part)
         copies: tuple[Copy, ...] = (recent,)
@@ -184,7 +184,7 @@ class Comparison:
             # The last backup has newer data. It is the worse copy only if it met the deletion half done.
             best = recent if self.known.peaks[part].is_falling else last
         is_replaced = part in self._replaced
-        return Loss(
+        return SizeLoss(
             part,
             self.before.kind(part),
             self.after.of.get(part),
@@ -216,7 +216,7 @@ class Comparison:
                 missing[part] = self._aged(part, loss)
             elif not self._was_restored(part, loss):
                 regrown[part] = now
-        refills: Counter[Part] = Counter()
+        refills: Counter[BackupPart] = Counter()
         for part in self._late_successors(missing):
             refills[family_of(part)] += missing.pop(part).copy.size
         missing = {part: loss for part, loss in missing.items() if loss.gap or self._remembers(loss.since)}
@@ -239,16 +239,16 @@ class Comparison:
     def _remembers(self, time: int) -> bool:
         return self.new.time - time <= _MEMORY_SECONDS
 
-    def _remembered(self, times: Mapping[Part, int]) -> dict[Part, int]:
+    def _remembered(self, times: Mapping[BackupPart, int]) -> dict[BackupPart, int]:
         return {part: time for part, time in times.items() if self._remembers(time)}
 
-    def _aged(self, part: Part, loss: Missing) -> Missing:
+    def _aged(self, part: BackupPart, loss: Missing) -> Missing:
         """Return the record of a part that is still missing, one backup later."""
         has_grown = self.after.size(part) > self.before.size(part)
         is_step = has_grown and bool(loss.sample & self.after.sample(part))
         return loss._replace(age=min(loss.age + 1, RECENT_BACKUPS), steps=loss.steps + is_step)
 
-    def _is_back(self, part: Part, loss: Missing) -> bool:
+    def _is_back(self, part: BackupPart, loss: Missing) -> bool:
         """Return whether a missing part was restored, or has grown back to half of its size."""
         size = self.after.size(part)
         if loss.sample & self.after.sample(part):
@@ -257,7 +257,7 @@ class Comparison:
         has_grown = size > loss.left and size >= 1.5 * loss.left
         return has_grown and not has_shrunk(size, loss.copy.size)
 
-    def _was_restored(self, part: Part, loss: Missing) -> bool:
+    def _was_restored(self, part: BackupPart, loss: Missing) -> bool:
         """Return whether a part that is back has its old data again, as opposed to new data.
 
         The samples show that. Where they do not, a restore is assumed if the lost bytes came back at once.
@@ -273,7 +273,7 @@ class Comparison:
         lost = loss.copy.size - loss.left
         return 0.8 * lost <= gained <= 1.25 * lost
 
-    def _late_successors(self, missing: Mapping[Part, Missing]) -> list[Part]:
+    def _late_successors(self, missing: Mapping[BackupPart, Missing]) -> list[BackupPart]:
         """Return the `missing` members whose place a later member has taken, as after a weekly clean-up."""
         gone = {
             part: loss.copy.size
@@ -287,7 +287,7 @@ class Comparison:
         incomplete = {family_of(part) for part in gone if part not in successors}
         return [part for part in successors if family_of(part) not in incomplete]
 
-    def _with_new_losses(self, missing: Mapping[Part, Missing]) -> dict[Part, Missing]:
+    def _with_new_losses(self, missing: Mapping[BackupPart, Missing]) -> dict[BackupPart, Missing]:
         """Add the new losses to the parts that are still `missing`."""
         result = dict(missing)
         for loss in self.losses:
@@ -305,7 +305,7 @@ class Comparison:
             result[part] = Missing(loss.kind, loss.best, loss.after or 0, self.new.time, sample, age)
         return result
 
-    def _peaks(self, lost: set[Part]) -> dict[Part, Peak]:
+    def _peaks(self, lost: set[BackupPart]) -> dict[BackupPart, Peak]:
         """Return the recent size of each part that is smaller than that now, but not yet lost."""
         now = self.new.time
         peaks = {}
@@ -321,7 +321,7 @@ class Comparison:
                 peaks[part] = Peak(recent, since, is_falling=size < _SAME_SIZE * self.before.size(part))
         return peaks
 
-    def _rises(self) -> dict[Part, Rise]:
+    def _rises(self) -> dict[BackupPart, Rise]:
         """Return the databases and paths that have just doubled, so that their size is not yet usual.
 
         The size of the whole backup is usual sooner, from its second backup on, because more is at stake.
@@ -342,7 +342,7 @@ class Comparison:
         names = {part.container for part, loss in self.known.missing.items() if loss.was_alerted}
         return names | {WHOLE.container} if names else names
 
-    def _waiting_arrivals(self, thinned: Mapping[Part, int]) -> dict[Part, int]:
+    def _waiting_arrivals(self, thinned: Mapping[BackupPart, int]) -> dict[BackupPart, int]:
         """Return the arrivals that may take the place of a member later: those of the `thinned` families."""
         containers = {family.container for family in thinned}
         taken = set(self._successors.values())
@@ -352,11 +352,11 @@ class Comparison:
             if part.container in containers and part not in taken and family_of(part) in thinned
         }
 
-    def _new_databases(self) -> dict[Part, int]:
+    def _new_databases(self) -> dict[BackupPart, int]:
         """Return when each database was first seen that was recently added beside other data."""
         now = self.new.time
         times = dict(self.known.new_databases)
         if not self.last.is_empty:
             added = self.after.databases - self.before.databases - self._returning
-            times |= {Part(name): now for name in added if Part(name) not in self.known.missing}
+            times |= {BackupPart(name): now for name in added if BackupPart(name) not in self.known.missing}
         return {part: time for part, time in times.items() if now - time < _SHORT_LIFE_SECONDS}

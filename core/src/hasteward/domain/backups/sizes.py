@@ -27,20 +27,20 @@ _EMPTY_TABLE_BYTES = 1024
 _FINGERPRINT_BITS = 4
 
 
-class Part(NamedTuple):
+class BackupPart(NamedTuple):
     """A database or path (`container`), or its `member`. A file or folder is named by its full path."""
 
     container: str
     member: str = ""
 
     @property
-    def owner(self) -> Part:
+    def owner(self) -> BackupPart:
         """The database or path of a member. For a database or path, it is the part itself."""
-        return Part(self.container)
+        return BackupPart(self.container)
 
 
 #: the backup as a whole
-WHOLE = Part("")
+WHOLE = BackupPart("")
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,14 +52,14 @@ class Sizes:
     to, parents first.
     """
 
-    of: Mapping[Part, int]
+    of: Mapping[BackupPart, int]
     databases: frozenset[str] = frozenset()
     member_kinds: Mapping[str, DataKind] = field(default_factory=dict)
-    samples: Mapping[Part, frozenset[str]] = field(default_factory=dict)
-    referenced: tuple[Part, ...] = ()
+    samples: Mapping[BackupPart, frozenset[str]] = field(default_factory=dict)
+    referenced: tuple[BackupPart, ...] = ()
 
     @property
-    def containers(self) -> list[Part]:
+    def containers(self) -> list[BackupPart]:
         """The databases and paths."""
         return [part for part in self.of if part.container and not part.member]
 
@@ -73,19 +73,19 @@ class Sizes:
         """A digest of all names and rough sizes. If two backups share it, nothing has gone or shrunk much."""
         return digest(*(f"{part} {_rounded(size)}" for part, size in sorted(self.of.items())))
 
-    def size(self, part: Part) -> int:
+    def size(self, part: BackupPart) -> int:
         """Return the size of a part; 0 if the backup lacks it."""
         return self.of.get(part, 0)
 
-    def sample(self, part: Part) -> frozenset[str]:
+    def sample(self, part: BackupPart) -> frozenset[str]:
         """Return the sample of a part's data, which is empty if there is none."""
         return self.samples.get(part, frozenset())
 
-    def measures(self, part: Part) -> bool:
+    def measures(self, part: BackupPart) -> bool:
         """Return whether the size of `part` is known. It is not if only its container was measured."""
         return not part.member or part.container in self.member_kinds or part.owner not in self.of
 
-    def kind(self, part: Part) -> DataKind:
+    def kind(self, part: BackupPart) -> DataKind:
         """Return what one of the backup's parts is."""
         if part.member:
             return self.member_kinds[part.container]
@@ -99,9 +99,9 @@ def _rounded(size: int) -> int:
     return size >> dropped_bits << dropped_bits
 
 
-def entry_part(path: str) -> Part:
+def entry_part(path: str) -> BackupPart:
     """Return the part for a top-level file or folder: ``/srv/www`` is a member of ``/srv``."""
-    return Part(path.rpartition("/")[0], path)
+    return BackupPart(path.rpartition("/")[0], path)
 
 
 def sizes_of(manifest: Manifest) -> Sizes:
@@ -112,7 +112,7 @@ def sizes_of(manifest: Manifest) -> Sizes:
     catalog = manifest.catalog
     databases = _container_sizes(catalog.get(_databases_key(catalog)), dumped)
     paths = _container_sizes(catalog.get("folders"), {**dumped, **manifest.file_sizes})
-    sizes = {WHOLE: manifest.size} | {Part(name): size for name, size in (databases | paths).items()}
+    sizes = {WHOLE: manifest.size} | {BackupPart(name): size for name, size in (databases | paths).items()}
     member_kinds = dict.fromkeys(paths if manifest.file_sizes else (), DataKind.FILE)
     samples = {}
     for path, size in manifest.file_sizes.items():
@@ -120,14 +120,14 @@ def sizes_of(manifest: Manifest) -> Sizes:
         if path not in paths and part.container in paths:
             sizes[part] = size
             samples[part] = frozenset(catalog.get("samples", {}).get(path, "").split())
-    referenced: list[Part] = []
+    referenced: list[BackupPart] = []
     for database, key, entry in _measured_databases(catalog):
         member_kinds[database] = _MEMBER_KEYS[key]
-        referenced += [Part(database, name) for name in entry.get("referenced", ())]
+        referenced += [BackupPart(database, name) for name in entry.get("referenced", ())]
         for name, measurement in entry[key].items():
             size_text, *sample = measurement.split()
-            sizes[Part(database, name)] = int(size_text)
-            samples[Part(database, name)] = frozenset(sample)
+            sizes[BackupPart(database, name)] = int(size_text)
+            samples[BackupPart(database, name)] = frozenset(sample)
     return Sizes(sizes, frozenset(databases), member_kinds, samples, tuple(referenced))
 
 
@@ -184,7 +184,7 @@ def comparable_sizes(earlier: Manifest, later: Manifest) -> Sizes:
     """
     sizes = sizes_of(earlier)
     entries = _database_entries(earlier.catalog)
-    estimated: dict[Part, int] = {}
+    estimated: dict[BackupPart, int] = {}
     member_kinds = dict(sizes.member_kinds)
     for database, key, later_entry in _measured_databases(later.catalog):
         if database in member_kinds or database not in entries:
@@ -197,7 +197,7 @@ def comparable_sizes(earlier: Manifest, later: Manifest) -> Sizes:
             members = _estimated_rows(database, earlier, later, later_entry[key])
         if members:
             member_kinds[database] = _MEMBER_KEYS[key]
-            estimated |= {Part(database, name): size for name, size in members.items()}
+            estimated |= {BackupPart(database, name): size for name, size in members.items()}
     return replace(sizes, of={**sizes.of, **estimated}, member_kinds=member_kinds)
 
 

@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 
 from hasteward.domain.backups.size_check import has_shrunk
-from hasteward.domain.backups.sizes import Part, Sizes
+from hasteward.domain.backups.sizes import BackupPart, Sizes
 from hasteward.domain.snapshots.lost_data import DataKind
 
 _DATE_WORDS = (
@@ -28,19 +28,19 @@ _SERIAL = re.compile(
 _ESTIMATE_ERROR = 0.05
 
 
-def family_of(part: Part) -> Part:
+def family_of(part: BackupPart) -> BackupPart:
     """Return what members of like name have in common: ``db-#.gz`` for ``db-20270131.gz``."""
     name = part.member.removeprefix(f"{part.container}/")
-    return Part(part.container, _SERIAL.sub("#", name))
+    return BackupPart(part.container, _SERIAL.sub("#", name))
 
 
-def renamed_tables(shrunk: Iterable[Part], before: Sizes, after: Sizes) -> set[Part]:
+def renamed_tables(shrunk: Iterable[BackupPart], before: Sizes, after: Sizes) -> set[BackupPart]:
     """Return the `shrunk` tables and collections whose rows another table of their database has gained."""
     tables = [part for part in shrunk if before.kind(part) in {DataKind.TABLE, DataKind.COLLECTION}]
     if not tables:
         return set()
     growth = {part: size - before.size(part) for part, size in after.of.items() if part.member}
-    gained_by: dict[tuple[str, str], list[Part]] = defaultdict(list)
+    gained_by: dict[tuple[str, str], list[BackupPart]] = defaultdict(list)
     for part in growth:
         for checksum in after.sample(part) - before.sample(part):
             gained_by[part.container, checksum].append(part)
@@ -67,7 +67,9 @@ def _is_about(size: int, estimate: int) -> bool:
     return -_ESTIMATE_ERROR * estimate <= size - estimate <= _ESTIMATE_ERROR * estimate + 1024
 
 
-def match_successors(gone: Mapping[Part, int], arrivals: Mapping[Part, int]) -> dict[Part, Part]:
+def match_successors(
+    gone: Mapping[BackupPart, int], arrivals: Mapping[BackupPart, int]
+) -> dict[BackupPart, BackupPart]:
     """Return the successor of each `gone` member that has one among the `arrivals`. Both map to sizes.
 
     A successor has a like name, and between half and twice the size. It takes the place of only one member,
@@ -75,7 +77,7 @@ def match_successors(gone: Mapping[Part, int], arrivals: Mapping[Part, int]) -> 
     """
     if not gone or not arrivals:
         return {}
-    waiting: dict[Part, list[Part]] = defaultdict(list)
+    waiting: dict[BackupPart, list[BackupPart]] = defaultdict(list)
     for part in sorted(arrivals, key=lambda part: (arrivals[part], part)):
         waiting[family_of(part)].append(part)
     successors = {}

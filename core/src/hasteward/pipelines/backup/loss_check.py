@@ -19,7 +19,7 @@ from hasteward.domain.backups.loss_alerts import Alert, Alerts, find_alerts
 from hasteward.domain.backups.loss_history import Copy, History, Missing, decode_history
 from hasteward.domain.backups.losses import TABLE_KINDS, Backup, Comparison
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
-from hasteward.domain.backups.sizes import WHOLE, Part, sizes_of
+from hasteward.domain.backups.sizes import WHOLE, BackupPart, sizes_of
 from hasteward.domain.events import Gap
 from hasteward.domain.snapshots.gaps import SHRUNK, StoredGap, StoredLoss, digest, new_gap
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotType
@@ -168,10 +168,10 @@ class LossCheck:
         gaps = earlier.gaps(last_compared(earlier.comparable))
         return [gap for gap in gaps if gap.code == SHRUNK and gap.id not in earlier.accepted]
 
-    def _subject_of(self, gap: StoredGap) -> Part:
+    def _subject_of(self, gap: StoredGap) -> BackupPart:
         """Return what a gap is about. Its stored subject may be truncated, so its key finds the name."""
         parts = (part for part in self._new.sizes.containers if digest(SHRUNK, part.container) == gap.key)
-        return next(parts, Part(gap.subject))
+        return next(parts, BackupPart(gap.subject))
 
     def _with_parts_of(self, gap: StoredGap, history: History) -> History:
         """Return the history with the missing parts of a gap that it does not know.
@@ -194,7 +194,7 @@ class LossCheck:
             missing = {subject: Missing(kind, copy, left=sizes.size(subject), since=gap.since)}
         return history.with_missing(missing, gap=gap.key)
 
-    def _is_still_open(self, gap: StoredGap, missing: Mapping[Part, Missing]) -> bool:
+    def _is_still_open(self, gap: StoredGap, missing: Mapping[BackupPart, Missing]) -> bool:
         """Return whether some of the data that a gap names is still missing, and still counts."""
         good = self._earlier.of_run(gap.good_run)
         if good and self._is_of_namesake(good):
@@ -251,14 +251,14 @@ class LossCheck:
         are_measured = removed_paths <= set(self._comparison.before.paths)
         return not newly_excluded and are_measured and old.is_tree == bool(self._manifest.tree)
 
-    def _excused(self, history: History) -> list[Part]:
+    def _excused(self, history: History) -> list[BackupPart]:
         """Return the missing parts that raise no alert now, and so must not count towards a later one."""
         return [part for part in history.missing if not self._is_like_last or self._is_explained(part)]
 
-    def _is_explained(self, part: Part) -> bool:
+    def _is_explained(self, part: BackupPart) -> bool:
         return part.container in self._explained or f"{part.container}.{part.member}" in self._explained
 
-    def _is_silenced(self, part: Part) -> bool:
+    def _is_silenced(self, part: BackupPart) -> bool:
         """Return whether a part raises no alert, because it is not selected or may shrink."""
         if part == WHOLE:
             return False
@@ -274,10 +274,10 @@ class LossCheck:
         return part in self._without_rows or any(_matches(name, self._may_shrink) for name in table_names)
 
     @cached_property
-    def _without_rows(self) -> set[Part]:
+    def _without_rows(self) -> set[BackupPart]:
         """The tables whose rows the selection has left out."""
         by_database = self._manifest.catalog.get("without_rows", {})
-        return {Part(database, table) for database, tables in by_database.items() for table in tables}
+        return {BackupPart(database, table) for database, tables in by_database.items() for table in tables}
 
     def _opened(self, alert: Alert, open_gap: StoredGap | None) -> StoredGap:
         """Return the gap for an alert. `open_gap` is the gap that its subject has already, if any."""
@@ -294,13 +294,13 @@ class LossCheck:
         # A further loss gets a new id, so that accepting the first does not accept it too.
         return replace(open_gap, id=gap.id, since=gap.since)
 
-    def _described(self, gap: StoredGap, missing: Mapping[Part, Missing]) -> StoredGap:
+    def _described(self, gap: StoredGap, missing: Mapping[BackupPart, Missing]) -> StoredGap:
         """Return the gap with the names of its `missing` parts, and with a text and hint that fit them."""
         subject = self._subject_of(gap)
         losses = [self._stored_loss(part, missing[part]) for part in self._in_order(missing)]
         named = _first_few(losses)
         more = len(losses) - len(named)
-        inside = [loss.shown("") for loss in named if Part(loss.container, loss.name) != subject]
+        inside = [loss.shown("") for loss in named if BackupPart(loss.container, loss.name) != subject]
         label = f"database {subject.container}" if gap.database else subject.container or "the backup"
         text = f"{label} has lost data"
         current = self._alerts.current_size(subject)
@@ -316,7 +316,7 @@ class LossCheck:
         worded = new_gap(Gap(SHRUNK, text, hint=hint), self._earlier.tags, self._earlier.time)
         return replace(gap, text=worded.text, hint=worded.hint, losses=tuple(named), more_losses=more)
 
-    def _in_order(self, missing: Mapping[Part, Missing]) -> list[Part]:
+    def _in_order(self, missing: Mapping[BackupPart, Missing]) -> list[BackupPart]:
         """Return the parts to name: the largest first, but tables that others refer to before all others.
 
         A database or path that has gone stands for its members.
@@ -328,14 +328,14 @@ class LossCheck:
         parts = [part for part in missing if not (part.member and part.owner in gone)]
         return sorted(parts, key=lambda part: (ranks.get(part, len(ranks)), -missing[part].copy.size, part))
 
-    def _stored_loss(self, part: Part, loss: Missing) -> StoredLoss:
+    def _stored_loss(self, part: BackupPart, loss: Missing) -> StoredLoss:
         return StoredLoss(loss.kind, *part, loss.copy.size, self._new.sizes.of.get(part), loss.copy.run)
 
-    def _recurs(self, part: Part) -> bool:
+    def _recurs(self, part: BackupPart) -> bool:
         comparison = self._comparison
         return comparison.known.comes_and_goes(part) or part not in comparison.history.missing
 
-    def _lost_tables(self) -> Iterator[tuple[Part, LostData]]:
+    def _lost_tables(self) -> Iterator[tuple[BackupPart, LostData]]:
         """Yield the tables and collections that this backup has lost from databases that still exist."""
         if not self._is_like_last or not self._earlier.own:
             return

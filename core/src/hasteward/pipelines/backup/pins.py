@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from hasteward.domain.backups.history import last_compared, was_compared
 from hasteward.domain.backups.loss_history import History
-from hasteward.domain.backups.losses import TABLE_KINDS, Comparison, Loss, without_trivial
+from hasteward.domain.backups.losses import TABLE_KINDS, Comparison, SizeLoss, without_trivial
 from hasteward.domain.backups.size_check import NOISE_BYTES
 from hasteward.domain.backups.successors import family_of
 from hasteward.domain.snapshots.gaps import SHRUNK, StoredGap, digest, truncate_text
@@ -68,7 +68,7 @@ def _pins_for(
 
     The losses that gaps report get a pin of their own, so that accepting these releases nothing else.
     """
-    groups: dict[tuple[Snapshot, bool], list[Loss]] = defaultdict(list)
+    groups: dict[tuple[Snapshot, bool], list[SizeLoss]] = defaultdict(list)
     gap_ids: dict[Snapshot, set[str]] = defaultdict(set)
     for loss in comparison.losses:
         reporting = _ids_of_reporting_gaps(loss, history, gaps)
@@ -86,7 +86,7 @@ def _pins_for(
         yield Pin.on(backup, earlier.time, _reason(losses), ids, _pinned_parts(losses, backup))
 
 
-def _reason(losses: Sequence[Loss]) -> str:
+def _reason(losses: Sequence[SizeLoss]) -> str:
     largest = losses[0]
     text = LostData(largest.kind, *largest.part, largest.best.size, largest.after).text
     reason = truncate_text(text.replace("\n", " "), _MAX_REASON_BYTES)
@@ -98,7 +98,7 @@ def _reason(losses: Sequence[Loss]) -> str:
     return f"{reason} (and {len(others)} more)" if others else reason
 
 
-def _pinned_parts(losses: Sequence[Loss], backup: Snapshot) -> list[PinnedPart]:
+def _pinned_parts(losses: Sequence[SizeLoss], backup: Snapshot) -> list[PinnedPart]:
     """Return the parts for which `backup` is kept. The members of a rotation count as one part."""
     sizes: Counter[str] = Counter()
     recurring = set()
@@ -128,7 +128,7 @@ def _may_hide_a_loss(comparison: Comparison) -> bool:
     return False
 
 
-def _ids_of_reporting_gaps(loss: Loss, history: History, gaps: Sequence[StoredGap]) -> set[str]:
+def _ids_of_reporting_gaps(loss: SizeLoss, history: History, gaps: Sequence[StoredGap]) -> set[str]:
     """Return the ids of the gaps that report a loss, so that accepting the gaps can release its pin."""
     missing = history.missing.get(loss.part)
     runs = {copy.run for copy in loss.copies}
@@ -143,7 +143,7 @@ def _ids_of_reporting_gaps(loss: Loss, history: History, gaps: Sequence[StoredGa
     return ids
 
 
-def _covers(gap: StoredGap, loss: Loss) -> bool:
+def _covers(gap: StoredGap, loss: SizeLoss) -> bool:
     """Return whether an engine's gap is about the same database, or a path around or inside the lost one."""
     container, member = loss.part
     if loss.kind not in {DataKind.PATH, DataKind.FILE}:

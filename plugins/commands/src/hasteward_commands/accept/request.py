@@ -175,7 +175,9 @@ def _without_forks(gaps_by_repository: Mapping[str, list[BackupGap]]) -> dict[st
     if not any(others.values()):
         for gaps in gaps_by_repository.values():
             if gaps:
-                raise Refused(gaps[0].text, hint=gaps[0].hint, code="gap.forked")
+                fork = gaps[0]
+                text = f"{fork.text}; only --gap chooses between them"
+                raise Refused(text, hint=fork.hint, code="gap.forked")
     return others
 
 
