@@ -117,6 +117,11 @@ _REPAIR_RIGHTS = (
 )
 
 
+def _with_any_options(_options: object) -> bool:
+    """A function with a name, because `info` must return an equal value each time."""
+    return True
+
+
 class CnpgEngine(EngineSpec):
     """The engine for PostgreSQL under CloudNativePG."""
 
@@ -148,9 +153,9 @@ class CnpgEngine(EngineSpec):
             capture=DumpLayout("pgdata.tar", "physical"),
             features=frozenset(Feature),
             dropped_tables=True,
-            assigns_owner=lambda _options: True,
+            assigns_owner=_with_any_options,
             shares=True,
-            archives=lambda _options: True,
+            archives=_with_any_options,
         )
 
     @hookimpl

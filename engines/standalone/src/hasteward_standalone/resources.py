@@ -72,6 +72,21 @@ def _paths(options: Mapping[str, Value], name: str) -> tuple[str, ...]:
     return tuple(map(folder_name, given)) if isinstance(given, tuple | list) else ()
 
 
+def is_postgres(options: Mapping[str, Value]) -> bool:
+    """Return whether the options name PostgreSQL, whose WAL archive exists only if somebody wants it."""
+    return options.get("db_type") == DbType.POSTGRES
+
+
+def assigns_owner(options: Mapping[str, Value]) -> bool:
+    """Return whether a restore accepts ``--owner``. Raise InvalidInput if ``--db-type`` is missing."""
+    return db_type(options) is DbType.POSTGRES
+
+
+def has_binlog_lock(options: Mapping[str, Value]) -> bool:
+    """Return whether ``--binlog-lock`` is set, which serves only a point-in-time recovery."""
+    return bool(options.get("binlog_lock"))
+
+
 def is_local(options: Mapping[str, Value]) -> bool:
     """Return whether the client programs should run on this machine, even without ``--via``.
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -120,3 +121,12 @@ def test_a_backup_records_the_choice_that_its_caller_brings(site: Site) -> None:
 
     assert site.back_up(NEW, "--accepted", gap["id"]).code == 0
     assert site.back_up(NEW).code == 0
+
+
+def test_an_export_does_not_guess_the_branch(site: Site, tmp_path: Path) -> None:
+    file = tmp_path / "dump"
+    (error,) = site.run("export", "-o", str(file)).envelope["errors"]
+    assert (error["code"], file.exists()) == ("snapshot.forked", False)
+
+    words = shlex.split(error["hint"].splitlines()[1].partition(": hasteward ")[2])
+    assert site.run(*words).data["snapshot"] == site.new

@@ -102,6 +102,7 @@ def test_a_cluster_is_shown_with_what_its_backups_record(desk: Workstation) -> N
         "size": newest.size,
         "trend": 1,
         "backups": 2,
+        "keptAfterLoss": 0,
         "days": [*["none"] * 28, "proven", "verified"],
     }
 

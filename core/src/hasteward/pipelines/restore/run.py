@@ -20,7 +20,7 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
 from hasteward.domain.server_states import DataOperation, ServerState, reaction_to
 from hasteward.domain.snapshots.branch import BranchPosition
-from hasteward.domain.snapshots.gaps import SHRUNK, BackupGap
+from hasteward.domain.snapshots.gaps import FORKED, SHRUNK, BackupGap
 from hasteward.domain.snapshots.identity import Identity, describe
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, entries, manifest_path
 from hasteward.domain.snapshots.manifest import Manifest
@@ -462,7 +462,7 @@ def _is_same_series(first: Snapshot, second: Snapshot) -> bool:
 def _gap_note(gap: BackupGap) -> str:
     """Return the plan's note about a gap in the backup, which names the last backup without the gap."""
     text = f"this backup has {'an accepted' if gap.accepted else 'a'} gap: {gap.text}"
-    if gap.last_without_time:
+    if gap.last_without_time and gap.code != FORKED:  # The other branch's backup is no better.
         text += f"; the last backup without the gap is from {gap.last_without_time:%Y-%m-%d %H:%M} UTC"
         text += f" (--snapshot {gap.last_without[:8]})"
     return text

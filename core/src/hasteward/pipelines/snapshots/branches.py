@@ -23,9 +23,12 @@ OTHER_BRANCH = "snapshot.other_branch"
 
 
 def branch_chooser(
-    target: BranchPosition | None, command: str, choose: LatestChooser | None
+    target: BranchPosition | None, command: str, choose: LatestChooser | None = None
 ) -> LatestChooser:
-    """Return a chooser that lets `choose` pick ``latest`` only from the branch of the server `target`."""
+    """Return a chooser that lets `choose` pick ``latest`` only from the branch of the server `target`.
+
+    Without a `target`, as in an export, it refuses to choose between branches.
+    """
 
     def choose_on_branch(
         listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
@@ -61,8 +64,7 @@ def _of_target_branch(
             for branch, last in newest.values()
         ]
         raise Refused(
-            f"the backups come from different branches, {' and '.join(backups)}, and the target is not known"
-            " to be on one of them",
+            f"`latest` could be of either branch of the cluster: {' or '.join(backups)}",
             hint="\n".join(commands),
             code="snapshot.forked",
         )

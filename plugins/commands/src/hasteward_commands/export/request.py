@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, ClassVar
 
@@ -17,6 +18,7 @@ from hasteward.domain.units import size
 from hasteward.pipelines.export.run import ExportResult, export
 from hasteward.pipelines.extract.run import extract
 from hasteward.pipelines.restore.destination import require_one_database
+from hasteward.pipelines.snapshots.branches import branch_chooser
 from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, find_snapshot
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, dump_filter, is_capture
 from hasteward.pipelines.snapshots.ownership import describe_succession
@@ -166,6 +168,7 @@ class ExportRequest:
             cluster=cluster,
             instance=instance,
             selected=self.selection,
+            chosen=branch_chooser(None, self._command_line()),
             now=run.clock.now(),
             databases=self.options.databases,
             table=self.options.table,
@@ -178,6 +181,15 @@ class ExportRequest:
             return entry
         permissions.require(run, self.cluster, engine, Capability.EXTRACT)
         return extract(engine, run.context(self.cluster), cluster, repository, entry)
+
+    def _command_line(self) -> str:
+        """Return this export as a command without its snapshot, for a hint."""
+        words = ["-o", self.file]
+        for database in self.options.databases:
+            words += ["--database", database]
+        if self.options.table:
+            words += ["--table", self.options.table]
+        return f"hasteward export {self.cluster.cluster.flags} {shlex.join(words)}"
 
     def _show_plan(self, run: Execution, entry: SnapshotEntry) -> None:
         """Show the plan of a dry run: which snapshot would be read, and where it would be written."""
