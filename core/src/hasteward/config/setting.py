@@ -51,6 +51,8 @@ class Setting:
     essential_for: tuple[str, ...] = ()
     #: the kind of config section whose names Tab completes: "clusters", "repositories" or "jobs"
     completes: str = ""
+    #: whether two different values of the flag are refused, because users expect that both count
+    one_per_run: bool = False
 
     @property
     def is_command(self) -> bool:

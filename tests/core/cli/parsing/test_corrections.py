@@ -33,6 +33,16 @@ def test_triage_accepts_the_cluster_without_its_flag(cli: Any) -> None:
     assert done.data["cluster"] == {"engine": "toy", "namespace": "db", "name": "box"}
 
 
+@pytest.mark.parametrize("command", ["restore", "export"])
+def test_a_second_table_is_refused_instead_of_replacing_the_first(command: str, cli: Any) -> None:
+    one = (command, "-e", "toy", "-c", "box", "-n", "db", "--database", "shop", "--table", "a")
+
+    done = cli(*one, "--table", "b")
+
+    assert (done.code, f"run one {command} for each table" in done.err) == (2, True)
+    assert cli(*one, "--table", "a").code == cli(*one).code != 2
+
+
 def test_a_command_that_changes_something_suggests_the_correct_line(cli: Any) -> None:
     done = cli("repair", "box", "-n", "db")
 

@@ -133,6 +133,8 @@ def _option(setting: Setting, note: str = "", *, hidden: bool = False) -> _Decla
         help=f"{text}  [{'; '.join(facts)}]" if facts else text,
         autocompletion=completer(setting),
     )
+    if setting.one_per_run:  # typer would keep only the last value
+        return setting.name, list[str], option
     value_types: dict[Kind, type] = {Kind.BOOLEAN: bool, Kind.LIST: list[str]}
     return setting.name, value_types.get(setting.kind, str), option
 
@@ -211,6 +213,9 @@ class VerbCommand(TyperCommand):
         """Collect and check the values that were given before and after the command, without running it."""
         verb = self.verb
         given = {name: value for name, value in ctx.params.items() if value not in (None, ())}
+        for setting in self.settings:
+            if setting.one_per_run and setting.name in given:
+                given[setting.name] = self._only_value(ctx, setting, given[setting.name])
         if ctx.args:
             given["cluster"] = self._bare_cluster_name(ctx, given)
         arguments = {}
@@ -233,6 +238,13 @@ class VerbCommand(TyperCommand):
         own = [setting for setting in settings if setting.in_file or setting.engine]
         known = KnownSettings((*own, *SHARED.values()), self._options_of_engines, self._catalog.file_settings)
         return Invocation(self.command, verb, given, arguments, engines, known, settings, ignored)
+
+    def _only_value(self, ctx: Any, setting: Setting, typed: Sequence[str]) -> str:
+        """Return the value of a flag that was `typed` once or more. Different values are a usage error."""
+        if len(set(typed)) > 1:
+            remedy = f"run one {self.command} for each {setting.name}"
+            ctx.fail(f"{self.command} takes only one {setting.flag}; {remedy}.")
+        return typed[0]
 
     def _add_leading_flags(self, ctx: Any, given: dict[str, Any]) -> None:
         """Add the flags that precede the command to `given`. A flag after the command takes precedence."""

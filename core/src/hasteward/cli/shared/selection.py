@@ -52,4 +52,5 @@ TABLE = per_run(
     Kind.TEXT,
     "Only this table of the database; SCHEMA.TABLE if the database has schemas.",
     metavar="NAME",
+    one_per_run=True,
 )
