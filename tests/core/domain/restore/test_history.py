@@ -162,3 +162,15 @@ def test_an_outdated_plan_names_the_last_run() -> None:
 def test_a_plan_is_outdated_when_the_history_has_gone() -> None:
     with pytest.raises(Refused, match="another restore or undo has run since"):
         Restores().require_unchanged(Restores.read("", [FIRST]))
+
+
+def test_a_run_seems_undone_if_the_next_change_of_its_database_was_an_undo() -> None:
+    restores = Restores()
+    for run, database in (("a", "shop"), ("b", "shop"), ("c", "wiki"), ("u", "shop")):
+        subject = RunSubject((database,), "db/box", False)  # noqa: FBT003
+        restores = restores.swapped(run, "1", undo=run == "u").about(run, subject)
+
+    for run in ("a", "c", "unknown"):
+        restores.require_not_undone(run)
+    with pytest.raises(Refused, match=r"seems to be undone already \(by run u\)"):
+        restores.require_not_undone("b")

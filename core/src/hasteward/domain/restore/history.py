@@ -215,6 +215,28 @@ class Restores:
         if last.live and not last.undo:
             raise nothing_kept(last.run)
 
+    def require_not_undone(self, run: str) -> None:
+        """Raise Refused if the next change of the databases of `run`, which has no kept data, was an undo.
+
+        The history does not say which run an undo has reverted, so this only explains the missing data.
+        """
+        if run not in self.subjects:
+            return
+        databases = set(self.subjects[run].databases)
+        later_runs = self.after(run)
+        for entry in self.entries:
+            subject = self.subjects.get(entry.run)
+            is_related = subject is not None and not databases.isdisjoint(subject.databases)
+            if not (entry.live and entry.run in later_runs and is_related):
+                continue
+            if not entry.undo:
+                return
+            raise Refused(
+                f"run {run} has no pre-restore copy, and seems to be undone already (by run {entry.run})",
+                hint="hasteward get kept   # shows what can still be undone",
+                code="undo.nothing_kept",
+            )
+
     def require_unchanged(self, planned: Restores) -> None:
         """Raise Refused if another run has worked on the target since the plan was made from `planned`.
 

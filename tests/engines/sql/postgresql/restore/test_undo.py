@@ -248,3 +248,13 @@ def test_a_restore_that_dies_anywhere_is_taken_back_by_undo(spoilt: Postgres, ke
 @pytest.mark.timeout(1800)
 def test_an_undo_that_dies_anywhere_is_finished_by_the_next(spoilt: Postgres, keeper: Any) -> None:
     assert die_in_an_undo(spoilt, keeper, None) == {OLD, NEW}
+
+
+def test_the_second_undo_of_a_table_says_that_it_is_undone(spoilt: Postgres, keeper: Any) -> None:
+    keeper.restore("app", table="t", replace_table=True)
+    run = keeper.last
+    keeper.undo(run)
+
+    with pytest.raises(Refused, match="seems to be undone already"):
+        keeper.undo(run)
+    assert rows(spoilt) == OLD

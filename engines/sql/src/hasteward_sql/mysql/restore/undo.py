@@ -97,6 +97,7 @@ def undo_restore(
         run_to_undo, schemas, survey.restores.subjects.get(run_to_undo), named=bool(run)
     )
     if not chosen and run_to_undo not in {died_in_swap, died_in_load, *loading.values()}:
+        survey.restores.require_not_undone(run_to_undo)
         raise Refused(
             f"run {run} has no pre-restore copy in the server: it replaced nothing,"
             " or the replaced schemas were dropped (--no-keep-old, hasteward discard, or by hand)",

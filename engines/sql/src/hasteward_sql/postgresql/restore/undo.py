@@ -79,6 +79,7 @@ def undo_restore(
 
     tables = added_tables(context, destination.login, server)
     if run and run not in swaps and run not in tables:
+        restores.require_not_undone(run)
         raise Refused(
             f"run {run} has no pre-restore copy in {destination.texts.whole}: it replaced nothing,"
             " or the replaced databases were dropped (--no-keep-old, discard, or by hand)",
