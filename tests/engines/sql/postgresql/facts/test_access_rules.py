@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from hasteward_sql.postgresql.facts.access import (
@@ -119,3 +121,30 @@ def test_roles_are_found_in_definitions_but_not_in_bodies_or_rows() -> None:
     uses = RoleUses.of([dump.encode()])
 
     assert (uses.roles, uses.definers) == ({"it's", "Far"}, [])
+
+
+def test_the_owner_of_a_side_table_is_not_offered_the_database() -> None:
+    side = 'ALTER TABLE public.side OWNER TO "clerk";\n'
+
+    losses = lost_access(access(OWNED + side), access(OWNED + side.replace("clerk", "app")), server())
+
+    assert (list(losses.by_role), losses.owner) == (["clerk"], "")
+
+
+def test_what_public_loses_is_named_once() -> None:
+    before = access(READABLE + "GRANT INSERT ON TABLE public.t TO PUBLIC;\n")
+
+    assert lost_access(before, access(READABLE), server()).lines("shop") == [
+        "every role (PUBLIC) loses access to shop: INSERT on table public.t"
+    ]
+
+
+def test_settings_that_vanish_or_change_are_named_without_their_values() -> None:
+    live = [{"role": "clerk", "config": ["app.key=secret", "search_path=new", "work_mem=7MB"]}]
+    dumped = [{"role": "clerk", "config": ["search_path=old", "work_mem=7MB"]}]
+
+    losses = lost_access(
+        replace(access(OWNED), settings=live), replace(access(OWNED), settings=dumped), server()
+    )
+
+    assert losses.lines("shop") == ["role clerk loses its current settings in shop: app.key, search_path"]

@@ -72,7 +72,9 @@ def refresh(keeper: Steward, **options: Any) -> None:
 
 
 def planned_losses(keeper: Steward) -> list[str]:
-    return [note for note in keeper.approval.plans[-1].notes if re.search("loses? access", note)]
+    return [
+        note for note in keeper.approval.plans[-1].notes if re.search("loses? (access|its current)", note)
+    ]
 
 
 def reported_losses(keeper: Steward) -> list[str]:
@@ -243,3 +245,31 @@ def test_a_database_that_cannot_be_entered_is_still_replaced(app: Postgres, keep
         "role other loses access to app: ownership of the database",
         "cannot tell who loses access to the objects of app: it allows no connections",
     ]
+
+
+def test_lost_settings_and_extensions_are_named_and_a_new_owner_keeps_the_settings(
+    app: Postgres, keeper: Steward
+) -> None:
+    app.psql("CREATE ROLE api; SET ROLE app; CREATE EXTENSION citext", "app")
+    keeper.backup()
+    app.psql("ALTER ROLE api IN DATABASE app SET search_path = one, 'T w o'")
+
+    keeper.restore("app")
+
+    losses = [
+        "role app loses access to app: ownership of extension citext",
+        "role api loses its current settings in app: search_path",
+    ]
+    assert (planned_losses(keeper), reported_losses(keeper)) == (losses, losses)
+    keeper.undo()
+    assert reported_losses(keeper) == []
+
+    keeper.restore("app", owner="app")
+
+    assert reported_losses(keeper) == losses[:1]
+    assert "but these extensions belong to a superuser, not to app: citext" in keeper.approval.plans[-1].notes
+    settings = """
+    SELECT setconfig[1] FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase
+    WHERE datname = 'app' AND setrole = 'api'::regrole
+    """
+    assert app.psql(settings) == 'search_path=one, "T w o"'

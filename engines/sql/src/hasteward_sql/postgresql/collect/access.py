@@ -7,9 +7,11 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from hasteward import EngineContext, HastewardError
+from hasteward_sql.postgresql.collect.catalog import FIRST_OWN_OID
 from hasteward_sql.postgresql.collect.client import Login, json_queries, query
 from hasteward_sql.postgresql.collect.ownership import ownership_queries
 from hasteward_sql.postgresql.facts.access import Access, Membership, Roles, database_acl, object_acls
+from hasteward_sql.postgresql.facts.marks import MARK_PATTERN
 from hasteward_sql.postgresql.facts.ownership import Ownership, parse_owners, rights_sql
 from hasteward_sql.postgresql.facts.rights import rights_in
 from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX
@@ -25,8 +27,16 @@ SELECT json_build_object(
   WHERE NOT to_jsonb(m) @> '{{"inherit_option": false, "set_option": false}}'),
  'databases', (SELECT json_object_agg(datname, json_build_object('owner', pg_get_userbyid(datdba),
   'grants', CASE WHEN datacl IS NOT NULL THEN array(SELECT json_build_object('privilege', privilege_type,
-    'grantee', CASE WHEN grantee <> 0 THEN pg_get_userbyid(grantee) END) FROM aclexplode(datacl)) END))
-  FROM pg_database))
+    'grantee', CASE WHEN grantee <> 0 THEN pg_get_userbyid(grantee) END) FROM aclexplode(datacl)) END,
+  'settings', array(SELECT json_build_object('role', rolname,
+    'config', array(SELECT c FROM unnest(setconfig) c WHERE c !~ '{MARK_PATTERN}'))
+   FROM pg_db_role_setting JOIN pg_roles r ON r.oid = setrole
+   WHERE setdatabase = d.oid AND rolname !~ '^{LOAD_ROLE_PREFIX}' ORDER BY rolname)))
+  FROM pg_database d))
+"""  # noqa: S608  constants
+_EXTENSION_OWNERS = f"""
+SELECT coalesce(json_object_agg(extname, pg_get_userbyid(extowner) ORDER BY extname), '{{}}')
+FROM pg_extension WHERE oid >= {FIRST_OWN_OID}
 """  # noqa: S608  a constant
 _SEQUENCE_TABLES = """
 SELECT coalesce(json_object_agg('SEQUENCE ' || (pg_identify_object(classid, objid, 0)).identity,
@@ -61,6 +71,11 @@ def read_roles(context: EngineContext, login: Login) -> Roles:
     return _roles(query(context, login, _SERVER))
 
 
+def read_role_settings(context: EngineContext, login: Login) -> dict[str, list[Mapping[str, Any]]]:
+    """Return the settings that roles have in each database, as in a manifest."""
+    return {name: row["settings"] for name, row in query(context, login, _SERVER)["databases"].items()}
+
+
 def _roles(server: Mapping[str, Any]) -> Roles:
     memberships = tuple(Membership(*row) for row in server["memberships"])
     return Roles(frozenset(server["roles"]), frozenset(server["superusers"]), memberships)
@@ -81,19 +96,19 @@ def read_access(
     databases = {}
     for name in existing:
         row = server["databases"][name]
-        access = Access(database_acl(row["owner"], row["grants"]))
+        access = Access(database_acl(row["owner"], row["grants"]), settings=row["settings"])
         answer = closed.get(name) or answers[name]
         if isinstance(answer, str):
             databases[name] = LiveAccess(access, problem=answer)
             continue
-        owners, privileges, sequence_tables = answer
+        owners, privileges, sequence_tables, extensions = answer
         ownership = Ownership(
             parse_owners(owners), tuple(privileges["rights"]), tuple(privileges["defaults"]), (), ()
         )
         rights = rights_sql(ownership.owners, ownership)
         objects = object_acls(rights_in([rights]), major)
         databases[name] = LiveAccess(
-            replace(access, objects=objects, sequence_tables=sequence_tables), rights
+            replace(access, objects=objects, sequence_tables=sequence_tables, extensions=extensions), rights
         )
     return ServerAccess(_roles(server), databases)
 
@@ -103,7 +118,7 @@ def _read_objects(
 ) -> dict[str, list[Any] | str]:
     """Return the answers of each database, or the message of its failure. One psql asks all, if it can."""
     queries = ownership_queries(major, superuser=login.superuser)
-    statements = (queries["owners"], queries["rights"], _SEQUENCE_TABLES)
+    statements = (queries["owners"], queries["rights"], _SEQUENCE_TABLES, _EXTENSION_OWNERS)
     try:
         documents = json_queries(context, login, [(name, statements) for name in names]).run(context)
     except HastewardError as error:

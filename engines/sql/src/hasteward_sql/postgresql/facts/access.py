@@ -73,11 +73,16 @@ class Access:
     named: frozenset[str] = frozenset()
     #: The table of each sequence that belongs to a column.
     sequence_tables: Mapping[str, str] = field(default_factory=dict)
+    #: The owner of each extension. A backup does not record it.
+    extensions: Mapping[str, str] = field(default_factory=dict)
+    #: The settings of roles in this database, as in a manifest. Their values may be secret.
+    settings: Sequence[Mapping[str, Any]] = field(default=(), repr=False)
 
     @cached_property
     def roles(self) -> set[str]:
         """The roles that own the database or an object, or were granted a privilege."""
-        return set(self.named).union(*(acl.roles for acl in {self.database, *(self.objects or {}).values()}))
+        acls = {self.database, *(self.objects or {}).values()}
+        return set(self.named).union(self.extensions.values(), *(acl.roles for acl in acls))
 
 
 class Membership(NamedTuple):
@@ -175,11 +180,13 @@ class _Change(NamedTuple):
 class Losses:
     """Who loses access to a database.
 
-    `by_role` describes what each role loses. `owner` is the role that loses most as an owner, or "".
+    `by_role` describes what each role loses. `owner` is the role that loses the database, or most of its
+    objects; else "". `settings` has the names of each role's settings that are removed or get another value.
     """
 
     by_role: Mapping[str, str]
     owner: str = ""
+    settings: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     def lines(self, database: str) -> list[str]:
         """Return a line for each group of roles that lose the same. No role is left out."""
@@ -193,14 +200,16 @@ class Losses:
             lines.append(f"{who} access to {database}: {lost}")
         if PUBLIC in self.by_role:
             lines.append(f"every role (PUBLIC) loses access to {database}: {self.by_role[PUBLIC]}")
+        for role, names in self.settings.items():
+            lines.append(f"role {role} loses its current settings in {database}: {', '.join(names)}")
         return printable(lines)
 
 
 def lost_access(before: Access, after: Access, roles: Roles, joined: Sequence[Membership] = ()) -> Losses:
     """Return who has access `before` that it lacks `after`, directly or through a membership.
 
-    `joined` are the memberships that the replacement adds. A superuser loses nothing. A role that has only
-    what PUBLIC has is not named by itself.
+    `joined` are the memberships that the replacement adds. A superuser loses only settings. What PUBLIC
+    loses is not repeated for each role.
     """
     comparison = _Comparison(
         before, after, roles, Roles(roles.names, roles.superusers, (*roles.memberships, *joined))
@@ -211,7 +220,28 @@ def lost_access(before: Access, after: Access, roles: Roles, joined: Sequence[Me
     for role in (*concerned, PUBLIC):
         if lost := comparison.describe(role):
             by_role[role] = lost
-    return Losses(by_role, comparison.displaced_owner(by_role.keys() - {PUBLIC}))
+    owner = comparison.displaced_owner(by_role.keys() - {PUBLIC})
+    return Losses(by_role, owner, _lost_settings(before, after))
+
+
+def _lost_settings(before: Access, after: Access) -> dict[str, list[str]]:
+    """Return the names of each role's settings that are missing afterwards, or have another value."""
+    later = _setting_values(after)
+    lost = defaultdict(list)
+    for (role, name), value in _setting_values(before).items():
+        if later.get((role, name)) != value:
+            lost[role].append(name)
+    return dict(lost)
+
+
+def _setting_values(access: Access) -> dict[tuple[str, str], str]:
+    """Return the values by role and name. A later row overrides an earlier row."""
+    values = {}
+    for row in access.settings:
+        for entry in row["config"]:
+            name, _, value = entry.partition("=")
+            values[row["role"], name] = value
+    return values
 
 
 @dataclass(frozen=True)
@@ -231,6 +261,9 @@ class _Comparison:
         for subject, acl in (self.before.objects or {}).items():
             if (later := self._later_acl(subject, acl)) is not None:
                 changes[_Change(_kind(subject), acl, later)].append(subject)
+        for name, owner in self.before.extensions.items():
+            if later_owner := self.after.extensions.get(name):
+                changes[_Change("EXTENSION", Acl(owner), Acl(later_owner))].append(f"EXTENSION {name}")
         return changes
 
     def _later_acl(self, subject: str, acl: Acl) -> Acl | None:
@@ -262,7 +295,7 @@ class _Comparison:
         # A privilege that needs SET ROLE afterwards is lost to an application that did not need it before.
         views = [self._acting(role, set_role=False), self._acting(role, set_role=True)]
         for change, subjects in self._changes.items():
-            losses = (_lost(change, earlier, later) for earlier, later in views)
+            losses = (_lost(change, earlier, later, of_public=role == PUBLIC) for earlier, later in views)
             if lost := next(filter(None, losses), ""):
                 subjects_by_loss[lost] += subjects
         earlier, later = views[-1]
@@ -280,21 +313,26 @@ class _Comparison:
         return bool(acl.roles & acting) and self._later_acl(subject, acl) is None
 
     def displaced_owner(self, losers: Collection[str]) -> str:
-        """Return the database's owner if it is replaced, or else the loser that owned the most objects."""
+        """Return the database's owner if it is replaced, or else the loser of more than half the objects."""
         owner = self.before.database.owner
         if owner in losers and owner != self.after.database.owner:
             return owner
         counts: Counter[str] = Counter()
-        for subject, acl in (self.before.objects or {}).items():
+        objects = self.before.objects or {}
+        owned = {subject: acl for subject, acl in objects.items() if acl.owner and subject != PUBLIC_SCHEMA}
+        for subject, acl in owned.items():
             later = self._later_acl(subject, acl)
             is_displaced = later.owner != acl.owner if later else acl.owner not in self.after.roles
             if acl.owner in losers and is_displaced:
                 counts[acl.owner] += 1
-        return counts.most_common(1)[0][0] if counts else ""
+        return next((role for role, count in counts.items() if 2 * count > len(owned)), "")
 
 
-def _lost(change: _Change, earlier: set[str], later: set[str]) -> str:
-    """Name what is lost on an object by a role that acts as the roles `earlier` before and `later` after."""
+def _lost(change: _Change, earlier: set[str], later: set[str], *, of_public: bool) -> str:
+    """Name what is lost on an object by a role that acts as the roles `earlier` before and `later` after.
+
+    What was granted to PUBLIC counts only for the losses `of_public`.
+    """
     if change.after.owner in later:
         return ""
     if change.before.owner in earlier:
@@ -304,9 +342,10 @@ def _lost(change: _Change, earlier: set[str], later: set[str]) -> str:
     }
     for role in later & _PREDEFINED.keys():
         kept.update((name, "") for name in _PREDEFINED[role].get(change.kind, ()))
+    grantees = {PUBLIC} if of_public else earlier
     lost = set()
     for role, name, column in change.before.privileges:
-        if (role == PUBLIC or role in earlier) and kept.isdisjoint({(name, column), (name, "")}):
+        if role in grantees and kept.isdisjoint({(name, column), (name, "")}):
             lost.add(f"{name} ({column})" if column else name)
     return f"{', '.join(sorted(lost))} on" if lost else ""
 

@@ -34,12 +34,14 @@ from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PRE
 #: the setting with the mark of a kept database
 KEPT = "hasteward.kept"
 KEPT_BY_OWNER = "application_name"
+#: a regular expression for the ``name=value`` of either setting
+MARK_PATTERN = "^(hasteward.kept=|application_name=[{])"
 #: SQL expression for the mark of database `d`
 KEPT_OF_D = (
-    "(SELECT substring(c, '=(.*)') FROM pg_db_role_setting s, unnest(s.setconfig) c, pg_roles r"
+    "(SELECT substring(c, '=(.*)') FROM pg_db_role_setting s, unnest(s.setconfig) c, pg_roles r"  # noqa: S608  constants
     " WHERE s.setdatabase = d.oid AND rolname = user"
     " AND s.setrole = CASE WHEN rolsuper THEN 10 ELSE r.oid END"
-    " AND c ~ '^(hasteward.kept=|application_name=[{])' LIMIT 1)"
+    f" AND c ~ '{MARK_PATTERN}' LIMIT 1)"
 )
 #: the database with the `RestoreRecord`
 RECORD_IN = "template0"

@@ -29,7 +29,12 @@ from hasteward_sql.postgresql.restore.preflight.lost_access import (
     check_restore,
     check_without_backup,
 )
-from hasteward_sql.postgresql.restore.preflight.new_owner import NewOwner, check_owner, reowned
+from hasteward_sql.postgresql.restore.preflight.new_owner import (
+    NewOwner,
+    check_owner,
+    reowned,
+    settings_to_keep,
+)
 from hasteward_sql.postgresql.restore.preflight.selection import needed_roles, user_databases
 from hasteward_sql.postgresql.restore.preflight.unlogged_tables import check_unlogged, unlogged_notes
 from hasteward_sql.postgresql.restore.server.blockers import blocker_notes
@@ -131,7 +136,8 @@ def _estimate_access(
         if backup := next(iter(asked.backups()), None):
             saved = [live for live in databases if live.name in backup.manifest.catalog.get("databases", ())]
             if owner:
-                backup = reowned(backup, [live.name for live in saved], owner).source
+                kept = settings_to_keep(context, destination)
+                backup = reowned(backup, [live.name for live in saved], owner, kept).source
             entries = backup.manifest.catalog.get("databases", {})
             incoming = [Incoming(live, live.name, entries[live.name]) for live in saved]
             return replace(

@@ -70,7 +70,7 @@ from hasteward_sql.postgresql.restore.plan import (
 from hasteward_sql.postgresql.restore.preflight import counter_forecast
 from hasteward_sql.postgresql.restore.preflight.admission import check_admission, connection_notes
 from hasteward_sql.postgresql.restore.preflight.lost_access import AccessCheck, Incoming, check_restore
-from hasteward_sql.postgresql.restore.preflight.new_owner import check_owner, reowned
+from hasteward_sql.postgresql.restore.preflight.new_owner import check_owner, reowned, settings_to_keep
 from hasteward_sql.postgresql.restore.preflight.selection import (
     expected_counts,
     select_databases,
@@ -124,7 +124,8 @@ def restore(
     if options.owner:
         owner = check_owner(context, destination, server, options.owner)
         wanted = _databases_to_restore(context, destination, server, source.manifest, options)
-        source, owner_notes = reowned(source, wanted, owner)
+        kept = {} if options.rename else settings_to_keep(context, destination)
+        source, owner_notes = reowned(source, wanted, owner, kept)
     target = prepare(
         context, destination, server, source, options, notes_for=notes_for, check_capacity=check_capacity
     )

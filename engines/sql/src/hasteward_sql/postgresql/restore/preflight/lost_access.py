@@ -143,13 +143,19 @@ def check_restore(
         live = server.databases[name]
         entry = item.entry
         database = database_acl(entry["owner"], None if entry["acl"] is None else entry["grants"] or ())
-        after = Access(database, named=frozenset(entry.get("roles", server.roles.names)))
+        after = Access(
+            database,
+            named=frozenset(entry.get("roles", server.roles.names)),
+            # PostgreSQL cannot give an extension to another role than the one that creates it.
+            extensions={row["name"]: destination.login.user for row in entry["extensions"]},
+            settings=entry["settings"],
+        )
         if name in sections:
             objects = object_acls(rights_in([sections[name]]), destination.server.major)
             for subject, acl in objects.items():
                 if acl.owner in foreign:
                     objects[subject] = acl._replace(owner=destination.login.user)
-            after = Access(database, objects)
+            after = replace(after, objects=objects, named=frozenset())
         elif live.problem:
             limits.append(_unread_note(name, live.problem))
         elif item in relevant:
@@ -240,7 +246,8 @@ def check_undo(
         after = access.databases[kept_name]
         if problem := before.problem or after.problem:
             limits.append(_unread_note(name, problem))
-            losses[name] = lost_access(Access(before.access.database), after.access, access.roles)
+            known = Access(before.access.database, settings=before.access.settings)
+            losses[name] = lost_access(known, after.access, access.roles)
         else:
             losses[name] = lost_access(before.access, after.access, access.roles)
     return AccessCheck(losses, limits)

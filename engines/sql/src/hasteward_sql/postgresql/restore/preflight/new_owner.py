@@ -21,7 +21,7 @@ from hasteward import (
     some_of,
 )
 from hasteward_sql.changed_bytes import ChangedBytes
-from hasteward_sql.postgresql.collect.access import read_roles
+from hasteward_sql.postgresql.collect.access import read_role_settings, read_roles
 from hasteward_sql.postgresql.facts.access import Roles
 from hasteward_sql.postgresql.facts.encoding import encoded, printable
 from hasteward_sql.postgresql.facts.new_owner import Handover, RoleUses, policy_roles
@@ -29,17 +29,21 @@ from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.facts.rights import Right, rights_in
 from hasteward_sql.postgresql.restore.model import Destination, ServerSurvey
 
+#: the settings of roles in each live database
+LiveSettings = Mapping[str, Sequence[Mapping[str, Any]]]
+
 _ROLE_SECTIONS = ("role", "role-settings")
 _NO_ATTRIBUTES = {"superuser": False, "replication": False, "bypassrls": False, "settings": None}
 
 
 @dataclass(frozen=True, slots=True)
 class NewOwner:
-    """The role of ``--owner``, in a `server` with these `roles`."""
+    """The role of ``--owner``, in a `server` with these `roles`. `login` is the role that restores."""
 
     name: str
     server: ServerSurvey
     roles: Roles
+    login: str
 
     def handover(self, manifest: Manifest, database: str, rights: Sequence[Right]) -> Handover:
         """Return how the snapshot's `database`, whose section ``rights`` is given, goes to this role."""
@@ -52,6 +56,13 @@ class NewOwner:
             roles=self.server.roles,
             superusers=[self.server.superuser, *self.roles.superusers],
         )
+
+    def extension_notes(self, entry: Mapping[str, Any]) -> Iterator[str]:
+        """Yield the plan's note on the extensions in a database's `entry`, which cannot be handed over."""
+        names = [row["name"] for row in entry["extensions"]]
+        if names and self.name != self.login and self.name not in self.roles.superusers:
+            creator = "a superuser" if self.login in self.roles.superusers else self.login
+            yield f"but these extensions belong to {creator}, not to {self.name}: {some_of(names)}"
 
     def security_notes(self, uses: RoleUses) -> Iterator[str]:
         """Yield the plan's notes on what the new owner means for SECURITY DEFINER and row security."""
@@ -82,7 +93,12 @@ def check_owner(
             hint=f"GRANT {identifier(name)} TO {identifier(login.user)} first; or give it with --db-user",
             code="restore.not_owner",
         )
-    return NewOwner(name, server, roles)
+    return NewOwner(name, server, roles, login.user)
+
+
+def settings_to_keep(context: EngineContext, destination: Destination) -> LiveSettings:
+    """Return the settings that the target's roles keep. Only a superuser may set all of them again."""
+    return read_role_settings(context, destination.login) if destination.login.superuser else {}
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,11 +129,12 @@ class Reowned(NamedTuple):
     notes: list[str]
 
 
-def reowned(source: RestoreSource, databases: Sequence[str], owner: NewOwner) -> Reowned:
+def reowned(source: RestoreSource, databases: Sequence[str], owner: NewOwner, kept: LiveSettings) -> Reowned:
     """Read the `databases` of the snapshot, and return the snapshot with `owner` as their owner.
 
     The dumps are read too, because their policies and user mappings may name roles. Such a role is created
-    without a login if it is missing: leaving the policy out could expose rows.
+    without a login if it is missing: leaving the policy out could expose rows. The `kept` settings override
+    those of the snapshot.
     """
     manifest = source.manifest
     uses: dict[str, RoleUses] = {}
@@ -141,7 +158,10 @@ def reowned(source: RestoreSource, databases: Sequence[str], owner: NewOwner) ->
         handover = replace(handover, roles=owner.server.roles | named)
         rewritten[f"rights:{name}"] = handover.section(stored_rights[name])
         entries[name] = _entry(entries[name], handover, policies, named)
-        notes += _notes(name, handover)
+        entries[name]["settings"] += kept.get(name, ())
+        notes.append(_owner_note(name, handover))
+        notes += owner.extension_notes(entries[name])
+        notes += _notes(handover)
         notes += owner.security_notes(uses[name])
     for role in sorted(stand_ins):
         rewritten[f"role:{role}"] = encoded(f"CREATE ROLE {identifier(role)} NOLOGIN;\n")
@@ -170,16 +190,20 @@ def _entry(
     }
 
 
-def _notes(database: str, handover: Handover) -> Iterator[str]:
-    """Yield the plan's notes on who gets the dumped `database`, and on what is not handed over."""
-    owner = handover.owner
-    former = sorted(handover.former_owners - {owner})
+def _owner_note(database: str, handover: Handover) -> str:
+    """Return the plan's note on who gets the dumped `database`."""
+    former = sorted(handover.former_owners - {handover.owner})
     instead = f", instead of {', '.join(former)}" if former else ""
-    yield f"the restored objects of {database} belong to {owner}{instead}"
+    return f"the restored objects of {database} belong to {handover.owner}{instead}"
+
+
+def _notes(handover: Handover) -> Iterator[str]:
+    """Yield the plan's notes on what is not handed over."""
+    owner = handover.owner
     if handover.left_out:
         yield f"not restored: the privileges of {', '.join(sorted(handover.left_out))} (no such role)"
     subjects = {right.subject for right in handover.rights}
-    for role in former:
+    for role in sorted(handover.former_owners - {owner}):
         if subjects & {f"SCHEMA {role}", f"SCHEMA {identifier(role)}"}:
             yield f'{owner} does not find schema {role} through "$user": add it to the search_path'
 
