@@ -8,8 +8,9 @@ from contextlib import contextmanager
 import pytest
 
 from tests.engines.sql.comparison.support.comparison_kit import Server
+from tests.engines.sql.mysql.support.mysql_kit import needs_mysql
 from tests.engines.sql.states.support.scene import Scene
-from tests.engines.sql.states.support.topology import follow
+from tests.engines.sql.states.support.topology import follow, following_back
 
 pytestmark = [pytest.mark.servers, pytest.mark.no_cover]
 
@@ -80,6 +81,20 @@ def test_a_file_from_a_stopped_replica_stops_there(scene: Scene) -> None:
         replica.sql("START REPLICA")
 
     assert "is a replica" in error
+
+
+@pytest.mark.parametrize(
+    "topology", ["mariadb", pytest.param("mysql", marks=[pytest.mark.long, needs_mysql])], indirect=True
+)
+def test_a_file_from_one_of_two_primaries_applies_there(scene: Scene) -> None:
+    servers = scene.topology
+    with following_back(servers):
+        assert file_made_on(scene, servers.primary)["apply"]
+        assert "is a replica" in scene.apply(servers.replica)
+        assert scene.apply(servers.primary) == ""
+        follow(servers.replica, servers.primary)
+
+    assert scene.orders(servers.replica) == "1234"
 
 
 def test_no_command_applies_the_file_to_a_half_loaded_database(scene: Scene) -> None:

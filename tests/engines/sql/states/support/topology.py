@@ -7,6 +7,7 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from local_servers import free_port
@@ -95,18 +96,41 @@ def _standby_of(primary: ArchivingPostgres, stack: ExitStack) -> ArchivingPostgr
 def _mysql(stack: ExitStack, kind: str) -> list[Server]:
     """The namesake has the primary's server id, as most servers do."""
     port = free_port()
-    listening = ("--skip-networking=0", "--bind-address=127.0.0.1", f"--port={port}")
-    primary = _start(stack, kind, "--server-id=1", *listening)
+    primary = _start(stack, kind, "--server-id=1", *_listening(port))
     primary.sql("CREATE USER follower IDENTIFIED BY 'x'; GRANT REPLICATION SLAVE ON *.* TO follower")
-    replicas = [_start(stack, kind, f"--server-id={number}") for number in (2, 3)]
+    replica = _start(stack, kind, "--server-id=2", *_listening(free_port()))
+    successor = _start(stack, kind, "--server-id=3")
+    for server in (replica, successor):
+        _replicate(server, port)
+    return [primary, replica, successor, _start(stack, kind, "--server-id=1")]
+
+
+def _listening(port: int) -> tuple[str, ...]:
+    return "--skip-networking=0", "--bind-address=127.0.0.1", f"--port={port}"
+
+
+def _replicate(replica: Server, port: int) -> None:
     change = "CHANGE MASTER TO master_host = '127.0.0.1', master_port = {}, master_user = 'follower',"
     change += " master_password = 'x'"
-    if kind == "mysql":
+    if replica.kind == "mysql":
         change = change.replace("MASTER", "REPLICATION SOURCE").replace("master", "source")
         change += ", get_source_public_key = 1"
-    for replica in replicas:
-        replica.sql(f"{change.format(port)}; START REPLICA")
-    return [primary, *replicas, _start(stack, kind, "--server-id=1")]
+    replica.sql(f"{change.format(port)}; START REPLICA")
+
+
+@contextmanager
+def following_back(topology: Topology) -> Iterator[None]:
+    """Let the primary of MariaDB or MySQL replicate from its replica, so that both are primaries."""
+    primary, replica = topology.primary, topology.replica
+    follow(replica, primary)
+    (port,) = replica.sql("SELECT @@port")
+    _replicate(primary, int(port))
+    try:
+        for server in (primary, replica):
+            eventually(partial(server.sql, "SHOW REPLICAS" if server.kind == "mysql" else "SHOW SLAVE HOSTS"))
+        yield
+    finally:
+        primary.sql("STOP REPLICA; RESET REPLICA ALL")
 
 
 def _start(stack: ExitStack, kind: str, *options: str) -> Server:

@@ -105,6 +105,22 @@ def read_look(context: EngineContext, server: Server) -> MysqlLook:
     )
 
 
+def is_co_primary(context: EngineContext, server: Server, look: MysqlLook) -> bool:
+    """Return whether the server is one of several primaries that replicate from each other.
+
+    What is written there reaches its sources. False if the user may not list the sources and the replicas.
+    """
+    if look.role is not ServerState.RELAY or look.read_only or not look.channels:
+        return False
+    says_replica = server.flavour is Flavour.MYSQL and server.release >= _SAYS_REPLICA_SINCE
+    try:
+        replicas = server.table(context, "SHOW REPLICAS" if says_replica else "SHOW SLAVE HOSTS")
+    except RunFailed:
+        return False
+    source_ids = {channel["Master_Server_Id"] for channel in look.channels if channel["Master_Host"]}
+    return source_ids <= {server_id for server_id, *_ in replicas}
+
+
 def _look_sql(server: Server) -> str:
     """Return statements whose rows are a name and a value, followed by SHOW REPLICA STATUS."""
     variables = ("socket", *_IDENTIFIERS[server.flavour].values(), *_GTIDS[server.flavour])

@@ -21,7 +21,7 @@ from hasteward_sql.comparison.compare import compare_rows
 from hasteward_sql.comparison.live_server import compare_admitted
 from hasteward_sql.comparison.tables import TableName
 from hasteward_sql.mysql.collect.client import Server
-from hasteward_sql.mysql.collect.look import read_look
+from hasteward_sql.mysql.collect.look import is_co_primary, read_look
 from hasteward_sql.mysql.comparison.dialect import MysqlDialect
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
 
@@ -38,6 +38,7 @@ def compare_with_server(
     `dump` writes a dump of the selected live data to a sink. `server` is where the rows would be put back.
     """
     look = read_look(context, server)
+    look = replace(look, is_co_primary=is_co_primary(context, server, look))
     client = client_command(server)
     dialect = MysqlDialect(
         context.run.id,
@@ -53,7 +54,8 @@ def compare_with_server(
 
     schema = options.database.lower() if server.lower_case == 1 else options.database
     compare = partial(compare_rows, context, dialect, source, options, live_dump)
-    return compare_admitted(context, look, schema, compare)
+    judged = replace(look, role=None) if look.is_co_primary else look
+    return compare_admitted(context, judged, schema, compare)
 
 
 def compare_backups(context: EngineContext, source: RestoreSource, options: CompareOptions) -> RowComparison:

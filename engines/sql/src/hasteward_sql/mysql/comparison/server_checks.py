@@ -44,6 +44,9 @@ def check_server(steps: StepChain, flavour: Flavour, compared: MysqlLook | None)
         is_replica = "@hasteward_channels"
     else:
         is_replica = _is_mariadb_replica(compared)
+    if compared and compared.is_co_primary:
+        is_same = _is_same_mysql(compared) if flavour is Flavour.MYSQL else _is_same_mariadb(compared)
+        is_replica += f" AND NOT ({is_same})"
     yield steps.stop_if(
         f"NOT @hasteward_accept_replica AND {is_replica}",
         f"this server is a replica (RESET REPLICA ALL if it was promoted); {_ON_THE_PRIMARY}",
@@ -99,7 +102,7 @@ def _count_channels(steps: StepChain, compared: MysqlLook | None) -> Iterator[st
     )
     assumed = "0"
     if compared and compared.role and not compared.read_only:
-        assumed = f"@@server_uuid = {text_sql(compared.identifiers[SERVER_UUID])}"
+        assumed = _is_same_mysql(compared)
     query = f"IF({may_read},\n  {text_sql(counting)}, 'DO 0')"
     yield steps.set(f"@hasteward_channels = {assumed}, @hasteward_query = {query}")
     failure = "the state of replication could not be read"
@@ -143,6 +146,10 @@ def _mariadb_relatives(compared: MysqlLook) -> Iterator[str]:
     if compared.role:
         for writer in sorted(writers):
             yield _is_mariadb_source(writer, gtids)
+
+
+def _is_same_mysql(compared: MysqlLook) -> str:
+    return f"@@server_uuid = {text_sql(compared.identifiers[SERVER_UUID])}"
 
 
 def _is_same_mariadb(compared: MysqlLook) -> str:

@@ -39,3 +39,5 @@ class MysqlLook(ServerLook):
     galera_uuid: str = ""
     #: the path of the server's socket, on its own machine
     socket: str = ""
+    #: whether the server is known to be writable, and to be replicated by each of its own sources
+    is_co_primary: bool = False
