@@ -82,9 +82,11 @@ class RowComparison:
     `client` is the command that applies the script from its standard input. `doubted_keys` are the tables
     that would release conflicts if they were in `CompareOptions.trusted_keys`. `is_partial` means that
     another run could compare more, for example with more temporary space; the run then exits with status 5.
+    `suspect_keys` are the tables with changed rows that look like other rows. No flag is suggested for them.
     """
 
     tables: tuple[ComparedTable, ...]
     client: tuple[str, ...] = ()
     doubted_keys: tuple[str, ...] = ()
     is_partial: bool = False
+    suspect_keys: tuple[str, ...] = ()

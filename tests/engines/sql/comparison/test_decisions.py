@@ -106,7 +106,11 @@ def test_a_conflict_reaches_all_descendants_until_the_key_is_trusted() -> None:
     outcome = compare(sides)
 
     assert outcome.writes == ["insert orders 1", "insert items 1"]
-    assert outcome.codes == {"items": ["rows.conflict"], "orders": ["rows.conflict"]}
+    assert outcome.codes == {
+        "customers": ["rows.suspect_key"],
+        "items": ["rows.conflict"],
+        "orders": ["rows.conflict"],
+    }
     assert outcome.result.doubted_keys == ("customers",)
     assert len(compare(sides, trusted_keys=("customers",)).writes) == 4
 

@@ -122,3 +122,37 @@ def test_a_child_of_the_named_table_reports_its_reused_keys_but_a_parent_does_no
 
     assert reused(sides, tables=("customers",)) == {"customers": 1, "orders": 1}
     assert reused(sides, tables=("orders",)) == {"orders": 1}
+
+
+PEOPLE = replace(table("people", "id login name city plan updated"), nullable_keys=(("login",),))
+
+
+@pytest.mark.parametrize(
+    ("kind", "older", "newer", "is_suspect"),
+    [
+        pytest.param(CUSTOMERS, "1 ann; 2 bob; 3 cy", "1 zoe; 2 yan; 3 cy", True, id="every column"),
+        pytest.param(CUSTOMERS, "1 ann; 2 bob", "1 zoe; 2 yan; 3 xi", True, id="grown past the old keys"),
+        pytest.param(CUSTOMERS, "1 ann; 2 bob; 3 cy", "1 x; 2 x; 3 cy", False, id="set to one value"),
+        pytest.param(CUSTOMERS, "1 ann; 2 bob", "1 ANN; 2 BOB", False, id="an UPDATE of all rows"),
+        pytest.param(CUSTOMERS, "1 ann; 2 bob", "1 -; 2 bob", False, id="cleared"),
+        pytest.param(PEOPLE, "1 a Ann Rome free 0", "1 z Zoe Oslo free 9", True, id="unique and two more"),
+        pytest.param(PEOPLE, "1 a Ann Rome free 0", "1 z Zoe Rome free 9", False, id="unique and one more"),
+        pytest.param(PEOPLE, "1 a Ann Rome free 0", "1 a Zoe Oslo paid 9", False, id="confirmed"),
+    ],
+)
+def test_a_row_that_looks_like_another_is_noted_but_is_no_conflict(
+    kind: Table, older: str, newer: str, is_suspect: bool
+) -> None:
+    outcome = compare({kind: (older, newer)})
+
+    assert outcome.result.suspect_keys == (kind.name if is_suspect else ())
+    assert outcome.codes == ({kind.name[0]: ["rows.suspect_key"]} if is_suspect else {})
+    assert outcome.result.tables[0].counts.conflicts == 0
+
+
+def test_a_parent_of_the_named_table_is_suspect_until_the_user_vouches_for_it() -> None:
+    sides = {CUSTOMERS: ("1 ann; 2 bob", "1 zoe; 2 bob"), ORDERS: ("7 1 new", "")}
+
+    assert compare(sides, tables=("orders",)).result.suspect_keys == ("customers",)
+    assert compare(sides, trusted_keys=("customers",)).result.suspect_keys == ()
+    assert compare(sides, changed=("customers.name",)).result.suspect_keys == ()

@@ -13,6 +13,7 @@ from hasteward_sql.comparison.replaced_keys import (
     RowSetFacts,
     TakeLines,
     find_key_doubts,
+    find_parent_doubts,
 )
 
 from tests.engines.sql.comparison.test_decisions import CUSTOMERS, lines
@@ -80,3 +81,44 @@ def test_rows_that_cannot_be_compared_give_a_note_and_an_empty_table_needs_no_ba
     assert doubts(rows("1 ann"), locked).notes == (f"{unchecked}: it is locked",)
     assert doubts(rows("1", "id"), rows("1 ann")).notes == (f"{unchecked}: the columns have changed",)
     assert doubts(locked, rows("")) == KeyDoubts()
+
+
+ORDERS = Referrer("orders", ("customer",), ("id",), rows("7 1; 8 1; 9 3; 10 -", "id customer"))
+
+
+def test_a_row_in_which_everything_differs_is_named_if_other_rows_refer_to_it() -> None:
+    backup, live = rows("1 annabella_a; 2 bob; 3 cy"), "1 annabella_z; 2 bob; 3 cy"
+
+    assert doubts(backup, rows(live)) == KeyDoubts()
+    assert doubts(backup, rows("1 x; 2 x; 3 x", referrers=[ORDERS])) == KeyDoubts()
+    assert doubts(backup, rows(live, referrers=[ORDERS])).notes == (
+        (
+            "every other column differs under 1 key of customers (id 1); if that is another row,"
+            " these rows will belong to it: 2 rows of orders (customer)"
+        ),
+    )
+
+
+def parent_notes(dumped: ReadRows, live: ReadRows) -> tuple[str, ...]:
+    found = find_parent_doubts("customers", lambda: CUSTOMERS, dumped=dumped, live=live, children=[ORDERS])
+    assert not found.is_reused
+    return found.notes
+
+
+def test_only_the_parents_in_doubt_to_which_restored_rows_refer_are_named() -> None:
+    backup = rows("1 ann; 2 bob; 3 cy; 4 di; 5 ed")
+
+    assert parent_notes(backup, rows("1 zoe; 2 yan")) == (
+        (
+            "1 key of customers may have been reused since the backup (id 1); if so, these restored rows will"
+            " belong to a different row: 2 rows of orders (customer)"
+        ),
+    )
+    assert parent_notes(backup, rows("2 yan")) == ()
+    assert parent_notes(backup, backup) == ()
+
+
+def test_a_parent_may_have_got_a_column_and_one_that_cannot_be_read_gives_a_note() -> None:
+    assert parent_notes(rows("1; 2", "id"), rows("1 ann; 2 bob")) == ()
+    assert parent_notes(rows("ann", "name"), rows("1 ann"))[0].endswith("the columns have changed")
+    assert parent_notes(rows("1 ann"), locked)[0].startswith("not checked whether the keys of customers")

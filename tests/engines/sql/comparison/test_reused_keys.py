@@ -114,6 +114,31 @@ def test_a_restore_and_its_undo_name_the_reused_keys_and_the_rows_that_refer_to_
     assert shop.rows("users") == ["1|zoe|user", "2|yan|user"]
 
 
+def test_the_restore_of_a_child_names_the_reused_keys_of_its_parent(shop: Shop) -> None:
+    create(shop)
+    shop.backup()
+    restore = ("restore", "--table", "posts", "--output=json")
+    shop.sql("UPDATE users SET role = 'x'; ALTER TABLE users ADD phone int")
+    ordinary = shop.hasteward(*restore, "--replace-table", "--dry-run")
+    assert notes_on_keys(ordinary.data["plan"]["notes"]) == []
+    truncate_and_sign_up(shop)
+    expected = [
+        (
+            "1 key of users may have been reused since the backup (id 1); if so, these restored rows"
+            " will belong to a different row: 1 row of posts (author)"
+        )
+    ]
+
+    replaced = shop.hasteward(*restore, "--replace-table", "--yes")
+    shop.sql("DROP TABLE posts")
+    added = shop.hasteward(*restore, "--yes")
+
+    for done in (replaced, added):
+        assert notes_on_keys(done.data["plan"]["notes"]) == expected
+        assert notes_on_keys([warning["message"] for warning in done.envelope["warnings"]]) == expected
+    assert shop.rows("posts") == ["10|1"]
+
+
 def test_a_restore_after_an_update_doubts_only_the_links_to_a_row_with_another_unique_value(
     shop: Shop,
 ) -> None:

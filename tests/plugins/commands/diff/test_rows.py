@@ -331,8 +331,10 @@ def test_no_suggestion_overwrites_or_trusts_reused_keys_and_their_lost_rows_are_
     tables = (
         ComparedTable("users", RowCounts(changed=9, columns={"role": 9}, conflicts=9, reused=9)),
         ComparedTable("teams", RowCounts(changed=1, columns={"name": 1})),
+        ComparedTable("shops", RowCounts(changed=5, columns={"name": 5})),
     )
-    CatalogEngine(cli, shop=3).answer = RowComparison(tables, ("psql",), ("teams", "users"))
+    doubted = ("shops", "teams", "users")
+    CatalogEngine(cli, shop=3).answer = RowComparison(tables, ("psql",), doubted, suspect_keys=("shops",))
     again = f"  next: {COMMAND} {back_up(cli)} --database shop"
 
     done = cli(*ROWS, "-o", "f")

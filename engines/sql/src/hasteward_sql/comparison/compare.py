@@ -111,11 +111,13 @@ class Comparison:
             doubted.update(cause.table for cause in repair.left_out if cause.is_doubt)
             if repair.reused > repair.reused_and_updated:
                 doubted.add(repair.table.name)
+        suspect = [name for name, repair in self._repairs.items() if repair.reused or repair.suspects]
         return RowComparison(
             tables=tuple(map(self._report, names)),
             client=self._dialect.client(),
             doubted_keys=tuple(map(self._dialect.shown, sorted(doubted))),
             is_partial=bool(self._rows.given_up),
+            suspect_keys=tuple(map(self._dialect.shown, sorted(suspect))),
         )
 
     def table_scripts(self) -> tuple[TableScript, ...]:

@@ -119,6 +119,13 @@ class Conflicts:
             return False
         return rule.judge(row.older, row.newer) is Sameness.REUSED
 
+    def looks_like_another(self, table: Differences, row: Row) -> bool:
+        """Return whether a changed row is too unlike the snapshot's row for a flag to be suggested."""
+        rule = self._rules.get(table.name)
+        if rule is None or not rule.looks_like_another(row.older, row.newer):
+            return False
+        return self.why_doubtful(table, row) is not None
+
     def why_doubtful(self, table: Differences, row: Row) -> Reason | None:
         """Return why a changed row may be another row that has got the same key; None if it is the same row.
 

@@ -64,6 +64,8 @@ class Differences:
         self._older_count = 0
         #: whether the counter of the key will give out a key of the older side again
         self._repeats_a_key = False
+        #: the new values of the changed rows; two kinds are enough to tell that they are not all alike
+        self._edits: set[tuple[bytes, ...]] = set()
         self._storage = storage
         #: the snapshot's rows, if they are kept for `add_equal_rows`
         self._kept: Spool | None = None
@@ -104,18 +106,24 @@ class Differences:
             self._forget()  # deletes the stored rows, so the loop below finds no changed row
         for row in self._select(RowState.CHANGED):
             self.changed += 1
-            self.columns.update(self.pair.differing(row.older, row.newer))
+            differing = self.pair.differing(row.older, row.newer)
+            self.columns.update(differing)
+            if len(self._edits) <= 1:
+                self._edits.add(tuple(self.pair.pick(row.newer, differing)))
         # So far, each changed row was counted both as missing and as new.
         self.missing -= self.changed
         self.new -= self.changed
 
     def key_rule(self) -> KeyRule:
         """Return the rule that judges this table's rows, with the evidence that `find` has gathered."""
+        got_same_values = len(self._edits) == 1
+        changed_in_place = self.changed == self._older_count and not self.new
         return KeyRule(
             self.pair,
             counter_went_back=is_reset(self.pair, repeats_a_key=self._repeats_a_key, missing=self.missing),
             older_rows=self._older_count,
             missing=self.missing,
+            has_one_update=self.changed > 1 and (got_same_values or changed_in_place),
         )
 
     def add_equal_rows(self) -> None:

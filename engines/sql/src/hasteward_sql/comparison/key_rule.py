@@ -7,6 +7,7 @@ restore of a table both ask this rule.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -17,6 +18,10 @@ from hasteward_sql.comparison.tables import NULL
 
 #: NULL and the empty string identify no row
 _NO_VALUE = frozenset({NULL, b""})
+#: the names of columns that usually change with every update, also with that of the key
+UPDATE_STAMP = re.compile(r"update|modified", re.IGNORECASE)
+#: an accidental UPDATE seldom sets more columns
+_FEW_COLUMNS = 2
 
 
 class Sameness(Enum):
@@ -37,7 +42,8 @@ class KeyRule:
     """The rule for one table, with the evidence that concerns all its rows.
 
     `missing` of the `older_rows` have a key that the newer side lacks. `doubted_columns` refer to a table
-    whose keys are in doubt, so their values confirm nothing.
+    whose keys are in doubt, so their values confirm nothing. `has_one_update` means that the changed rows
+    look like the work of one UPDATE.
     """
 
     pair: TablePair
@@ -45,6 +51,7 @@ class KeyRule:
     older_rows: int
     missing: int
     doubted_columns: frozenset[str] = frozenset()
+    has_one_update: bool = False
 
     @property
     def lost_most_keys(self) -> bool:
@@ -75,6 +82,20 @@ class KeyRule:
         if self.lost_most_keys:
             return Sameness.REUSED
         return Sameness.UNIQUE_CHANGED if unique_matches else Sameness.UNCONFIRMED
+
+    def looks_like_another(self, older: Sequence[bytes], newer: Sequence[bytes]) -> bool:
+        """Return whether an unconfirmed row differs too much for an ordinary update.
+
+        That is the only sign left once the counter has passed the old keys, or the other lost rows are back.
+        """
+        pair = self.pair
+        differing = pair.differing(older, newer)
+        is_small_edit = sum(not UPDATE_STAMP.search(name) for name in differing) <= _FEW_COLUMNS
+        if len(differing) == len(pair.names) - len(pair.key):
+            was_cleared = _NO_VALUE.issuperset(pair.pick(newer, differing))
+            is_ordinary = was_cleared or (is_small_edit and self.has_one_update)
+            return not is_ordinary and self.judge(older, newer) is not Sameness.SAME
+        return not is_small_edit and self.judge(older, newer) is Sameness.UNIQUE_CHANGED
 
     def _unique_matches(self, older: Sequence[bytes], newer: Sequence[bytes]) -> list[bool]:
         """Return, for each other unique key that has a value in both rows, whether that value is the same."""

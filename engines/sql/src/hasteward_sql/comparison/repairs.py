@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -11,11 +10,9 @@ from hasteward_sql.comparison.conflicts import Conflicts
 from hasteward_sql.comparison.dialect import Insert, TableScript, Update, UpdateGroup
 from hasteward_sql.comparison.differences import Differences, Row, RowState
 from hasteward_sql.comparison.graph import Cause, Reason
+from hasteward_sql.comparison.key_rule import UPDATE_STAMP
 from hasteward_sql.comparison.storage import Storage, ValueSet
 from hasteward_sql.comparison.tables import SEPARATOR
-
-#: the names of columns that usually change with every update, also with that of the key
-_UPDATE_STAMP = re.compile(r"update|modified", re.IGNORECASE)
 
 
 class TableRepair:
@@ -36,6 +33,8 @@ class TableRepair:
         #: the changed rows whose key is in doubt, and how many of them ``--changed`` overwrites nevertheless
         self.reused = 0
         self.reused_and_updated = 0
+        #: the other changed rows that may be different rows; they are no conflicts
+        self.suspects = 0
         #: the number of `rows_for_review`
         self.for_review = 0
         #: the columns that ``--changed`` asks to put back
@@ -48,7 +47,7 @@ class TableRepair:
         self._may_get_rows = self._is_asked_for or table.name in conflicts.scope.descendants
         # Remember what the new rows contain, to recognise a missing row that only has another key now.
         self._content_columns = [
-            name for name in table.pair.names if name not in table.pair.key and not _UPDATE_STAMP.search(name)
+            name for name in table.pair.names if name not in table.pair.key and not UPDATE_STAMP.search(name)
         ]
         new_rows = table.rows(RowState.NEW) if table.missing else ()
         self._new_contents = ValueSet(storage, (self._content(row.newer) for row in new_rows))
@@ -100,6 +99,8 @@ class TableRepair:
             causes = self._why_not_updated(row, columns)
             is_reused = self._is_reused(row)
             self.reused += is_reused
+            if not is_reused:
+                self.suspects += self._is_suspect(row)
             if columns and not causes:
                 self.updates[columns] += 1
                 self.reused_and_updated += is_reused
@@ -113,6 +114,11 @@ class TableRepair:
     def _is_reused(self, row: Row) -> bool:
         """Return whether a changed row is reported for a key that is in doubt."""
         return self._may_get_rows and self._conflicts.is_reused(self.table, row)
+
+    def _is_suspect(self, row: Row) -> bool:
+        """Return whether a changed row may be another row, also in a parent of the ``--table`` tables."""
+        conflicts = self._conflicts
+        return conflicts.is_reused(self.table, row) or conflicts.looks_like_another(self.table, row)
 
     def _is_updated(self, row: Row) -> bool:
         """Return whether the script updates a changed row."""

@@ -111,12 +111,18 @@ def _obstacles(repair: TableRepair) -> Iterator[TableNote]:
 
 
 def _reused_keys(repair: TableRepair) -> Iterator[TableNote]:
-    """Yield a note on the changed rows that may be new rows under the keys of lost rows."""
+    """Yield notes on the changed rows that may be new rows under the keys of lost rows."""
     if left_alone := repair.reused - repair.reused_and_updated:
         yield TableNote(
             "rows.reused_key",
             f"{counted(left_alone, 'key')} may have been reused for other rows, as after TRUNCATE; the live"
             " rows stay, and the SQL file lists the lost rows at its end, for you to insert under new keys",
+        )
+    if repair.suspects:
+        yield TableNote(
+            "rows.suspect_key",
+            f"in {counted(repair.suspects, 'changed row')}, so much differs that the key may have been reused"
+            " for another row; look at the rows before you use --changed or --trust-key for this table",
         )
 
 

@@ -136,7 +136,12 @@ class ValueSet:
     def __init__(self, storage: Storage, values: Iterable[bytes]) -> None:
         self._sql = storage.sql
         self._id = storage.new_id()
-        storage.write("INSERT OR IGNORE INTO members VALUES (?, ?)", map(self._member, values))
+        self._storage = storage
+        self.add(values)
+
+    def add(self, values: Iterable[bytes]) -> None:
+        """Add these values to the set."""
+        self._storage.write("INSERT OR IGNORE INTO members VALUES (?, ?)", map(self._member, values))
 
     def __contains__(self, value: bytes) -> bool:
         query = "SELECT 1 FROM members WHERE set_id = ? AND digest = ?"

@@ -28,11 +28,12 @@ def next_commands(
     commands = RowCommandsData()
     # Either flag would mix the lost rows of these tables with the new rows that have got their keys.
     with_reused_keys = {table.name for table in comparison.tables if table.counts and table.counts.reused}
-    to_trust = tuple(name for name in comparison.doubted_keys if name not in with_reused_keys)
+    suspects = with_reused_keys.union(comparison.suspect_keys)
+    to_trust = tuple(name for name in comparison.doubted_keys if name not in suspects)
     if to_trust:
         trusting = replace(writing, trusted_keys=asked.trusted_keys + to_trust)
         commands = replace(commands, trust_keys=trusting.command_line(command))
-    column = _most_changed_column(comparison)
+    column = _most_changed_column(comparison, suspects)
     # the changed rows of a branch are conflicts, which --changed leaves alone
     if column and not asked.changed and not is_branch:
         commands = replace(commands, changed=replace(writing, changed=(column,)).command_line(command))
@@ -54,11 +55,11 @@ def _file_name(database: str, snapshot_id: str) -> str:
     return f"{plain_name}-{snapshot_id}.sql"
 
 
-def _most_changed_column(comparison: RowComparison) -> str:
+def _most_changed_column(comparison: RowComparison, left_out: set[str]) -> str:
     """Return the ``TABLE.COLUMN`` that differs in the most rows, as an example for ``--changed``, or ""."""
     rows_by_column: dict[str, int] = {}
     for table in comparison.tables:
-        if table.counts and not table.counts.reused:
+        if table.counts and table.name not in left_out:
             for column, rows in table.counts.columns.items():
                 rows_by_column[f"{table.name}.{column}"] = rows
     return max(rows_by_column, key=lambda column: rows_by_column[column], default="")

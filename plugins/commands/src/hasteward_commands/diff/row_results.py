@@ -90,8 +90,8 @@ class RowCommandsData(Result):
     """The commands that can follow, each empty if it has no use.
 
     `write` writes the script. `trustKeys` writes it with the conflicts that `doubtedKeys` hold back, and
-    `changed` with the column that differs most often; both leave out the tables with `reused` keys. `review`
-    and `apply` are for a script that was written.
+    `changed` with the column that differs most often; both leave out the tables with `reused` keys and the
+    `suspectKeys`. `review` and `apply` are for a script that was written.
     """
 
     write: str = ""
@@ -106,7 +106,7 @@ class ComparedDatabaseData(Result):
     """A database with all its compared tables, or the `problem` that has prevented the comparison.
 
     In the tables `doubtedKeys`, one key may stand for different rows. `partial` means that something was not
-    compared.
+    compared. In the tables `suspectKeys`, changed rows look like other rows.
     """
 
     name: str
@@ -115,6 +115,7 @@ class ComparedDatabaseData(Result):
     partial: bool
     problem: str
     commands: RowCommandsData
+    suspect_keys: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -145,7 +145,8 @@ def _choices(database: ComparedDatabaseData) -> Iterator[str]:
     commands = database.commands
     if commands.trust_keys:
         with_reused_keys = {name for name, count in _counts(database).items() if count.reused}
-        tables = printable(some_of([name for name in database.doubted_keys if name not in with_reused_keys]))
+        suspects = with_reused_keys.union(database.suspect_keys)
+        tables = printable(some_of([name for name in database.doubted_keys if name not in suspects]))
         yield f"In {tables}, a key may stand for another row now. Only if equal keys are the same rows:"
         yield f"  next: {commands.trust_keys}"
     if commands.changed:

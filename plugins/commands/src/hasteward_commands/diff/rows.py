@@ -122,6 +122,7 @@ class RowDiffRequest(CompareParameters):
                 partial=comparison.is_partial,
                 problem=database.problem,
                 commands=commands,
+                suspect_keys=comparison.suspect_keys,
             )
             databases.append(data)
         sides = map(ComparedSnapshotData.of, result.snapshots)

@@ -290,6 +290,7 @@ class _Restore:
             table = (item.name, item.table)
             keys = item.belongings.incoming
             warn_of_incoming(self.context, self.server, self.source.manifest, table, keys)
+        self.target.key_doubts.warn(self.context)
         self.context.reporter.emit(StepDone("restore", f"table {name} of {names.live} is live"))
         return f"{names.live}.{name}"
 

@@ -1,4 +1,4 @@
-"""Reads what `find_key_doubts` needs to judge the keys of a table whose rows are replaced."""
+"""Reads what is needed to judge the keys of a restored table, and those of its parents."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ from hasteward_sql.comparison.replaced_keys import (
     TakeLines,
     dropped_table_notes,
     find_key_doubts,
+    find_parent_doubts,
+    not_checked,
 )
 from hasteward_sql.comparison.tables import Table
 from hasteward_sql.comparison.tables import TableName as ComparedName
@@ -45,6 +47,45 @@ def doubts_of_restore(
     sides = _Sides(context, server, live, table)
     incoming = partial(sides.read_backup, source, dumped_schema)
     return find_key_doubts(f"{live.name}.{table}", sides.describe, incoming=incoming, live=sides.read_live)
+
+
+def doubts_of_parents(
+    context: EngineContext,
+    server: Server,
+    live: Schema,
+    table: str,
+    *,
+    source: RestoreSource,
+    dumped_schema: str,
+) -> KeyDoubts:
+    """Return the doubts about the keys of other tables of `live` to which `table` in `source` refers."""
+    name = f"{live.name}.{table}"
+    read_child = partial(_Sides(context, server, live, table).read_dumped, source, dumped_schema)
+    try:
+        child, _ = read_child(lambda _columns, _lines: None)
+    except RunFailed as error:
+        return not_checked(f"the parents of {name}", error)
+    children: dict[str, list[Referrer]] = {}
+    for key in child.foreign_keys:
+        (parent,) = key.parent
+        if key.parent != child.name and parent in live.tables:
+            children.setdefault(parent, []).append(
+                Referrer(name, key.columns, key.parent_columns, read_child)
+            )
+    found = []
+    for parent, referrers in children.items():
+        sides = _Sides(context, server, live, parent)
+        dumped = partial(sides.read_backup, source, dumped_schema)
+        found.append(
+            find_parent_doubts(
+                f"{live.name}.{parent}",
+                sides.describe,
+                dumped=dumped,
+                live=sides.read_live,
+                children=referrers,
+            )
+        )
+    return KeyDoubts().including(found)
 
 
 def doubts_of_undo(
@@ -109,14 +150,20 @@ class _Sides:
         self._read((kept, self.table), take)
         return RowSetFacts()
 
-    def read_backup(self, source: RestoreSource, dumped_schema: str, take: TakeLines) -> RowSetFacts:
-        """Pass on the table's rows in the backup, and return the counters and foreign keys that it had."""
+    def read_dumped(
+        self, source: RestoreSource, dumped_schema: str, take: TakeLines
+    ) -> tuple[Table, Mapping[ComparedName, Table]]:
+        """Pass on the table's rows in the backup. Return its definition there, and the schema's tables."""
         reader = self._reader((dumped_schema, self.table), take)
         for _, chunks in source.read([f"tables:{dumped_schema}"]):
             for chunk in chunks:
                 reader.write(chunk)
         tables = reader.finish(_blank_catalog(dumped_schema))
-        table = self._table_in(tables, self.table)
+        return self._table_in(tables, self.table), tables
+
+    def read_backup(self, source: RestoreSource, dumped_schema: str, take: TakeLines) -> RowSetFacts:
+        """Pass on the table's rows in the backup, and return the counters and foreign keys that it had."""
+        table, tables = self.read_dumped(source, dumped_schema, take)
         referrers = []
         for child in tables.values():
             (name,) = child.name

@@ -52,7 +52,11 @@ from hasteward_sql.mysql.restore.preflight.copies import (
     local_counterparts,
     rewrite_of,
 )
-from hasteward_sql.mysql.restore.preflight.key_check import doubts_of_restore, notes_on_dropped_table
+from hasteward_sql.mysql.restore.preflight.key_check import (
+    doubts_of_parents,
+    doubts_of_restore,
+    notes_on_dropped_table,
+)
 from hasteward_sql.mysql.restore.preflight.lost_access import AccessCheck, check_restored_access
 from hasteward_sql.mysql.restore.preflight.needed_accounts import needed_accounts
 from hasteward_sql.mysql.restore.preflight.non_superuser import check_restore, check_swap
@@ -98,7 +102,7 @@ class RestoreTarget:
     filtered: bool
     #: the missing or empty schemas that can be set aside if the restore fails
     clearable: Sequence[SwapNames]
-    #: of the table whose rows are replaced, if there is one
+    #: of the one restored table and its parents, if there is one
     key_doubts: KeyDoubts
     #: the server as the plan has seen it
     look: ServerLook
@@ -161,9 +165,8 @@ def prepare(
         belongings = read_attachments(context, server, source, table, live=item.live, rewrite=item.rewrite)
         items = (replace(item, belongings=belongings),)
         notes += belongings.notes
-        notes += notes_on_dropped_table(
-            context, server, (item.names.live, *local_names(server, [item.table]))
-        )
+        (local_name,) = local_names(server, [item.table])
+        notes += notes_on_dropped_table(context, server, (item.names.live, local_name))
 
     notes += check_restore(context, server, source, items, options)
     notes += forecast.restore_notes(context, server, survey.schemas, items, options)
@@ -182,7 +185,7 @@ def prepare(
     first_steps = leftover_steps(survey, [item.names.live for item in items])
     first_steps += _creation_steps(accounts.to_create, servers, tablespaces)
     plan = _plan(context, cluster, server, source, items=items, options=options)
-    key_doubts = _key_doubts(context, server, source, items)
+    key_doubts = _key_doubts(context, server, source, items, options)
     notes = [*key_doubts.notes, *plan.notes, *notes]
     plan = replace(plan, steps=(*first_steps, *plan.steps), notes=tuple(notes), after=survey.restores.last)
     return RestoreTarget(
@@ -202,14 +205,22 @@ def prepare(
 
 
 def _key_doubts(
-    context: EngineContext, server: Server, source: RestoreSource, items: Sequence[RestoreItem]
+    context: EngineContext,
+    server: Server,
+    source: RestoreSource,
+    items: Sequence[RestoreItem],
+    options: RestoreOptions,
 ) -> KeyDoubts:
-    """Return the doubts about the keys of the table whose rows are replaced; none for any other restore."""
-    for item in items:
-        if item.replaces_rows:
-            (name,) = local_names(server, [item.table])
-            return doubts_of_restore(context, server, item.live, name, source=source, dumped_schema=item.name)
-    return KeyDoubts()
+    """Return the doubts about the keys of a table that is restored under its own name, and of its parents."""
+    if not options.table or options.rename:
+        return KeyDoubts()
+    (item,) = items
+    (name,) = local_names(server, [item.table])
+    own = KeyDoubts()
+    if item.replaces_rows:
+        own = doubts_of_restore(context, server, item.live, name, source=source, dumped_schema=item.name)
+    parents = doubts_of_parents(context, server, item.live, name, source=source, dumped_schema=item.name)
+    return own.including([parents])
 
 
 def _admit(

@@ -1,4 +1,4 @@
-"""Reads what `find_key_doubts` needs to judge the keys of a table whose rows are replaced."""
+"""Reads what is needed to judge the keys of a restored table, and those of its parents."""
 
 # ruff: noqa: S608 - every name and value is quoted
 
@@ -17,6 +17,8 @@ from hasteward_sql.comparison.replaced_keys import (
     RowSetFacts,
     TakeLines,
     find_key_doubts,
+    find_parent_doubts,
+    not_checked,
 )
 from hasteward_sql.comparison.tables import Column, Table, TableName
 from hasteward_sql.postgresql.collect.client import (
@@ -30,9 +32,10 @@ from hasteward_sql.postgresql.collect.client import (
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, printable
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
+from hasteward_sql.postgresql.facts.table.related_objects import WholeTable
 from hasteward_sql.postgresql.restore.rows.reader import RowReader
 from hasteward_sql.postgresql.restore.rows.values import fold_of
-from hasteward_sql.postgresql.restore.table.existing_table import FAMILY, ExistingTable
+from hasteward_sql.postgresql.restore.table.existing_table import FAMILY, ExistingTable, read_existing
 
 #: the comment on a table of kept rows that tells an undo what the restore has found
 _REUSED = "Keys of these rows may stand for other rows in the live table."
@@ -71,6 +74,39 @@ def doubts_of_restore(
     return sides.doubts(partial(sides.read_backup, source))
 
 
+def doubts_of_parents(
+    context: EngineContext, login: Login, database: str, whole: WholeTable | None, source: RestoreSource
+) -> KeyDoubts:
+    """Return the doubts about the keys of other tables to which the rows of `whole` in `source` refer.
+
+    A copy has no `whole`, and no foreign keys.
+    """
+    if whole is None:
+        return KeyDoubts()
+    children: dict[QualifiedName, list[Referrer]] = {}
+    for link in whole.links:
+        if link.columns and link.table in whole.objects and link.other not in whole.objects:
+            own, referred = zip(*link.columns, strict=True)
+            read = partial(_read_dumped, source, database, tuple(link.table))
+            children.setdefault(link.other, []).append(Referrer(str(link.table), own, referred, read))
+    found = []
+    for name, referrers in children.items():
+        try:
+            parent = read_existing(context, login, database, name)
+        except RunFailed as error:
+            found.append(not_checked(str(name), error))
+            continue
+        if parent:
+            sides = _Sides(context, login, parent)
+            dumped = partial(sides.read_backup, source)
+            found.append(
+                find_parent_doubts(
+                    str(name), sides.describe, dumped=dumped, live=sides.read_live, children=referrers
+                )
+            )
+    return KeyDoubts(tuple(printable(KeyDoubts().including(found).notes)))
+
+
 def doubts_of_undo(
     context: EngineContext, login: Login, table: ExistingTable, kept: QualifiedName
 ) -> KeyDoubts:
@@ -86,6 +122,25 @@ def doubts_of_undo(
 def record_sql(doubts: KeyDoubts, kept: QualifiedName) -> str:
     """Return the SQL that marks the table `kept` for `doubts_of_undo`, if keys were reused."""
     return f"COMMENT ON TABLE {kept.sql} IS {literal(_REUSED)};\n" if doubts.is_reused else ""
+
+
+def _read_dumped(
+    source: RestoreSource, database: str, name: TableName, take: TakeLines
+) -> Mapping[TableName, Table]:
+    """Pass on the rows that the table `name` has in the backup, and return all tables of its database."""
+
+    def take_rows(table: TableName, lines: bytes) -> None:
+        take(reader.columns_of(table), lines)
+
+    reader = RowReader(database, take_rows, lambda table: table == name, standalone=name)
+    for section, chunks in source.read([f"database:{database}"]):
+        reader.begin(section.kind, section.name)
+        for chunk in chunks:
+            reader.write(chunk)
+    tables = reader.finish(source.manifest.catalog)
+    if name not in tables or tables[name].unread:
+        raise RunFailed("the backup lacks its rows, or they cannot be told from those of other tables")
+    return tables
 
 
 @dataclass(frozen=True)
@@ -145,20 +200,8 @@ class _Sides:
 
     def read_backup(self, source: RestoreSource, take: TakeLines) -> RowSetFacts:
         """Pass on the table's rows in the backup, and return the counters and foreign keys that it had."""
-        database = self.table.database
         name: TableName = tuple(self.table.name)
-
-        def take_rows(table: TableName, lines: bytes) -> None:
-            take(reader.columns_of(table), lines)
-
-        reader = RowReader(database, take_rows, lambda table: table == name, standalone=name)
-        for section, chunks in source.read([f"database:{database}"]):
-            reader.begin(section.kind, section.name)
-            for chunk in chunks:
-                reader.write(chunk)
-        tables = reader.finish(source.manifest.catalog)
-        if name not in tables or tables[name].unread:
-            raise RunFailed("its rows cannot be told from those of other tables in the backup")
+        tables = _read_dumped(source, self.table.database, name, take)
         referrers = []
         for child in tables.values():
             for key in child.foreign_keys:

@@ -72,7 +72,7 @@ from hasteward_sql.postgresql.restore.table.dropped_table import (
     resolve_name_conflicts,
 )
 from hasteward_sql.postgresql.restore.table.existing_table import read_existing
-from hasteward_sql.postgresql.restore.table.key_check import doubts_of_restore
+from hasteward_sql.postgresql.restore.table.key_check import doubts_of_parents, doubts_of_restore
 from hasteward_sql.postgresql.restore.table.load import TableBuild, TableLoad
 from hasteward_sql.postgresql.restore.table.row_replacement import ReplacingLoad, RowReplacement, check_logged
 
@@ -160,7 +160,8 @@ def restore_table(
     if owner:
         dumped = _given_to(owner, dumped, manifest, database)
     work = _prepare(context, destination, source, dumped, options)
-    notes = [*notes_for(()), *printable(work.notes)]
+    parent_doubts = doubts_of_parents(context, destination.login, database, dumped.whole, source)
+    notes = [*notes_for(()), *parent_doubts.notes, *printable(work.notes)]
     if owner and dumped.whole and not work.replacement:
         uses = RoleUses.of(encoded(statement.text) for statement in dumped.whole.statements)
         notes += printable(list(owner.security_notes(uses)))
@@ -191,6 +192,7 @@ def restore_table(
                 details = ReplacingLoad(locked, database, work.build, role, work.replacement).run(source)
             else:
                 details = TableLoad(locked, database, work.build, role).run(source)
+        parent_doubts.warn(context)
         report_links(context, destination.login, database, work.build.links)
 
     table = dumped.table
