@@ -186,6 +186,44 @@ def test_lost_rows_that_are_put_back_behind_newer_rows_count_as_restored(
     assert named(site.night()) == ["orders"]
 
 
+@pytest.mark.parametrize("rows", [1000, 3000])
+def test_a_restore_that_changes_the_sample_does_not_silence_the_next_loss(
+    site: Site, tables: dict[str, range], rows: int
+) -> None:
+    site.night()
+    alerts = []
+    for first in (30_000, 40_000, 50_000):
+        tables["orders"] = NONE
+        alerts.append(named(site.night()))
+        tables["orders"] = range(first, first + rows)
+        assert site.nights(3).gaps == ()
+    # The second return with other rows shows that the table fills by itself.
+    assert alerts == [["orders"], ["orders"], []]
+
+
+@pytest.mark.parametrize(("rows", "alerts"), [(2000, False), (20_000, True)])
+def test_a_loss_recurs_only_if_it_is_of_like_size(
+    site: Site, tables: dict[str, range], rows: int, alerts: bool
+) -> None:
+    for count in (600, 0, 200, 400, rows, rows, rows):
+        tables["orders"] = range(100 * count, 101 * count)
+        site.night()
+    tables["orders"] = NONE
+    assert named(site.night()) == ["orders"] * alerts
+    assert any("regularly" in pin.reason for pin in site.entries()[1].pins) is not alerts
+
+
+def test_a_newcomer_of_like_name_hides_no_first_loss(site: Site, tables: dict[str, range]) -> None:
+    tables["tenant_17"] = range(100_000, 103_000)
+    site.night()
+    del tables["tenant_17"]
+    tables["tenant_42"] = range(200_000, 202_000)
+    assert named(site.night()) == ["tenant_17"]
+    assert [pin.reason for pin in site.entries()[1].pins] == ["table tenant_17 in main has gone"]
+    tables["tenant_43"] = range(300_000, 302_000)
+    assert named(site.nights(2)) == ["tenant_17"]
+
+
 def test_a_later_loss_joins_the_gap_with_a_backup_of_its_own(site: Site, tables: dict[str, range]) -> None:
     before_first = site.night().snapshot
     del tables["orders"]

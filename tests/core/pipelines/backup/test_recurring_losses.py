@@ -159,6 +159,26 @@ def test_rotated_archives_keep_two_backups_until_more_go_than_come(
     assert (len(gap.losses), gap.last_without) == (2, last.snapshot)
 
 
+def test_a_single_archive_that_is_replaced_alerts_the_first_time(site: Site) -> None:
+    gaps = []
+    for day in range(5):
+        site.server.files = {f"/dumps/{day}.gz": 20_000}
+        gaps.append([gap.text for gap in site.night().gaps])
+    assert gaps == [[], ["the backup has lost data; /dumps/0.gz has gone"], [], [], []]
+
+
+@pytest.mark.parametrize(("going", "coming"), [((1, 2, 3), (17, 18, 19)), ((2, 3, 4), (5, 6, 7))])
+def test_numbered_customers_are_no_rotation(
+    site: Site, files: dict[str, int], going: tuple[int, ...], coming: tuple[int, ...]
+) -> None:
+    files |= {f"/site/customer-{number}": 20_000 for number in range(1, 5)}
+    made = {site.night().snapshot}
+    for old, new in zip(going, coming, strict=True):
+        files[f"/site/customer-{new}"] = files.pop(f"/site/customer-{old}")
+        made.add(site.night().snapshot)
+    assert site.prune() == made
+
+
 def test_a_weekly_clean_up_of_archives_alerts_once(site: Site) -> None:
     files = site.server.files = {}
     alerts = set()

@@ -77,7 +77,7 @@ class Alerts:
         # `has_collapsed` tolerates the loss of a few bytes. A server without any data gets no tolerance.
         is_collapse = has_shrunk if self._comparison.new.is_empty else has_collapsed
         usual = self._steady_size(WHOLE)
-        if not is_collapse(self.current_size(WHOLE), usual):
+        if not is_collapse(self._remaining_size(WHOLE), usual):
             return None
         return Alert(WHOLE, usual, self._suspects | self._pending)
 
@@ -94,7 +94,9 @@ class Alerts:
         alerts = []
         for container in {part.owner for part in self._suspects} & set(self._after.containers):
             usual = self._steady_size(container)
-            has_halved = usual >= _SMALL_CONTAINER_BYTES and has_shrunk(self.current_size(container), usual)
+            has_halved = usual >= _SMALL_CONTAINER_BYTES and has_shrunk(
+                self._remaining_size(container), usual
+            )
             if (by_size and has_halved) or self._has_lost_tables(container, missing[container]):
                 alerts.append(Alert(container, usual, missing[container]))
         return alerts
@@ -136,7 +138,7 @@ class Alerts:
         return pending
 
     def _comes_and_goes(self, part: BackupPart) -> bool:
-        return self._known.comes_and_goes(part) and not self._comparison.new.is_empty
+        return self._comparison.comes_and_goes(part) and not self._comparison.new.is_empty
 
     def _is_ordinary(self, part: BackupPart) -> bool:
         """Return whether the size of a part is left out of all sums, so that it hides and raises no alert."""
@@ -189,6 +191,19 @@ class Alerts:
         """Return the usual size, or the size before a rise that may be only a short peak."""
         rise = self._known.rises.get(subject)
         return min(self._usual[subject], rise.size) if rise else self._usual[subject]
+
+    def _remaining_size(self, subject: BackupPart) -> int:
+        """Return the current size without the successors of suspects, which must not hide a first loss."""
+        return self.current_size(subject) - self._successor_bytes[subject]
+
+    @cached_property
+    def _successor_bytes(self) -> Counter[BackupPart]:
+        sizes: Counter[BackupPart] = Counter()
+        for part, successor in self._comparison.successors.items():
+            if part in self._suspects:
+                sizes[part.owner] += self._after.size(successor)
+        sizes[WHOLE] = sizes.total()
+        return sizes
 
     def current_size(self, subject: BackupPart) -> int:
         """Return the new size of a database, a path or the whole backup, without what is ordinary."""

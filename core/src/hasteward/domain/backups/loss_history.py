@@ -17,6 +17,8 @@ from hasteward.domain.snapshots.lost_data import DataKind
 RECENT_BACKUPS = 3
 #: the parts that each list of the history holds at most
 MAX_ROWS = 10_000
+#: A loss repeats an earlier loss only if it is at most this many times as large.
+_ORDINARY_GROWTH = 5
 
 
 class Copy(NamedTuple):
@@ -39,7 +41,7 @@ class Peak(NamedTuple):
 
 
 class Rise(NamedTuple):
-    """The `size` from which a database, a path or the backup has more than doubled `age` backups ago."""
+    """The `size` from which a part has more than doubled `age` backups ago."""
 
     size: int
     age: int
@@ -51,6 +53,7 @@ class Missing(NamedTuple):
     `copy` is the backup from which to restore it, and `left` what the loss has left of it. `sample` is of the
     data that went. `gap` is the key of the open gap that names the part, and `was_alerted` stays set after
     that gap was accepted. `steps` counts the backups in which some of the same data has come back.
+    `has_successor` says that the part may have been the first to go in a rotation.
     """
 
     kind: DataKind
@@ -62,6 +65,7 @@ class Missing(NamedTuple):
     gap: str = ""
     was_alerted: bool = False
     steps: int = 0
+    has_successor: bool = False
 
     @property
     def is_pending(self) -> bool:
@@ -77,6 +81,10 @@ class History:
     that were lost again afterwards. `thinned` are the families (members of like name) that have lost a
     member, and `arrivals` their new members that have not yet taken the place of another. `refills` are
     the bytes that a family has lost in a clean-up, and has then gained in new members.
+
+    `volatile` are the parts that are known to fill with new data from one backup to the next.
+    `regrown_sizes` has the largest size from which a part was lost and has grown back, and `replaced_sizes`
+    that of a family's largest member that had a successor.
     """
 
     peaks: Mapping[BackupPart, Peak] = field(default_factory=dict)
@@ -86,12 +94,19 @@ class History:
     recurring: Mapping[BackupPart, int] = field(default_factory=dict)
     thinned: Mapping[BackupPart, int] = field(default_factory=dict)
     arrivals: Mapping[BackupPart, int] = field(default_factory=dict)
+    volatile: Mapping[BackupPart, int] = field(default_factory=dict)
     new_databases: Mapping[BackupPart, int] = field(default_factory=dict)
     refills: Mapping[BackupPart, int] = field(default_factory=dict)
+    regrown_sizes: Mapping[BackupPart, int] = field(default_factory=dict)
+    replaced_sizes: Mapping[BackupPart, int] = field(default_factory=dict)
 
-    def comes_and_goes(self, part: BackupPart) -> bool:
-        """Return whether the part is known to shrink and to grow back, as a queue or a log does."""
-        return part in self.regrown or part in self.recurring
+    def comes_and_goes(self, part: BackupPart, size: int) -> bool:
+        """Return whether the part is known to shrink from such a size and to grow back, as a queue does."""
+        return part in self.regrown_sizes and size <= _ORDINARY_GROWTH * self.regrown_sizes[part]
+
+    def rotates(self, family: BackupPart, size: int) -> bool:
+        """Return whether a member of such a size has had a successor in this family before."""
+        return family in self.replaced_sizes and size <= _ORDINARY_GROWTH * self.replaced_sizes[family]
 
     def is_uneventful(self, run: str) -> bool:
         """Return whether the history says nothing that the sizes of the newest backup, by `run`, do not.
@@ -127,7 +142,17 @@ class History:
 
 
 #: the fields of `History` that have a number for each part
-_NUMBERS = ("regrown", "recurring", "thinned", "arrivals", "new_databases", "refills")
+_NUMBERS = (
+    "regrown",
+    "recurring",
+    "thinned",
+    "arrivals",
+    "volatile",
+    "new_databases",
+    "refills",
+    "regrown_sizes",
+    "replaced_sizes",
+)
 
 
 def encode_history(history: History) -> dict[str, list[Any]]:
@@ -147,7 +172,7 @@ def encode_history(history: History) -> dict[str, list[Any]]:
 
 def _encode_missing(part: BackupPart, loss: Missing) -> list[Any]:
     sample = " ".join(sorted(loss.sample))
-    state = (loss.age, loss.gap, loss.was_alerted, loss.steps)
+    state = (loss.age, loss.gap, loss.was_alerted, loss.steps, loss.has_successor)
     return [*part, loss.kind, *loss.copy, loss.left, loss.since, sample, *state]
 
 
@@ -175,7 +200,7 @@ def decode_history(lists: Mapping[str, list[Any]] | None) -> History | None:
 
 
 def _decode_missing(row: list[Any]) -> tuple[BackupPart, Missing]:
-    container, member, kind, size, run, time, left, since, sample, age, gap, was_alerted, steps = row
+    container, member, kind, size, run, time, left, since, sample, *state = row
     copy = Copy(size, run, time)
-    loss = Missing(DataKind(kind), copy, left, since, frozenset(sample.split()), age, gap, was_alerted, steps)
+    loss = Missing(DataKind(kind), copy, left, since, frozenset(sample.split()), *state)
     return BackupPart(container, member), loss

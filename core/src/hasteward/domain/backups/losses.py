@@ -15,7 +15,7 @@ from typing import NamedTuple
 from hasteward.domain.backups.loss_history import RECENT_BACKUPS, Copy, History, Missing, Peak, Rise
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, Sizes
-from hasteward.domain.backups.successors import family_of, match_successors, renamed_tables
+from hasteward.domain.backups.successors import family_of, match_successors, out_of_sequence, renamed_tables
 from hasteward.domain.snapshots.lost_data import DataKind
 
 _DAY = 86_400
@@ -46,8 +46,9 @@ class SizeLoss:
     """A part that has less than half of its recent size left. `after` is None if it has gone.
 
     `copies` are the backups to keep: the last that had the part at its recent size, and the previous backup
-    if most of the part went since then. `best` is the copy to restore. The loss `recurs` if the part had
-    grown back after its last loss, or `is_replaced` by a successor.
+    if most of the part went since then. `best` is the copy to restore. The part `is_replaced` if members of
+    its family have had successors before, and `is_in_rotation` if their names also fit a rotation, even for
+    the first time. The loss `recurs` if both hold, or if the part had grown back after a loss of like size.
     """
 
     part: BackupPart
@@ -57,6 +58,7 @@ class SizeLoss:
     best: Copy
     recurs: bool = False
     is_replaced: bool = False
+    is_in_rotation: bool = False
 
     @property
     def lost(self) -> int:
@@ -104,6 +106,12 @@ class Comparison:
         peak = self.known.peaks.get(part)
         return peak.copy if peak else self._last_copy(part)
 
+    def comes_and_goes(self, part: BackupPart) -> bool:
+        """Return whether the part is known to lose as much as it has, or has just lost, and to grow back."""
+        loss = self.known.missing.get(part)
+        just_lost = loss.copy.size if loss and loss.is_pending else 0
+        return self.known.comes_and_goes(part, max(self.recent(part).size, just_lost))
+
     def _last_copy(self, part: BackupPart) -> Copy:
         return Copy(self.before.size(part), self.last.run, self.last.time)
 
@@ -130,13 +138,14 @@ class Comparison:
         return arrivals
 
     @cached_property
-    def _successors(self) -> dict[BackupPart, BackupPart]:
+    def successors(self) -> dict[BackupPart, BackupPart]:
+        """The new member of like name and size, for each member that has gone and has one."""
         return match_successors(self._gone, {part: self.after.size(part) for part in self._arrivals})
 
     @cached_property
     def _replaced(self) -> set[BackupPart]:
-        """The members that have a successor, or went in a clean-up of a size that has grown back before."""
-        replaced = set(self._successors)
+        """The members that have a successor like others before them, or went in a clean-up of usual size."""
+        replaced = {part for part in self.successors if self.known.rotates(family_of(part), self._gone[part])}
         if not self.known.refills:
             return replaced
         families = {part: family_of(part) for part in self._gone if part not in replaced}
@@ -145,6 +154,13 @@ class Comparison:
             cleaned[family] += self._gone[part]
         usual = {family for family, size in self.known.refills.items() if cleaned[family] <= 1.5 * size}
         return replaced | {part for part, family in families.items() if family in usual}
+
+    @cached_property
+    def _in_rotation(self) -> set[BackupPart]:
+        """The members that are replaced or have a successor, and whose names fit a rotation."""
+        members = self._replaced | self.successors.keys()
+        unordered = out_of_sequence(self._gone, self.after.of) if members else set()
+        return {part for part in members if family_of(part) not in unordered}
 
     @cached_property
     def losses(self) -> list[SizeLoss]:
@@ -184,14 +200,17 @@ class Comparison:
             # The last backup has newer data. It is the worse copy only if it met the deletion half done.
             best = recent if self.known.peaks[part].is_falling else last
         is_replaced = part in self._replaced
+        is_in_rotation = part in self._in_rotation
+        has_regrown = part in self.known.regrown and self.comes_and_goes(part)
         return SizeLoss(
             part,
             self.before.kind(part),
             self.after.of.get(part),
             copies,
             best,
-            recurs=is_replaced or part in self.known.regrown,
+            recurs=(is_replaced and is_in_rotation) or has_regrown,
             is_replaced=is_replaced,
+            is_in_rotation=is_in_rotation,
         )
 
     @property
@@ -210,31 +229,55 @@ class Comparison:
         now = self.new.time
         lost = {loss.part for loss in self.losses}
         regrown = {part: time for part, time in known.regrown.items() if part not in lost}
+        regrown_sizes = Counter(known.regrown_sizes)
+        volatile = {**known.volatile, **{part: now for part in lost if part.member and part in known.rises}}
         missing = {}
         for part, loss in known.missing.items():
             if not self._is_back(part, loss):
                 missing[part] = self._aged(part, loss)
             elif not self._was_restored(part, loss):
                 regrown[part] = now
+                regrown_sizes[part] = max(regrown_sizes[part], loss.copy.size)
+            elif self._has_other_data(part, loss):
+                volatile[part] = now  # The benefit of the doubt is given once, or a queue would always alert.
         refills: Counter[BackupPart] = Counter()
         for part in self._late_successors(missing):
             refills[family_of(part)] += missing.pop(part).copy.size
-        missing = {part: loss for part, loss in missing.items() if loss.gap or self._remembers(loss.since)}
-        lost_again = [part for part in lost if known.comes_and_goes(part)]
+        rotating = {*refills, *map(family_of, self._replaced & self._in_rotation)}
+        missing = {
+            part: loss
+            for part, loss in missing.items()
+            if (loss.gap or self._remembers(loss.since))
+            and not (loss.has_successor and family_of(part) in rotating)
+        }
+        regrown = self._remembered(regrown)
+        lost_again = filter(self.comes_and_goes, lost)
+        recurring = self._remembered({**known.recurring, **dict.fromkeys(lost_again, now)})
         thinned = self._remembered({**known.thinned, **{family_of(part): now for part in self._gone}})
         return History(
             peaks=self._peaks(lost),
             rises=self._rises(),
             missing=self._with_new_losses(missing),
-            regrown=self._remembered(regrown),
-            recurring=self._remembered({**known.recurring, **dict.fromkeys(lost_again, now)}),
+            regrown=regrown,
+            recurring=recurring,
             thinned=thinned,
             arrivals=self._remembered(self._waiting_arrivals(thinned)),
+            volatile=self._remembered(volatile),
             new_databases=self._new_databases(),
             refills={
                 family: size for family, size in {**known.refills, **refills}.items() if family in thinned
             },
+            regrown_sizes={part: regrown_sizes[part] for part in (*regrown, *recurring)},
+            replaced_sizes=self._replaced_sizes(thinned),
         )
+
+    def _replaced_sizes(self, thinned: Mapping[BackupPart, int]) -> dict[BackupPart, int]:
+        """Return the size of the largest member that has had a successor, for each `thinned` family."""
+        sizes = Counter(self.known.replaced_sizes)
+        for part in self.successors:
+            family = family_of(part)
+            sizes[family] = max(sizes[family], self._gone[part])
+        return {family: size for family, size in sizes.items() if family in thinned}
 
     def _remembers(self, time: int) -> bool:
         return self.new.time - time <= _MEMORY_SECONDS
@@ -261,31 +304,40 @@ class Comparison:
         """Return whether a part that is back has its old data again, as opposed to new data.
 
         The samples show that. Where they do not, a restore is assumed if the lost bytes came back at once.
+        After an alert, another sample proves no new data, as a new column or a larger file changes it too.
         """
         sample = self.after.sample(part)
         if loss.sample & sample:
             # A restore may span two backups. Data that takes longer is written anew, though it looks alike.
             return loss.steps <= 1
-        has_other_data = loss.sample and sample and sample != self.before.sample(part)
-        if has_other_data or part in self.known.recurring or not (sample or loss.was_alerted):
+        if self.known.comes_and_goes(part, loss.copy.size):
             return False
         gained = self.after.size(part) - self.before.size(part)
         lost = loss.copy.size - loss.left
-        return 0.8 * lost <= gained <= 1.25 * lost
+        if self._has_other_data(part, loss):
+            return loss.was_alerted and part not in self.known.volatile and gained >= 0.8 * lost
+        return bool(sample or loss.was_alerted) and 0.8 * lost <= gained <= 1.25 * lost
+
+    def _has_other_data(self, part: BackupPart, loss: Missing) -> bool:
+        """Return whether the sample of a part has changed, and to another than that of the lost data."""
+        sample = self.after.sample(part)
+        has_changed = bool(sample) and sample != self.before.sample(part)
+        return has_changed and bool(loss.sample) and not loss.sample & sample
 
     def _late_successors(self, missing: Mapping[BackupPart, Missing]) -> list[BackupPart]:
         """Return the `missing` members whose place a later member has taken, as after a weekly clean-up."""
         gone = {
             part: loss.copy.size
             for part, loss in missing.items()
-            if part.member and part not in self.after.of
+            if part.member and part not in self.after.of and not loss.has_successor
         }
-        taken = set(self._successors.values())
+        taken = set(self.successors.values())
         arrivals = {part: self.after.size(part) for part in self._arrivals if part not in taken}
         successors = match_successors(gone, arrivals)
         # The arrivals wait for the next clean-up, so they count here only when there are enough for all.
         incomplete = {family_of(part) for part in gone if part not in successors}
-        return [part for part in successors if family_of(part) not in incomplete]
+        excluded = incomplete | out_of_sequence(successors, self.after.of)
+        return [part for part in successors if family_of(part) not in excluded]
 
     def _with_new_losses(self, missing: Mapping[BackupPart, Missing]) -> dict[BackupPart, Missing]:
         """Add the new losses to the parts that are still `missing`."""
@@ -302,7 +354,8 @@ class Comparison:
             # The end of a short peak counts towards no later alert.
             is_after_peak = part.owner in self.known.rises or WHOLE in self.known.rises
             age = RECENT_BACKUPS if is_after_peak else 0
-            result[part] = Missing(loss.kind, loss.best, loss.after or 0, self.new.time, sample, age)
+            record = Missing(loss.kind, loss.best, loss.after or 0, self.new.time, sample, age)
+            result[part] = record._replace(has_successor=loss.is_in_rotation)
         return result
 
     def _peaks(self, lost: set[BackupPart]) -> dict[BackupPart, Peak]:
@@ -322,11 +375,11 @@ class Comparison:
         return peaks
 
     def _rises(self) -> dict[BackupPart, Rise]:
-        """Return the databases and paths that have just doubled, so that their size is not yet usual.
+        """Return the parts that have just doubled, so that their size is not yet usual.
 
         The size of the whole backup is usual sooner, from its second backup on, because more is at stake.
         """
-        rises = {}
+        rises = self._member_rises()
         for part in (WHOLE, *self.after.containers):
             earlier = self.known.rises.get(part)
             has_doubled = has_shrunk(self.before.size(part), self.after.size(part))
@@ -334,6 +387,21 @@ class Comparison:
                 rises[part] = Rise(self.before.size(part), age=1)
             elif earlier and part != WHOLE and earlier.age + 1 < RECENT_BACKUPS:
                 rises[part] = Rise(earlier.size, earlier.age + 1)
+        return rises
+
+    def _member_rises(self) -> dict[BackupPart, Rise]:
+        """Return the members that have just doubled with new data. Those that go again soon are volatile."""
+        rises = {
+            part: Rise(rise.size, rise.age + 1)
+            for part, rise in self.known.rises.items()
+            if part.member and rise.age + 1 < RECENT_BACKUPS
+        }
+        for part in self.leaves:
+            loss = self.known.missing.get(part)
+            may_be_restored = loss is not None and loss.was_alerted
+            has_doubled = has_shrunk(self.before.size(part), self.after.size(part))
+            if part.member and has_doubled and not may_be_restored:
+                rises[part] = Rise(self.before.size(part), age=1)
         return rises
 
     @cached_property
@@ -345,7 +413,7 @@ class Comparison:
     def _waiting_arrivals(self, thinned: Mapping[BackupPart, int]) -> dict[BackupPart, int]:
         """Return the arrivals that may take the place of a member later: those of the `thinned` families."""
         containers = {family.container for family in thinned}
-        taken = set(self._successors.values())
+        taken = set(self.successors.values())
         return {
             part: time
             for part, time in self._arrivals.items()

@@ -24,14 +24,45 @@ _SERIAL = re.compile(
     rf"|(?<![a-z])(?:{_DATE_WORDS})(?![a-z])",
     re.IGNORECASE,
 )
+#: a name with a counter: its only number is too short for a date
+_COUNTER = re.compile(r"\D*(\d{1,5})\D*")
 #: Without a sample, a new table counts as a renamed one only if their sizes differ by less than this share.
 _ESTIMATE_ERROR = 0.05
 
 
 def family_of(part: BackupPart) -> BackupPart:
     """Return what members of like name have in common: ``db-#.gz`` for ``db-20270131.gz``."""
-    name = part.member.removeprefix(f"{part.container}/")
-    return BackupPart(part.container, _SERIAL.sub("#", name))
+    return BackupPart(part.container, _SERIAL.sub("#", _short_name(part)))
+
+
+def _short_name(part: BackupPart) -> str:
+    return part.member.removeprefix(f"{part.container}/")
+
+
+def out_of_sequence(gone: Iterable[BackupPart], present: Iterable[BackupPart]) -> set[BackupPart]:
+    """Return the families whose numbers are those of customers, say, and not those of a rotation.
+
+    In a rotation the lowest numbers go, and few numbers are skipped. Dates and ids are not judged.
+    """
+    gone_numbers = _counters(gone)
+    present_numbers = _counters(present) if gone_numbers else {}
+    families = set()
+    for family, went in gone_numbers.items():
+        numbers = went + present_numbers.get(family, [])
+        are_lowest = sorted(numbers)[: len(went)] == sorted(went)
+        if not are_lowest or max(numbers) - min(numbers) >= 2 * len(numbers):
+            families.add(family)
+    return families
+
+
+def _counters(parts: Iterable[BackupPart]) -> dict[BackupPart, list[int]]:
+    """Return the numbers in the names that have a counter, by family."""
+    numbers = defaultdict(list)
+    for part in parts:
+        name = _short_name(part)
+        if (counter := _COUNTER.fullmatch(name)) and len(_SERIAL.findall(name)) == 1:
+            numbers[family_of(part)].append(int(counter[1]))
+    return numbers
 
 
 def renamed_tables(shrunk: Iterable[BackupPart], before: Sizes, after: Sizes) -> set[BackupPart]:

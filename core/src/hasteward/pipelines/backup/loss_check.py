@@ -17,7 +17,7 @@ from itertools import pairwise
 from hasteward.domain.backups.history import last_compared
 from hasteward.domain.backups.loss_alerts import Alert, Alerts, find_alerts
 from hasteward.domain.backups.loss_history import Copy, History, Missing, decode_history
-from hasteward.domain.backups.losses import TABLE_KINDS, Backup, Comparison
+from hasteward.domain.backups.losses import TABLE_KINDS, Backup, Comparison, SizeLoss
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, sizes_of
 from hasteward.domain.events import Gap
@@ -99,13 +99,13 @@ class LossCheck:
         history = history.without_pending(self._excused(history))
         described = tuple(self._described(gap, history.named_by(gap.key)) for gap in gaps.values())
         in_gaps = {part for part, loss in history.missing.items() if loss.gap}
-        unreported = [(part, loss) for part, loss in self._lost_tables() if part not in in_gaps]
+        unreported = [(loss, table) for loss, table in self._lost_tables() if loss.part not in in_gaps]
         return LossFindings(
             history,
             described,
             self._pins(self._comparison, history, [*described, *other_gaps]),
-            losses=tuple(loss for part, loss in unreported if not self._recurs(part)),
-            recurring=tuple(loss for part, loss in unreported if self._recurs(part)),
+            losses=tuple(table for loss, table in unreported if not self._recurs(loss)),
+            recurring=tuple(table for loss, table in unreported if self._recurs(loss)),
         )
 
     @cached_property
@@ -331,11 +331,10 @@ class LossCheck:
     def _stored_loss(self, part: BackupPart, loss: Missing) -> StoredLoss:
         return StoredLoss(loss.kind, *part, loss.copy.size, self._new.sizes.of.get(part), loss.copy.run)
 
-    def _recurs(self, part: BackupPart) -> bool:
-        comparison = self._comparison
-        return comparison.known.comes_and_goes(part) or part not in comparison.history.missing
+    def _recurs(self, loss: SizeLoss) -> bool:
+        return loss.recurs or self._comparison.comes_and_goes(loss.part)
 
-    def _lost_tables(self) -> Iterator[tuple[BackupPart, LostData]]:
+    def _lost_tables(self) -> Iterator[tuple[SizeLoss, LostData]]:
         """Yield the tables and collections that this backup has lost from databases that still exist."""
         if not self._is_like_last or not self._earlier.own:
             return
@@ -345,7 +344,7 @@ class LossCheck:
             if loss.kind in TABLE_KINDS and part.owner in self._new.sizes.of and is_news:
                 holder = self._earlier.holder_of(loss.best)
                 snapshot = holder.snapshot.id if holder else ""
-                yield part, LostData(loss.kind, *part, loss.best.size, loss.after, snapshot)
+                yield loss, LostData(loss.kind, *part, loss.best.size, loss.after, snapshot)
 
     def _pins(
         self, comparison: Comparison | None, history: History, gaps: Sequence[StoredGap]

@@ -103,7 +103,7 @@ def _pinned_parts(losses: Sequence[SizeLoss], backup: Snapshot) -> list[PinnedPa
     sizes: Counter[str] = Counter()
     recurring = set()
     for loss in without_trivial(losses) or losses:
-        key = digest(*(family_of(loss.part) if loss.is_replaced else loss.part))[:8]
+        key = digest(*(family_of(loss.part) if loss.is_in_rotation else loss.part))[:8]
         sizes[key] += loss.copies[0].size
         # If a loss keeps two backups, the second must not displace the first.
         is_second_copy = any(copy.run == backup.tags.run for copy in loss.copies[1:])
