@@ -123,9 +123,11 @@ def test_restored_files_raise_an_alert_again_and_new_files_do_not(either: Any, s
         run_restores(either, gap)
         assert (texts(site)["page"], either.backup().gaps) == ("new", ())
 
-    shutil.rmtree(photos)
-    assert either.backup().gaps
-    write(site, {"photos [1]/b": "y" * 90_000})
-    assert either.backup().gaps == ()
+    # The first time, other files may be a restore with a new upload.
+    for size in (120_000, 110_000):
+        shutil.rmtree(photos)
+        assert either.backup().gaps
+        write(site, {"photos [1]/b": "y" * size})
+        assert either.backup().gaps == ()
     shutil.rmtree(photos)
     assert either.backup().gaps == ()

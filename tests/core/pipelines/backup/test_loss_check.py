@@ -123,7 +123,7 @@ def test_a_path_has_no_second_gap_for_data_that_is_known_to_be_missing(site: Sit
 
 
 @pytest.mark.parametrize(
-    ("cached", "may_shrink"), [([9000, 1, 500_000, 500_000, 500_000], ()), ([500_000] * 3, ("cache",))]
+    ("cached", "may_shrink"), [([45_000, 1, 200_000, 200_000, 200_000], ()), ([500_000] * 3, ("cache",))]
 )
 @pytest.mark.parametrize("uploads_are_lost", [False, True])
 def test_a_large_cache_raises_no_alert_and_hides_none(
