@@ -40,6 +40,9 @@ class Server(ToyEngine):
     #: the tables of some databases, each with the ids of its rows; they add to the size of the database
     tables: dict[str, dict[str, range]]
     referenced: tuple[str, ...] = ()
+    cyclic: tuple[str, ...] = ()
+    #: the checksums of the columns of some tables
+    columns: dict[str, str]
     files: dict[str, int] | None = None
     #: when some of the files were written
     written: dict[str, int]
@@ -87,7 +90,8 @@ class Server(ToyEngine):
             name: " ".join(map(str, [ROW_BYTES * len(ids), *ids[:3]]))
             for name, ids in self.tables[database].items()
         }
-        return {"rows": rows, "referenced": list(self.referenced)}
+        rows |= {name: f"{rows[name]} |{self.columns[name]}" for name in rows.keys() & self.columns}
+        return {"rows": rows, "referenced": list(self.referenced), "cyclic": list(self.cyclic)}
 
 
 def _dump_files(writer: SectionWriter, files: dict[str, int], filler: bytes) -> DumpProof:
@@ -109,6 +113,7 @@ class Site:
         self.databases = self.server.databases = {"main": 100_000, "logs": 20_000, "api": 100}
         self.server.tables = {}
         self.server.written = {}
+        self.server.columns = {}
         self.world = ToyWorld(engine=self.server)
         self.store = self.world.repository
 

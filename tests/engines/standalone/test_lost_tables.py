@@ -86,6 +86,27 @@ def test_postgresql_names_its_lost_tables_and_restores_them(
 
 
 @pytest.mark.servers
+def test_postgresql_follows_a_widened_table_and_restores_a_cycle(app: Any, keeper: Any) -> None:
+    app.psql(
+        """CREATE TABLE teams (id int PRIMARY KEY, owner int); INSERT INTO teams VALUES (1, 1);
+        CREATE TABLE users (id int PRIMARY KEY, team int REFERENCES teams); INSERT INTO users VALUES (1, 1);
+        ALTER TABLE teams ADD FOREIGN KEY (owner) REFERENCES users;
+        CREATE TABLE log AS SELECT g, md5(g::text) FROM generate_series(1, 3000) g""",
+        "app",
+    )
+    keeper.backup()
+    app.psql(
+        "ALTER TABLE log RENAME TO journal; ALTER TABLE journal ADD note text; TRUNCATE users, teams", "app"
+    )
+
+    (gap,) = keeper.backup().gaps
+
+    assert {loss.name for loss in gap.losses} == {"public.teams", "public.users"}
+    run_restores(keeper, gap)
+    assert app.psql("SELECT count(*) FROM users JOIN teams ON owner = users.id", "app").strip() == "1"
+
+
+@pytest.mark.servers
 def test_mariadb_names_its_lost_tables_and_restores_them(shop: Any, steward: Any) -> None:
     shop.sql(
         """CREATE TABLE teams (id INT PRIMARY KEY) SELECT seq id FROM seq_1_to_3;
@@ -98,6 +119,9 @@ def test_mariadb_names_its_lost_tables_and_restores_them(shop: Any, steward: Any
     shop.sql("RENAME TABLE log TO journal; INSERT INTO journal VALUES (0, '')", "shop")
     renamed = steward.backup()
     assert (renamed.gaps, renamed.losses) == ((), ())
+    shop.sql("ALTER TABLE journal RENAME TO diary, ADD note TEXT DEFAULT 'a, b' AFTER seq", "shop")
+    widened = steward.backup()
+    assert (widened.gaps, widened.losses) == ((), ())
     shop.sql("DROP TABLE `all users`; DELETE FROM teams", "shop")
 
     (gap,) = steward.backup().gaps

@@ -2,7 +2,7 @@
 
 Besides its size, a table gets a sample: the smallest checksums among its first rows. Two samples overlap if
 they are of mostly the same rows. That shows whether a table was renamed, and whether lost rows were restored
-or replaced by new rows.
+or replaced by new rows. A new column changes every row, so the first rows are also sampled by column.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 import zlib
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from graphlib import CycleError, TopologicalSorter
+from graphlib import TopologicalSorter
 from typing import TypeVar
 
 _Table = TypeVar("_Table", str, tuple[str, str])
@@ -18,17 +18,22 @@ _Table = TypeVar("_Table", str, tuple[str, str])
 #: the sample is taken from this many bytes at the start of a table
 _SAMPLED_BYTES = 64 * 1024
 _SAMPLE_SIZE = 4
+#: the checksum of a column is of its values in this many rows
+_COLUMN_ROWS = 16
+_SAMPLED_COLUMNS = 6
 
 
 @dataclass(frozen=True, slots=True)
 class TableRows:
-    """The bytes of a table's rows in the dump, and the checksums of some rows."""
+    """The bytes of a table's rows in the dump, and the checksums of some rows and some columns."""
 
     size: int = 0
     sample: tuple[int, ...] = ()
+    columns: tuple[int, ...] = ()
 
     def __add__(self, other: TableRows) -> TableRows:
-        return TableRows(self.size + other.size, _smallest((*self.sample, *other.sample)))
+        sample = _smallest((*self.sample, *other.sample))
+        return TableRows(self.size + other.size, sample, self.columns or other.columns)
 
     def extended(self, rows: Iterable[bytes]) -> TableRows:
         """Return the measurement with these whole `rows` added."""
@@ -42,14 +47,20 @@ class TableRows:
 
     def __str__(self) -> str:
         """Return the form for the manifest; see `DumpProof`."""
-        return " ".join([str(self.size), *(f"{checksum:x}" for checksum in self.sample)])
+        words = [str(self.size), *(f"{checksum:x}" for checksum in self.sample)]
+        if self.columns:
+            words.append("|" + ",".join(f"{checksum:04x}" for checksum in self.columns))
+        return " ".join(words)
 
 
 class RowMeter:
-    """Measures the rows of one table. `split` cuts the start of their text into single rows."""
+    """Measures the rows of one table. `split` cuts their text into rows, and `values` cuts a row."""
 
-    def __init__(self, split: Callable[[bytes], Iterable[bytes]]) -> None:
+    def __init__(
+        self, split: Callable[[bytes], Iterable[bytes]], values: Callable[[bytes], list[bytes]]
+    ) -> None:
         self._split = split
+        self._values = values
         self._size = 0
         self._start = b""
 
@@ -62,8 +73,11 @@ class RowMeter:
     def result(self, *, trailer: bytes = b"") -> TableRows:
         """Return the measurement, without the `trailer` that has followed the last row."""
         size = self._size - len(trailer)
-        rows = filter(None, self._split(self._start[:size]))
-        return TableRows(size, _smallest(map(zlib.crc32, rows)))
+        rows = list(filter(None, self._split(self._start[:size])))
+        whole_rows = rows if size <= _SAMPLED_BYTES else rows[:-1]
+        columns = zip(*map(self._values, whole_rows[:_COLUMN_ROWS]), strict=False)
+        checksums = sorted({zlib.crc32(b"\n".join(column)) & 0xFFFF for column in columns})
+        return TableRows(size, _smallest(map(zlib.crc32, rows)), tuple(checksums[:_SAMPLED_COLUMNS]))
 
 
 def manifest_rows(tables: Iterable[tuple[str, TableRows]]) -> dict[str, str]:
@@ -74,17 +88,28 @@ def manifest_rows(tables: Iterable[tuple[str, TableRows]]) -> dict[str, str]:
 def referenced_tables(foreign_keys: Iterable[tuple[_Table, _Table]]) -> list[_Table]:
     """Return the tables that other tables refer to, in the order in which they can be restored.
 
-    Each of the `foreign_keys` is a table and its parent. Parents come first, unless the keys form a circle.
+    Each of the `foreign_keys` is a table and its parent. Parents come first, except within a cycle of keys.
     """
     keys = sorted((table, parent) for table, parent in foreign_keys if table != parent)
     parents = {parent for _, parent in keys}
+    cyclic = set(cyclic_tables(keys))
     sorter: TopologicalSorter[_Table] = TopologicalSorter()
     for table, parent in keys:
-        sorter.add(table, parent)
-    try:
-        return [table for table in sorter.static_order() if table in parents]
-    except CycleError:
-        return sorted(parents)
+        sorter.add(parent)
+        if not cyclic.issuperset((table, parent)):
+            sorter.add(table, parent)
+    return [table for table in sorter.static_order() if table in parents]
+
+
+def cyclic_tables(foreign_keys: Iterable[tuple[_Table, _Table]]) -> list[_Table]:
+    """Return the tables in, or between, cycles of foreign keys. They cannot be restored one by one."""
+    keys = {(table, parent) for table, parent in foreign_keys if table != parent}
+    while True:
+        inner = {table for table, _ in keys} & {parent for _, parent in keys}
+        remaining = set(filter(inner.issuperset, keys))
+        if remaining == keys:
+            return sorted(inner)
+        keys = remaining
 
 
 def _smallest(checksums: Iterable[int]) -> tuple[int, ...]:

@@ -126,6 +126,43 @@ def test_a_renamed_table_is_no_loss(
     assert (named(result), result.losses, good in site.prune()) == (["orders"] * is_lost, (), is_lost)
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "rows", "is_lost"),
+    [
+        ("b,d", "a,b,d", 1100, False),
+        ("b,c,d,e,f,g", "a,b,c,d,e,f", 1100, False),
+        ("b,d", "a,b,d", 900, True),
+        ("b,d", "a,b,c", 1100, True),
+        ("b", "a,b", 1100, True),
+    ],
+    ids=["added", "wide", "smaller", "other values", "only ids"],
+)
+def test_a_renamed_table_with_a_new_column_raises_no_alert_but_keeps_its_backup(
+    site: Site, tables: dict[str, range], old: str, new: str, rows: int, is_lost: bool
+) -> None:
+    site.server.columns = {"orders": old, "sales": new}
+    good = site.night().snapshot
+    del tables["orders"]
+    tables["sales"] = range(5000, 5000 + rows)
+    result = site.night()
+    assert (named(result), result.losses, good in site.prune()) == (["orders"] * is_lost, (), True)
+
+
+def test_tables_that_refer_to_each_other_are_restored_with_their_database(
+    site: Site, tables: dict[str, range]
+) -> None:
+    site.server.referenced = site.server.cyclic = ("orders", "users")
+    good = site.night().snapshot
+    tables.update(orders=NONE, users=NONE)
+    (gap,) = site.night().gaps
+    (reported,) = gaps_of({"gaps": gap_facts([gap])})
+    assert gap.restores == reported.restores == [f"--snapshot {good[:8]} --database main"]
+
+    tables["users"] = USERS
+    (gap,) = site.night().gaps
+    assert gap.restores == [f"--snapshot {good[:8]} --database main --table orders --replace-table"]
+
+
 def test_the_alert_stays_until_all_tables_are_back(site: Site, tables: dict[str, range]) -> None:
     site.night()
     del tables["orders"], tables["users"]

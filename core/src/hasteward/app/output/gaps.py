@@ -29,6 +29,7 @@ class LossData(LostData, Result):
     `kind` is backup, database, table, collection, path or file. `container` is the database or backed-up
     path, and `name` the table, collection or top-level file or folder in it. `before` and `after` are bytes;
     `after` is null if it has gone. `snapshot` is the backup from which to restore it, empty if there is none.
+    `inCycle` says that the table is in a cycle of foreign keys.
     """
 
 
@@ -106,7 +107,7 @@ def _summarize_gaps(gaps: Sequence[BackupGap]) -> BackupGap:
 def _parse_loss(row: Mapping[str, Any]) -> LostData:
     after = None if row["after"] is None else int(row["after"])
     kind, container, name, snapshot = (str(row[key]) for key in ("kind", "container", "name", "snapshot"))
-    return LostData(kind, container, name, int(row["before"]), after, snapshot)
+    return LostData(kind, container, name, int(row["before"]), after, snapshot, bool(row.get("inCycle")))
 
 
 def gaps_of(facts: Mapping[str, Any]) -> tuple[BackupGap, ...]:

@@ -119,7 +119,7 @@ class Alerts:
     def _suspects(self) -> dict[BackupPart, Missing]:
         """The new losses that are neither ordinary nor named by an open gap."""
         missing = self._comparison.history.missing
-        parts = (loss.part for loss in self._comparison.losses if not loss.is_replaced)
+        parts = (loss.part for loss in self._comparison.losses if not loss.is_succeeded)
         return {
             part: missing[part]
             for part in parts

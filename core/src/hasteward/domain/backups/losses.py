@@ -15,7 +15,13 @@ from typing import NamedTuple
 from hasteward.domain.backups.loss_history import RECENT_BACKUPS, Copy, History, Missing, Peak, Rise
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, Sizes
-from hasteward.domain.backups.successors import family_of, match_successors, out_of_sequence, renamed_tables
+from hasteward.domain.backups.successors import (
+    family_of,
+    match_successors,
+    out_of_sequence,
+    renamed_tables,
+    widened_tables,
+)
 from hasteward.domain.snapshots.lost_data import DataKind
 
 _DAY = 86_400
@@ -49,6 +55,7 @@ class SizeLoss:
     if most of the part went since then. `best` is the copy to restore. The part `is_replaced` if members of
     its family have had successors before, and `is_in_rotation` if their names also fit a rotation, even for
     the first time. The loss `recurs` if both hold, or if the part had grown back after a loss of like size.
+    A table that `seems_renamed` keeps its backup, because only its first rows were compared.
     """
 
     part: BackupPart
@@ -59,6 +66,12 @@ class SizeLoss:
     recurs: bool = False
     is_replaced: bool = False
     is_in_rotation: bool = False
+    seems_renamed: bool = False
+
+    @property
+    def is_succeeded(self) -> bool:
+        """Whether another part has taken the place of this part, so that nobody expects it back."""
+        return self.is_replaced or self.seems_renamed
 
     @property
     def lost(self) -> int:
@@ -127,6 +140,10 @@ class Comparison:
         """The sizes of the members that have gone from a database or path that still exists."""
         gone = (part for part in self._shrunk if part.member and part not in self.after.of)
         return {part: self.before.size(part) for part in gone if part.owner in self.after.of}
+
+    @cached_property
+    def _widened(self) -> set[BackupPart]:
+        return widened_tables(self._gone, self.before, self.after) if self._gone else set()
 
     @cached_property
     def _arrivals(self) -> dict[BackupPart, int]:
@@ -211,6 +228,7 @@ class Comparison:
             recurs=(is_replaced and is_in_rotation) or has_regrown,
             is_replaced=is_replaced,
             is_in_rotation=is_in_rotation,
+            seems_renamed=part in self._widened,
         )
 
     @property
@@ -348,7 +366,7 @@ class Comparison:
             continues = earlier and (
                 earlier.gap or (earlier.is_pending and earlier.copy.size > loss.best.size)
             )
-            if continues or loss.is_replaced:
+            if continues or loss.is_succeeded:
                 continue
             sample = self.before.sample(part) - self.after.sample(part)
             # The end of a short peak counts towards no later alert.

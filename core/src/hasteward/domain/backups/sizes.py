@@ -49,7 +49,8 @@ class Sizes:
 
     `member_kinds` has the containers whose members were measured, and says what these are. Two `samples` of
     a member overlap if they are of mostly the same data. `referenced` are the tables that other tables refer
-    to, parents first.
+    to, parents first, and `cyclic` those that refer to each other. `columns` has a table's smallest
+    checksums of columns.
     """
 
     of: Mapping[BackupPart, int]
@@ -57,6 +58,8 @@ class Sizes:
     member_kinds: Mapping[str, DataKind] = field(default_factory=dict)
     samples: Mapping[BackupPart, frozenset[str]] = field(default_factory=dict)
     referenced: tuple[BackupPart, ...] = ()
+    cyclic: frozenset[BackupPart] = frozenset()
+    columns: Mapping[BackupPart, frozenset[str]] = field(default_factory=dict)
 
     @property
     def containers(self) -> list[BackupPart]:
@@ -121,14 +124,22 @@ def sizes_of(manifest: Manifest) -> Sizes:
             sizes[part] = size
             samples[part] = frozenset(catalog.get("samples", {}).get(path, "").split())
     referenced: list[BackupPart] = []
+    cyclic: set[BackupPart] = set()
+    columns = {}
     for database, key, entry in _measured_databases(catalog):
         member_kinds[database] = _MEMBER_KEYS[key]
         referenced += [BackupPart(database, name) for name in entry.get("referenced", ())]
+        cyclic |= {BackupPart(database, name) for name in entry.get("cyclic", ())}
         for name, measurement in entry[key].items():
-            size_text, *sample = measurement.split()
+            of_rows, _, of_columns = measurement.partition(" |")
+            if of_columns:
+                columns[BackupPart(database, name)] = frozenset(of_columns.split(","))
+            size_text, *sample = of_rows.split()
             sizes[BackupPart(database, name)] = int(size_text)
             samples[BackupPart(database, name)] = frozenset(sample)
-    return Sizes(sizes, frozenset(databases), member_kinds, samples, tuple(referenced))
+    return Sizes(
+        sizes, frozenset(databases), member_kinds, samples, tuple(referenced), frozenset(cyclic), columns
+    )
 
 
 def _databases_key(catalog: Mapping[str, Any]) -> str:

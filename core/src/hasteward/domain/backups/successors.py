@@ -28,6 +28,8 @@ _SERIAL = re.compile(
 _COUNTER = re.compile(r"\D*(\d{1,5})\D*")
 #: Without a sample, a new table counts as a renamed one only if their sizes differ by less than this share.
 _ESTIMATE_ERROR = 0.05
+#: a table has checksums of at most this many columns, the smallest
+_SAMPLED_COLUMNS = 6
 
 
 def family_of(part: BackupPart) -> BackupPart:
@@ -91,6 +93,30 @@ def renamed_tables(shrunk: Iterable[BackupPart], before: Sizes, after: Sizes) ->
             growth[heir] -= lost
             renamed.add(table)
     return renamed
+
+
+def widened_tables(gone: Iterable[BackupPart], before: Sizes, after: Sizes) -> set[BackupPart]:
+    """Return the `gone` tables that were probably renamed and given further columns."""
+    new_tables: dict[tuple[str, str], list[BackupPart]] = defaultdict(list)
+    for part in after.columns.keys() - before.of.keys():
+        for checksum in after.columns[part]:
+            new_tables[part.container, checksum].append(part)
+    heirs: dict[BackupPart, BackupPart] = {}
+    for table in sorted(before.columns.keys() & gone):
+        columns = before.columns[table]
+        for part in sorted(new_tables[table.container, min(columns)]):
+            is_as_large = after.size(part) >= before.size(table)
+            if is_as_large and part not in heirs and _has_columns(after.columns[part], columns):
+                heirs[part] = table
+                break
+    return set(heirs.values())
+
+
+def _has_columns(sample: frozenset[str], columns: frozenset[str]) -> bool:
+    """Return whether the `sample` has all `columns`, except those that smaller checksums have pushed out."""
+    if len(sample) >= _SAMPLED_COLUMNS:
+        columns = frozenset(checksum for checksum in columns if checksum <= max(sample))
+    return len(columns) > 1 and columns <= sample  # The ids alone are the same in any two tables.
 
 
 def _is_about(size: int, estimate: int) -> bool:

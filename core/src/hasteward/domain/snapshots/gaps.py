@@ -93,10 +93,13 @@ class StoredLoss(NamedTuple):
     before: int
     after: int | None
     run: str
+    in_cycle: bool = False
 
     def shown(self, snapshot_id: str) -> LostData:
         """Return the loss for the user, who can restore it from the backup with this id."""
-        return LostData(self.kind, self.container, self.name, self.before, self.after, snapshot_id)
+        return LostData(
+            self.kind, self.container, self.name, self.before, self.after, snapshot_id, self.in_cycle
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -38,6 +38,7 @@ class LostData:
     `kind` is backup, database, table, collection, path or file. `container` is the database or backed-up
     path, and `name` the table, collection or file in it. `before` and `after` are bytes; `after` is null if
     the part has gone. `snapshot` is the id of the backup from which to restore it, or empty if there is none.
+    `in_cycle` says that the table is in a cycle of foreign keys.
     """
 
     kind: str
@@ -46,6 +47,7 @@ class LostData:
     before: int
     after: int | None
     snapshot: str = ""
+    in_cycle: bool = False
 
     @property
     def label(self) -> str:
@@ -81,7 +83,8 @@ def restore_flags(losses: Sequence[LostData], more: int = 0, paths: Sequence[str
     """Return the flags of each ``hasteward restore`` that is needed to bring back the `losses`, in order.
 
     Each restore is as narrow as possible, because everything else has newer data. If there are `more` losses
-    than are named, whole databases and paths are restored. `paths` are the backup's ``--path`` flags.
+    than are named, whole databases and paths are restored. So is a database whose lost tables refer to each
+    other, as none of them can come first. `paths` are the backup's ``--path`` flags.
     """
     by_container: dict[str, list[LostData]] = defaultdict(list)
     for loss in losses:
@@ -90,7 +93,8 @@ def restore_flags(losses: Sequence[LostData], more: int = 0, paths: Sequence[str
     restores: list[str] = []
     for in_container in by_container.values():
         kinds = {loss.kind for loss in in_container}
-        if kinds == {DataKind.TABLE} and not more:
+        has_cycle = sum(loss.in_cycle for loss in in_container) > 1
+        if kinds == {DataKind.TABLE} and not more and not has_cycle:
             restores += map(_table_flags, in_container)
         elif kinds == {DataKind.FILE} and not more:
             restores += _file_flags(in_container, paths)

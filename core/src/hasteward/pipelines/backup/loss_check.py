@@ -329,7 +329,11 @@ class LossCheck:
         return sorted(parts, key=lambda part: (ranks.get(part, len(ranks)), -missing[part].copy.size, part))
 
     def _stored_loss(self, part: BackupPart, loss: Missing) -> StoredLoss:
-        return StoredLoss(loss.kind, *part, loss.copy.size, self._new.sizes.of.get(part), loss.copy.run)
+        after = self._new.sizes.of.get(part)
+        return StoredLoss(loss.kind, *part, loss.copy.size, after, loss.copy.run, self._is_in_cycle(part))
+
+    def _is_in_cycle(self, part: BackupPart) -> bool:
+        return part in self._new.sizes.cyclic
 
     def _recurs(self, loss: SizeLoss) -> bool:
         return loss.recurs or self._comparison.comes_and_goes(loss.part)
@@ -340,11 +344,14 @@ class LossCheck:
             return
         for loss in self._comparison.losses:
             part = loss.part
-            is_news = not self._is_silenced(part) and not self._is_explained(part)
+            is_news = not (loss.seems_renamed or self._is_silenced(part) or self._is_explained(part))
             if loss.kind in TABLE_KINDS and part.owner in self._new.sizes.of and is_news:
                 holder = self._earlier.holder_of(loss.best)
                 snapshot = holder.snapshot.id if holder else ""
-                yield loss, LostData(loss.kind, *part, loss.best.size, loss.after, snapshot)
+                yield (
+                    loss,
+                    LostData(loss.kind, *part, loss.best.size, loss.after, snapshot, self._is_in_cycle(part)),
+                )
 
     def _pins(
         self, comparison: Comparison | None, history: History, gaps: Sequence[StoredGap]

@@ -40,7 +40,7 @@ from hasteward_sql.mysql.dump.section_writer import ACCOUNTS_NOT_DUMPED, write_g
 from hasteward_sql.mysql.dump.selection import warn_of_selection
 from hasteward_sql.mysql.dump.source import DumpSource, read_source, why_separately
 from hasteward_sql.mysql.facts.manifest import Catalog, SchemaEntry
-from hasteward_sql.table_rows import manifest_rows, referenced_tables
+from hasteward_sql.table_rows import cyclic_tables, manifest_rows, referenced_tables
 
 #: the format that `dump` writes
 FORMAT = "mysql-sections-1"
@@ -179,8 +179,13 @@ def _catalog(context: EngineContext, server: Server, attempts: DumpAttempts) -> 
     for saved in attempts.saved.values():
         crossings += saved.crossings
     crossings += [key for key in attempts.source.crossings if key.schema not in attempts.saved]
-    referenced = _referenced_tables(attempts.saved.values())
-    schemas = {name: _schema_entry(server, saved, referenced[name]) for name, saved in attempts.saved.items()}
+    keys = _foreign_keys(attempts.saved.values())
+    referenced = _by_schema(referenced_tables(keys))
+    cyclic = _by_schema(cyclic_tables(keys))
+    schemas = {
+        name: _schema_entry(server, saved, referenced[name], cyclic[name])
+        for name, saved in attempts.saved.items()
+    }
     return {
         "flavour": server.flavour.value,
         "lower_case_table_names": server.lower_case,
@@ -207,21 +212,27 @@ def _catalog(context: EngineContext, server: Server, attempts: DumpAttempts) -> 
     }
 
 
-def _referenced_tables(dumps: Iterable[SavedSchema]) -> defaultdict[str, list[str]]:
-    """Return, by schema, the tables that foreign keys of other dumped tables refer to, parents first."""
+def _foreign_keys(dumps: Iterable[SavedSchema]) -> list[tuple[tuple[str, str], tuple[str, str]]]:
+    """Return the table and the parent of each foreign key, both with their schema."""
     keys = []
     for saved in dumps:
         own = saved.schema.name
         keys += [
             ((own, table), (schema or own, parent)) for table, schema, parent in saved.row_sizes.foreign_keys
         ]
-    referenced = defaultdict(list)
-    for schema, table in referenced_tables(keys):
-        referenced[schema].append(table)
-    return referenced
+    return keys
 
 
-def _schema_entry(server: Server, saved: SavedSchema, referenced: list[str]) -> SchemaEntry:
+def _by_schema(tables: Iterable[tuple[str, str]]) -> defaultdict[str, list[str]]:
+    names = defaultdict(list)
+    for schema, table in tables:
+        names[schema].append(table)
+    return names
+
+
+def _schema_entry(
+    server: Server, saved: SavedSchema, referenced: list[str], cyclic: list[str]
+) -> SchemaEntry:
     """Return a dumped schema's entry in the manifest. It has no counts if objects changed meanwhile."""
     schema = saved.schema
     not_user_tables = {MARKER_TABLE, *schema.sequences}
@@ -233,6 +244,7 @@ def _schema_entry(server: Server, saved: SavedSchema, referenced: list[str]) -> 
         "sizes": dict(nlargest(SIZED, schema.sizes.items(), key=itemgetter(1))),
         "rows": manifest_rows(rows),
         "referenced": referenced,
+        "cyclic": cyclic,
         "comment": schema.comment,
         "encrypted": schema.encrypted,
         "tables": {name: engine for name, engine in schema.tables.items() if name != MARKER_TABLE},

@@ -30,6 +30,7 @@ class SchemaEntry(SpansEntry):
     #: the size of each table's rows in the dump, and the tables that others refer to; see `DumpProof`
     rows: NotRequired[dict[str, str]]
     referenced: NotRequired[list[str]]
+    cyclic: NotRequired[list[str]]
     comment: NotRequired[str]
     encrypted: NotRequired[bool | None]
     #: whether all tables are known to lie in the data directory

@@ -11,6 +11,7 @@ from hasteward_sql.table_rows import RowMeter, TableRows
 
 #: what stands between two rows, or after the last row of an INSERT
 _ROW_SEPARATOR = re.compile(rb"\)[,;]\s*\(?")
+_VALUE = re.compile(rb"'(?:[^'\\]|\\.)*'|[^,]+")
 
 
 class RowSizes:
@@ -25,7 +26,7 @@ class RowSizes:
     def begin_table(self, name: str, clauses: Iterable[bytes]) -> None:
         """Note the definition of the table whose rows come next. `clauses` are its columns and keys."""
         self._end_table()
-        self._current = (name, RowMeter(_split_rows))
+        self._current = (name, RowMeter(_split_rows, _VALUE.findall))
         for key in filter(None, map(FOREIGN_KEY.match, clauses)):
             schema, parent, _column = key.groups()
             self.foreign_keys.add((name, unquoted(schema) if schema else "", unquoted(parent)))

@@ -10,7 +10,7 @@ JSON::
                           "bytes": size on disk, "counts": {KIND: number} | null,
                           "extension_indexes": how many of its indexes are on tables of extensions | null,
                           "sizes": {SCHEMA.TABLE: bytes on disk as last counted, the largest ones},
-                          "rows" and "referenced": see `DumpProof`; only if the dump was understood,
+                          "rows", "referenced", "cyclic": see `DumpProof`; only if the dump was understood,
                           "spans": ["KIND LENGTH WORK TABLE", ...], see `facts.spans`; only if it is large,
                           "left_out": [table of an extension whose rows are not in the dump, ...],
                           "emptied": [[schema, table whose rows were excluded], ...], and with it

@@ -11,7 +11,7 @@ from typing import Any
 
 from hasteward_sql.postgresql.facts.statements import END_OF_ROWS, NAME, QUALIFIED, Part, unquoted
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
-from hasteward_sql.table_rows import RowMeter, TableRows, manifest_rows, referenced_tables
+from hasteward_sql.table_rows import RowMeter, TableRows, cyclic_tables, manifest_rows, referenced_tables
 
 _COPY = re.compile(rb"COPY (%s) " % QUALIFIED)
 _ATTACH = re.compile(rb"ALTER TABLE ONLY (%s) ATTACH PARTITION (%s) " % (QUALIFIED, QUALIFIED))
@@ -44,19 +44,23 @@ class RowSizes:
         if part is not Part.STATEMENT:
             return
         if copy := _COPY.match(text):
-            self._current = (copy[1], RowMeter(bytes.splitlines))
+            self._current = (copy[1], RowMeter(bytes.splitlines, lambda row: row.split(b"\t")))
         elif attach := _ATTACH.match(text):
             self._parents[attach[2]] = attach[1]
         elif key := _FOREIGN_KEY.match(text):
             self._foreign_keys.add((key[1], key[2]))
 
     def entry(self) -> dict[str, Any]:
-        """Return ``rows`` and ``referenced`` for the database's entry in the manifest."""
+        """Return ``rows``, ``referenced`` and ``cyclic`` for the database's entry in the manifest."""
         rows: dict[str, TableRows] = defaultdict(TableRows)
         for table, measured in self._rows.items():
             rows[self._label(table)] += measured
         keys = [(self._label(table), self._label(parent)) for table, parent in self._foreign_keys]
-        return {"rows": manifest_rows(rows.items()), "referenced": referenced_tables(keys)}
+        return {
+            "rows": manifest_rows(rows.items()),
+            "referenced": referenced_tables(keys),
+            "cyclic": cyclic_tables(keys),
+        }
 
     def _label(self, table: bytes) -> str:
         """Return the name of a table, or of a partition's topmost parent, as ``--table`` takes it."""
