@@ -103,7 +103,7 @@ def test_a_target_on_neither_branch_is_refused_until_a_branch_is_given_up(
     (error,) = site.restore(target).envelope["errors"]
 
     assert error["code"] == "snapshot.forked"
-    assert [line.split()[-1] for line in error["hint"].splitlines()] == [site.old[:8], site.new[:8]]
+    assert [line.split()[-1] for line in error["hint"].splitlines()[1:]] == [site.old[:8], site.new[:8]]
     site.keep("line 2")
     assert site.restore(target).data["snapshot"] == site.new
 
@@ -128,5 +128,5 @@ def test_an_export_does_not_guess_the_branch(site: Site, tmp_path: Path) -> None
     (error,) = site.run("export", "-o", str(file)).envelope["errors"]
     assert (error["code"], file.exists()) == ("snapshot.forked", False)
 
-    words = shlex.split(error["hint"].splitlines()[1].partition(": hasteward ")[2])
+    words = shlex.split(error["hint"].splitlines()[2].partition(": hasteward ")[2])
     assert site.run(*words).data["snapshot"] == site.new

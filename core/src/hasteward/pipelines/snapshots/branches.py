@@ -65,7 +65,7 @@ def _of_target_branch(
         ]
         raise Refused(
             f"`latest` could be of either branch of the cluster: {' or '.join(backups)}",
-            hint="\n".join(commands),
+            hint="name a backup of the branch that you mean\n" + "\n".join(commands),
             code="snapshot.forked",
         )
     return on_branch(listed, own)
