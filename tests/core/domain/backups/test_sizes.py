@@ -120,6 +120,8 @@ def test_a_manifest_keeps_all_paths_and_only_the_largest_entries() -> None:
     limited = with_largest_entries(replace(manifest(catalog), file_sizes={"/srv/small": 1, **stored}))
 
     assert (limited.file_sizes, limited.catalog["samples"]) == (stored, {"/srv/0": "b"})
+    without_samples = replace(manifest({"folders": ["/srv"]}), file_sizes=stored)
+    assert with_largest_entries(without_samples) == without_samples
 
 
 def test_a_manifest_that_is_too_large_keeps_the_largest_tables() -> None:

@@ -7,12 +7,16 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from nightly_site import Site, unreadable
+from nightly_site import LIVE, Site, unreadable
 
 from hasteward.app.observing.notifications import reason_part, with_completed_commands
 from hasteward.app.output.gaps import gap_facts, gaps_of
 from hasteward.cli.render.gaps import gap_advice
-from hasteward.domain.backups.history import open_gaps
+from hasteward.domain.backups.history import kept_after_losses, open_gaps
+from hasteward.domain.backups.loss_history import History
+from hasteward.domain.backups.losses import Backup, Comparison
+from hasteward.domain.backups.sizes import WHOLE, BackupPart, Sizes
+from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.manifest import MAX_BYTES
 from hasteward.pipelines.backup.run import BackupResult
 from hasteward.pipelines.snapshots.manifests import encode_within_limit, read_manifest
@@ -398,6 +402,46 @@ def test_the_gap_of_an_earlier_release_gets_its_names_and_closes(site: Site, has
     site.databases["logs"] = 20_000
     site.forget_history()
     assert site.night().gaps == ()
+
+
+def test_the_gap_of_an_earlier_release_closes_if_its_size_is_back_and_its_backup_has_gone(site: Site) -> None:
+    good = site.nights(2).snapshot
+    site.databases["logs"] = 1
+    assert site.night().gaps
+    site.remove(good)
+    for snapshot in site.store.listed:
+        if snapshot.tags.type == "manifest":
+            document = json.loads(site.store.files[snapshot.id]) | {"history": {}}
+            site.store.files[snapshot.id] = json.dumps(document).encode()
+    site.databases["logs"] = 20_000
+    assert site.night().gaps == ()
+
+
+def test_only_a_gap_about_lost_data_counts_as_keeping_a_backup(site: Site, tables: dict[str, range]) -> None:
+    site.night()
+    good = site.night(LIVE).snapshot
+    del tables["orders"]
+    site.night(LIVE)
+    kept = kept_after_losses(site.entries(), 0, site.world.clock.now())
+    assert [entry.snapshot.id for entry in kept] == [good]
+
+
+def test_a_database_that_may_shrink_hides_no_loss_of_the_others(site: Site) -> None:
+    site.night()
+    site.databases.update(main=1, logs=500_000)
+    assert [gap.subject for gap in site.night(may_shrink=("logs",)).gaps] == [""]
+
+
+def test_what_a_backup_loses_outside_of_its_databases_is_a_loss_too() -> None:
+    last, new = (Backup(Sizes({WHOLE: size, BackupPart("main"): 100}), "run", 0) for size in (90_000, 200))
+    assert [loss.part for loss in Comparison(last, new, History()).losses] == [WHOLE]
+
+
+def test_a_recovered_snapshot_is_not_compared(site: Site, tables: dict[str, range]) -> None:
+    site.night(type=SnapshotType.RECOVERED)
+    tables.clear()
+    result = site.night(type=SnapshotType.RECOVERED)
+    assert (result.gaps, result.losses) == ((), ())
 
 
 @pytest.mark.no_cover
