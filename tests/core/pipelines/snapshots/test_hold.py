@@ -89,6 +89,18 @@ def test_a_backup_waits_without_the_lease_even_if_the_prune_comes_late(is_early:
     assert (shared.waits, len(world.approval.plans), shared.locks) == ([(LockPurpose.WRITE, False)], dumps, 0)
 
 
+def test_a_backup_fails_at_a_lock_if_its_repository_cannot_wait() -> None:
+    def refuse(call: str) -> None:
+        if call == "save":
+            raise RepositoryLocked("the repository is locked")
+
+    world = ToyWorld()
+    world.repository.on_call = refuse
+    with pytest.raises(RepositoryLocked):
+        world.backup(world.engine)
+    assert len(world.approval.plans) == 1
+
+
 def test_a_backup_is_dated_after_its_wait() -> None:
     world = ToyWorld()
     shared = beside_a_prune(world)
