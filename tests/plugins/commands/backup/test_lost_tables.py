@@ -20,6 +20,7 @@ ONLY_THE_LAST = ("--keep-last=1", "--keep-daily=0", "--keep-weekly=0", "--keep-m
 def tables(cli: Any) -> dict[str, range]:
     server = Server()
     server.databases = {"shop": 1000}
+    server.columns = {}
     server.tables = {"shop": {"orders": range(1000), "notes": range(2000, 2100)}}
     clock = VirtualClock()
 
