@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -62,7 +63,7 @@ def kill_after(keeper: Any, word: str, **options: Any) -> None:
     alive, commands = keeper.host, list[str]()
 
     def watch(argv: Sequence[str]) -> None:
-        if any(word in part for part in commands):
+        if any(re.search(rf"{word}\b", part) for part in commands):
             raise Death
         commands.extend(argv)
 
