@@ -1,6 +1,6 @@
 """Decide whether anybody relies on a cluster's point-in-time recovery, so that its loss needs attention.
 
-A binary log alone says nothing: MySQL writes one by default, and replication needs one. Nor does a native
+A binary log alone says nothing: some servers write one anyway, and replication needs one. Nor does a native
 backup, which may be a volume snapshot without any archive.
 """
 
