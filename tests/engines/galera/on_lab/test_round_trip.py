@@ -168,7 +168,9 @@ def test_lost_rows_come_back_on_every_member_by_the_printed_command(site: Site, 
 
     assert command[:6] == ["kubectl", "exec", "-i", "-n", "db", site.lab.primary]
     assert done.returncode == 0, done.stderr
-    assert done.stdout.endswith(b"committed\norders: 1 updated, orders: 50 inserted\n")
+    assert (
+        b"committed\norders: 1 updated, orders: 50 inserted, sequence numbers goes on after " in done.stdout
+    )
     assert on_each(site, content) == before
     assert site.lab.exec("db-2", client, script.read_bytes()).returncode == 1
     assert takes_orders(site)
