@@ -89,7 +89,7 @@ def _is_mariadb_replica(compared: MysqlLook | None) -> str:
 def _count_channels(steps: StepChain, compared: MysqlLook | None) -> Iterator[str]:
     """Yield the steps that set @hasteward_channels to the number of MySQL's replication channels.
 
-    A user who may not read them is told by read_only. If the compared replica was writable, nothing shows
+    Without that privilege, only read_only shows it. If the compared replica was writable, nothing shows
     such a user that it was promoted, so it still counts as a replica.
     """
     may_read = (
