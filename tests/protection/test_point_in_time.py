@@ -101,4 +101,4 @@ def test_a_directory_is_reported_only_if_its_own_section_asks(host: Host) -> Non
     assert status(host) == (0, [], "")
 
     host.configure("clusters.site", point_in_time=True)
-    assert status(host) == (20, ["recovery.lost"], "hasteward has none for this kind of cluster")
+    assert status(host) == (20, ["recovery.lost"], "there is none for this kind of cluster")

@@ -83,7 +83,7 @@ class RecoveryCheck:
         return replace(latest, has_archive=self.has_archive or earlier.has_archive)
 
 
-_UNSUPPORTED = RecoveryCheck(_OFF, "hasteward has none for this kind of cluster")
+_UNSUPPORTED = RecoveryCheck(_OFF, "there is none for this kind of cluster")
 
 
 class _UnreadBackupsError(DependencyError):
