@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from way_out import every_way_out, way_out
 
 from hasteward_lab.conformance.commandline import Hasteward
 from hasteward_lab.walker import Advice, DeadEnd, Patient, Walk, advice_in, every_choice
@@ -84,3 +85,26 @@ def test_it_takes_each_choice_once(tmp_path: Path) -> None:
 def test_it_finds_a_dead_end(advice: str, more: dict[str, Any], said: str, tmp_path: Path) -> None:
     with patient(tmp_path, advice, **more) as sick, pytest.raises(DeadEnd, match=said):
         Walk(sick).run()
+
+
+def test_a_way_out_stops_at_a_decision_or_takes_each_choice(tmp_path: Path) -> None:
+    with patient(tmp_path, CHOICES) as sick:
+        way = way_out(sick)
+
+    assert not way.commands
+    assert list(way.decision) == ["echo a > state", "echo b > state"]
+    ways = every_way_out(lambda: patient(tmp_path, CHOICES))
+    assert [way.commands for way in ways] == [["echo a > state"], ["echo b > state"]]
+
+
+@pytest.mark.parametrize(
+    ("advice", "said"),
+    [
+        ("next: exit 21", "it is advised, but refused"),
+        ("next: hasteward repair -i 1 --force", "nothing says what this choice gives up"),
+        (CHOICES.replace(", which gives up a", ""), "nothing says what this choice gives up: echo b"),
+    ],
+)
+def test_a_way_out_has_no_refusal_and_no_unnamed_loss(advice: str, said: str, tmp_path: Path) -> None:
+    with patient(tmp_path, advice) as sick, pytest.raises(DeadEnd, match=said):
+        way_out(sick)

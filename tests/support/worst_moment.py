@@ -88,7 +88,7 @@ def in_memory(engine: Any, world: testing.World) -> tuple[Hasteward, World]:
 def points(broken: Broken) -> list[Point]:
     """Return a point for every move at every moment of an undisturbed repair and of its longest rollback."""
     with broken() as case:
-        run = _DisturbedCli(case, Point("", ""))
+        run = DisturbedCli(case, Point("", ""))
         result = run.shell(run.repair)
     assert result.returncode in _NORMAL_EXITS, result.stdout
     assert run.moments, result.stdout
@@ -106,7 +106,7 @@ def play(broken: Broken, point: Point) -> Walk | None:
     Return None if the move cannot happen at that moment.
     """
     with broken() as case:
-        run = _DisturbedCli(case, point)
+        run = DisturbedCli(case, point)
         result = run.shell(run.repair)
         output = result.stdout
         first_disturbance = point.interrupt or point.moment
@@ -127,7 +127,7 @@ def unpause_after_kill(broken: Broken, moment: str) -> bool:
     Returns whether failover was on after ``--unpause``.
     """
     with broken() as case:
-        run = _DisturbedCli(replace(case, moves={"nothing": lambda: True}), Point("nothing", moment))
+        run = DisturbedCli(replace(case, moves={"nothing": lambda: True}), Point("nothing", moment))
         killed = run.shell(run.repair)
         assert run.moved, killed.stdout
         where = shlex.join(case.patient.where)
@@ -140,7 +140,7 @@ def unpause_after_kill(broken: Broken, moment: str) -> bool:
         return is_failover_on
 
 
-def _follow_advice(case: Case, run: _DisturbedCli, advice: str, *, transcript: list[str]) -> Walk:
+def _follow_advice(case: Case, run: DisturbedCli, advice: str, *, transcript: list[str]) -> Walk:
     """Return the walk to a healthy cluster. Raise DeadEnd if there is none, or if a command has done harm."""
     walk = Walk(replace(case.patient, hasteward=run), transcript=transcript)
     walk.run(after=run.repair, said=advice)
@@ -164,7 +164,7 @@ def sweep(broken: Broken, chosen: Sequence[Point]) -> None:
         raise DeadEnd("\n".join([first_transcript, "", *lines]))
 
 
-class _DisturbedCli(Hasteward):
+class DisturbedCli(Hasteward):
     """A command line that makes a point's move. The journal and the output tell it the current moment."""
 
     def __init__(self, case: Case, point: Point) -> None:
@@ -285,7 +285,7 @@ class _ObservedApi:
     """
 
     api: Any
-    run: _DisturbedCli
+    run: DisturbedCli
 
     def __getattr__(self, verb: str) -> Any:
         method = getattr(self.api, verb)

@@ -65,6 +65,8 @@ class Advice:
 
     commands: tuple[str, ...] = ()
     choices: tuple[str, ...] = ()
+    #: the hint on the line above each command, or ""
+    hints: Mapping[str, str] = field(default_factory=dict, compare=False)
 
 
 def advice_in(text: str) -> Advice:
@@ -80,13 +82,19 @@ def advice_in(text: str) -> Advice:
     """
     blocks: list[list[str]] = [[]]
     choices: list[str] = []
+    hints: dict[str, str] = {}
+    hint_above = ""
     next_is_choice = False
     for line in text.splitlines():
         match = _LINE.fullmatch(line)
         if match is None:
             blocks.append([])
+            hint_above = ""
             continue
         label, content = match.groups()
+        if label == "next":
+            hints[content] = hint_above or hints.get(content, "")
+        hint_above = content if label == "hint" else ""
         if label == "hint":
             is_alternative = bool(choices) and content.startswith("or ")
             next_is_choice = content.startswith("either ") or is_alternative
@@ -96,7 +104,7 @@ def advice_in(text: str) -> Advice:
         elif not _READ_ONLY.match(content):
             blocks[-1].append(content)
     first_block = next((block for block in blocks if block), [])
-    return Advice(commands=tuple(first_block), choices=tuple(choices))
+    return Advice(commands=tuple(first_block), choices=tuple(choices), hints=hints)
 
 
 @dataclass(slots=True)
@@ -112,6 +120,8 @@ class Walk:
     choices: int = 0
     commands: list[str] = field(default_factory=list)
     transcript: list[str] = field(default_factory=list)
+    #: whether an advised command may be refused, provided that the refusal has advice of its own
+    allows_refusals: bool = True
     #: the last command was refused until a person decides, so waiting would not help
     _asked_for_force: bool = False
     #: the (cluster state, command) pairs so far, to detect advice that goes in a circle
@@ -122,7 +132,7 @@ class Walk:
 
         To continue from a command that was already run, pass it as `after` and its output as `said`.
         """
-        todo = self._commands_for(advice_in(said))
+        todo = self.commands_for(advice_in(said))
         while True:
             report = self._triage_while(self._is_recovering)
             # Follow the first advice even if it only belongs to a warning.
@@ -133,16 +143,16 @@ class Walk:
                 break
             command, *todo = todo
             if len(self.commands) == MOST_COMMANDS:
-                raise self._dead_end(
+                raise self.dead_end(
                     f"it is not healthy after {MOST_COMMANDS} commands; the next is {command}"
                 )
             state = _state_key(report)
             if (state, command) in self._visited:
-                raise self._dead_end(f"the same state leads to the same command again: {command}")
+                raise self.dead_end(f"the same state leads to the same command again: {command}")
             self._visited.add((state, command))
             self.commands.append(command)
             output = self._shell(command)
-            todo = self._commands_for(advice_in(output)) or todo
+            todo = self.commands_for(advice_in(output)) or todo
             if not todo and not command.startswith("hasteward "):
                 self._wait_for_change(state)
         self._check_no_rows_lost([after, *self.commands])
@@ -159,15 +169,15 @@ class Walk:
         deadline = self.patient.clock.monotonic() + self.patient.patience
         while True:
             output = self._shell(f"hasteward triage {self._where}")
-            todo = self._commands_for(advice_in(output))
+            todo = self.commands_for(advice_in(output))
             if todo or self._report()["healthy"]:
                 return todo
             if self.patient.clock.monotonic() > deadline:
-                raise self._dead_end("it is not healthy, and nothing says what to do")
+                raise self.dead_end("it is not healthy, and nothing says what to do")
             self.transcript.pop()  # keep only the last of the repeated triages
             self.patient.clock.sleep(_PAUSE_SECONDS)
 
-    def _commands_for(self, advice: Advice) -> list[str]:
+    def commands_for(self, advice: Advice) -> list[str]:
         """Return the commands to run for this advice.
 
         At the walk's first choice, take option `choice` and record the number of options. At later choices,
@@ -178,7 +188,7 @@ class Walk:
         taken = 0 if self.choices else self.choice
         self.choices = self.choices or len(advice.choices)
         if taken >= len(advice.choices):
-            raise self._dead_end(f"there is no choice number {taken + 1} this time")
+            raise self.dead_end(f"there is no choice number {taken + 1} this time")
         return [advice.choices[taken]]
 
     @property
@@ -198,7 +208,9 @@ class Walk:
         done = self.patient.hasteward.shell(command)
         self.transcript.append(f"$ {command}\n{done.stdout}[exit status {done.returncode}]")
         if done.returncode not in _EXPECTED_STATUSES:
-            raise self._dead_end(f"it does not run as printed: {command}")
+            raise self.dead_end(f"it does not run as printed: {command}")
+        if done.returncode == _REFUSED and not self.allows_refusals:
+            raise self.dead_end(f"it is advised, but refused: {command}")
         self._asked_for_force = done.returncode == _REFUSED and "only you can decide" in done.stdout
         return done.stdout
 
@@ -207,7 +219,7 @@ class Walk:
         done = self.patient.hasteward("triage", *self.patient.where, "--output", "json")
         report: dict[str, Any] | None = json.loads(done.stdout)["data"]
         if report is None:
-            raise self._dead_end(f"triage fails: {done.stderr}")
+            raise self.dead_end(f"triage fails: {done.stderr}")
         return report
 
     def _is_recovering(self, report: Mapping[str, Any]) -> bool:
@@ -240,13 +252,13 @@ class Walk:
         held = patient.held()
         while len({frozenset(marks or ()) for marks in held.values()}) > 1:
             if self.patient.clock.monotonic() > deadline:
-                raise self._dead_end(f"it is called healthy, but the members differ: {held}")
+                raise self.dead_end(f"it is called healthy, but the members differ: {held}")
             self.patient.clock.sleep(_PAUSE_SECONDS)
             held = patient.held()
         common_marks = next(iter(held.values())) or ()
         missing = set(patient.acknowledged) - set(common_marks)
         if missing and not any(re.search(r" --(force|yes)\b", command) for command in commands):
-            raise self._dead_end(f"rows are lost although nobody gave them up: {sorted(missing)}")
+            raise self.dead_end(f"rows are lost although nobody gave them up: {sorted(missing)}")
         capture_names = [
             Path(backup["path"]).name
             for backup in patient.hasteward.backups()
@@ -256,9 +268,10 @@ class Walk:
             if missing:
                 missing -= patient.captured(ordinal)
         if missing:
-            raise self._dead_end(f"rows are lost and in no capture: {sorted(missing)}")
+            raise self.dead_end(f"rows are lost and in no capture: {sorted(missing)}")
 
-    def _dead_end(self, why: str) -> DeadEnd:
+    def dead_end(self, why: str) -> DeadEnd:
+        """Return the error to raise, with the transcript."""
         return DeadEnd("\n\n".join([*self.transcript, why]))
 
 
