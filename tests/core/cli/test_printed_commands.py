@@ -134,7 +134,11 @@ def test_in_a_split_triage_names_the_choice_with_its_price_and_the_command_runs(
     assert "hint: overwrite box-3, which gives up the branch of box-3, rows of its own: 1" in shown
     (command,) = following(shown)
     cli.toy.diagnoses = ()
-    assert cli(*command).code == 0
+    assert "--yes" not in command, "a pasted command asks before it gives up data"
+    asked = cli(*command)
+    assert (asked.code, following(asked.err)[0][-1]) == (21, "--yes")
+    assert "the branch of box-3" in asked.err
+    assert cli(*command, "--yes").code == 0
 
 
 def test_a_repair_that_saves_nothing_needs_no_repository(cli: Any, where: Any) -> None:

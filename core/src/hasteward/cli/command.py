@@ -142,7 +142,7 @@ class Command:
     needs_cluster: bool = True
     #: the cluster's name may be given without ``-c``
     bare_cluster: bool = False
-    #: where no user can be asked, a suggested command with ``--force`` also gets ``--yes``
+    #: has no effect; accepted for plugins of earlier releases
     confirm_forced: bool = False
     #: it may find nothing to do, and observers are notified only if `run` calls ``inputs.execution.begin()``
     may_idle: bool = False

@@ -136,11 +136,11 @@ def _complete_settings(command: TypedCommand) -> None:
     """
     session = command.session
     console = session.console
-    console.complete = partial(complete_command, session.settings, confirm=not console.interactive)
+    console.complete = partial(complete_command, session.settings)
     if not command.asked.verb.cluster_is_filter:
         _infer_from_cluster(command)
     # suggested commands repeat the repository's name, not the values of its table
-    console.complete = partial(complete_command, session.settings, confirm=not console.interactive)
+    console.complete = partial(complete_command, session.settings)
     if "backups_path" in session.settings:
         session.use(with_repository(with_default_repository(command)))
         location = session.settings.resolved("backups_path")

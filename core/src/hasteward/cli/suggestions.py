@@ -37,10 +37,10 @@ _LOCATION_SETTINGS |= password.SOURCES
 _KUBECTL = re.compile(r"""\bkubectl(?: +(?!-- |[|&<>#])(?:[^\s'"]|'[^']*'|"[^"]*")+)+""")
 
 
-def complete_command(settings: Settings, command: str, *, confirm: bool = False) -> str:
+def complete_command(settings: Settings, command: str) -> str:
     """Add the flags of this run that a suggested command needs and does not have yet, except secrets.
 
-    `confirm` is for a run without a terminal, where a forced command could not ask: it gets ``--yes``.
+    It never adds ``--yes``: a pasted command has to show its plan and ask before it gives up data.
     """
     if not is_command(command):
         return command
@@ -66,9 +66,6 @@ def complete_command(settings: Settings, command: str, *, confirm: bool = False)
             is_needed = setting.name in inherited
         if is_needed:
             added += suggested_flags(given, settings)
-    would_ask = "--force" in present and present.isdisjoint({"--yes", "--dry-run"})
-    if confirm and suggested.confirm_forced and would_ask:
-        added.append("--yes")
     return f"{command} {shlex.join(added)}" if added else command
 
 

@@ -24,6 +24,7 @@ MOST_COMMANDS = 5
 _LINE = re.compile(r"\s*(next|hint): (.*)")
 #: read-only commands that only display information
 _READ_ONLY = re.compile(r"kubectl (get|describe|logs|top|auth|cnpg status)\b")
+_FORCED_REPAIR = re.compile(r"hasteward repair .*--force\b")
 #: healthy, not healthy, refused; with any other status the command did not run as printed
 _EXPECTED_STATUSES = {0, 20, 21}
 _REFUSED = 21
@@ -205,11 +206,14 @@ class Walk:
                 self.transcript.append(f"$ {command}   (by hand)")
                 act(command)
                 return ""
-        done = self.patient.hasteward.shell(command)
+        # There is no terminal on which to type "yes" to the plan of a forced repair.
+        answer = " --yes" if _FORCED_REPAIR.match(command) and " --yes" not in command else ""
+        done = self.patient.hasteward.shell(command + answer)
         self.transcript.append(f"$ {command}\n{done.stdout}[exit status {done.returncode}]")
         if done.returncode not in _EXPECTED_STATUSES:
             raise self.dead_end(f"it does not run as printed: {command}")
-        if done.returncode == _REFUSED and not self.allows_refusals:
+        only_asks = "confirmation required" in done.stdout
+        if done.returncode == _REFUSED and not self.allows_refusals and not only_asks:
             raise self.dead_end(f"it is advised, but refused: {command}")
         self._asked_for_force = done.returncode == _REFUSED and "only you can decide" in done.stdout
         return done.stdout

@@ -125,7 +125,6 @@ COMMAND = Command(
     },
     needs_repository=lambda settings: not (settings.flag("no_escrow") or settings.flag("unpause")),
     repository_on_demand=True,
-    confirm_forced=True,
     data="hasteward_commands.repair.request:RepairData",
     examples=(
         "hasteward repair -c shop -n db --dry-run",
