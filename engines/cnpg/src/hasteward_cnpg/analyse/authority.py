@@ -25,6 +25,7 @@ from hasteward_cnpg.evidence import (
 )
 from hasteward_cnpg.facts.capacity import counted, rounded_size
 from hasteward_cnpg.facts.lineage import Relation, compare
+from hasteward_cnpg.facts.psql_errors import short_cause
 from hasteward_cnpg.facts.server import is_damaged_but_streaming, why_not_following
 
 
@@ -230,7 +231,7 @@ def _question_if_unread(member: MemberEvidence, risk: str) -> OpenQuestion | Non
             may_be_up = is_serving or isinstance(member.pod, Unread)
             kind = Uncertainty.MEMBER_UNREAD if may_be_up else Uncertainty.MEMBER_DOWN
             server_reason = member.server.reason if isinstance(member.server, Unread) else ""
-            distinct_reasons = dict.fromkeys((server_reason, position_reason))
+            distinct_reasons = dict.fromkeys((short_cause(server_reason), position_reason))
             reasons = "; ".join(reason for reason in distinct_reasons if reason)
             text = f"{member.name} could not be read ({reasons}){risk}"
             return OpenQuestion(kind, text, member.name, illegible=_is_illegible(member))

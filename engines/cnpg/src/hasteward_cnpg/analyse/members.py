@@ -39,6 +39,7 @@ from hasteward_cnpg.evidence import (
 )
 from hasteward_cnpg.facts.capacity import counted, rounded_size
 from hasteward_cnpg.facts.names import ordinal_of
+from hasteward_cnpg.facts.psql_errors import server_message
 from hasteward_cnpg.facts.server import is_damaged_but_streaming, why_not_following
 
 #: a member with one of these standings has WAL that the reference lacks
@@ -214,7 +215,7 @@ def _server_health(
     """Determine the health of a member whose pod is up, according to the role of its server."""
     match member.server:
         case Absent(reason) | Unread(reason):
-            return _HealthResult(Health.UNDETERMINABLE, missing=(reason,))
+            return _HealthResult(Health.UNDETERMINABLE, missing=(server_message(reason),))
         case Known(server) if not server.in_recovery:
             return _primary_health(member, server, primary, primary_server)
         case Known(server) if member is primary:  # in a replica cluster, the primary is in recovery too
@@ -251,7 +252,7 @@ def _why_unread(server: Reading[ServerFacts]) -> tuple[str, ...]:
         case Known():
             return ()
         case Absent(reason) | Unread(reason):
-            return (reason,)
+            return (server_message(reason),)
 
 
 def _primary_health(

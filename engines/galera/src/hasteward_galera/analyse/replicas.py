@@ -9,6 +9,7 @@ from hasteward import Absent, Authority, Health, Known, Unread, why_not
 from hasteward_galera.analyse.gtids import GtidComparison, compare
 from hasteward_galera.analyse.replication_primary import primary_doubt
 from hasteward_galera.evidence import Channel, ClusterFacts, ReplicationEvidence, ReplicationMember
+from hasteward_galera.facts.client_errors import short_cause
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.replication import describe_error
 
@@ -190,7 +191,7 @@ def judge(evidence: ReplicationEvidence) -> tuple[Authority, str]:
         if gtids is None:
             return (
                 Authority.UNDETERMINABLE,
-                f"the GTIDs of {member.name} are unknown: {why_not(member.server)}",
+                f"the GTIDs of {member.name} are unknown: {short_cause(why_not(member.server))}",
             )
         if gtids.unknown and state_of(evidence, member).health is Health.NOT_STREAMING:
             return Authority.UNDETERMINABLE, f"{primary} has no record of the GTIDs of {member.name}"

@@ -8,6 +8,7 @@ from __future__ import annotations
 from hasteward import ClusterRef, Known, Refused, why_not
 from hasteward_galera.analyse.gtids import has_more
 from hasteward_galera.evidence import ClusterFacts, ReplicationEvidence
+from hasteward_galera.facts.client_errors import short_cause
 
 #: conditions that are False while the operator works, and for how many seconds that explains a member's state
 _WORK = (
@@ -63,7 +64,7 @@ def primary_doubt(evidence: ReplicationEvidence) -> str:
     if member is None:
         return f"the operator names {name} as the primary, which is not a member"
     if not isinstance(member.server, Known):
-        return f"the primary {name} does not answer: {why_not(member.server)}"
+        return f"the primary {name} does not answer: {short_cause(why_not(member.server))}"
     if member.channel:
         return f"the operator names {name} as the primary, but it replicates from {member.channel.host}"
     return ""

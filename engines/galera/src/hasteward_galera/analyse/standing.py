@@ -25,6 +25,7 @@ from hasteward_galera.evidence import (
     ServerFacts,
     View,
 )
+from hasteward_galera.facts.client_errors import short_cause
 from hasteward_galera.resources import ZERO
 
 
@@ -98,7 +99,7 @@ def contents_of(member: MemberEvidence) -> Reading[MemberContents]:
         case Known(server):
             return _data_of_running(member, server, member.server.source)
         case Absent(why) | Unread(why):
-            unanswered = why
+            unanswered = short_cause(why)
     if isinstance(member.claim, Absent):
         return Known(MemberContents(DataKind.EMPTY, view_read=True), member.claim.proof)
     match member.files:
