@@ -61,6 +61,7 @@ ADDED = {
     "ClusterRequest.selection": "for_an_older_job removes it",
     "ClusterRequest.selects_member": "only with --selector or --primary-only",
     "ContinuedBackup.may_shrink": "only with --may-shrink",
+    "HostRef.holder": "only with --via, which never goes to a Job",
     "PhaseStarted.routine": "only in replies, where an older release drops it",
     "Plan.after": "the token of the result is made in the Job",
     "Plan.alternatives": "becomes notes before the plan is shown",

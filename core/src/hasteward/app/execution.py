@@ -137,7 +137,7 @@ class Execution:
         self.clock = world.clock()
         self.begun = self.clock.now()
         self._begun_monotonic = self.clock.monotonic()
-        self.run = Run(run_id or secrets.token_hex(8), self.begun.replace(microsecond=0))
+        self.run = Run(run_id or secrets.token_hex(8), self.begun.replace(microsecond=0), command=command)
         self._observers: Observers | None = None
         self._extra_observers = observers
         self._about = about

@@ -65,12 +65,14 @@ class Run:
     """One invocation of hasteward.
 
     Its backups record `zone`, which is empty for UTC, and `host`, the name of the machine that it runs on.
+    `command` is shown to other runs that find the cluster locked.
     """
 
     id: str
     started: datetime
     zone: str = ""
     host: str = ""
+    command: str = ""
 
     @property
     def job(self) -> str:
@@ -507,7 +509,8 @@ class HealRequest:
     `report`, `force` and `replans` are for an undo. `report` is a plain triage made just before, or None if
     that failed. With `force`, a person wants the fences lifted whatever they protect, so `Held` is not
     raised. `replans` is set if a new repair follows at once: an engine may then keep a fence that it would
-    only have to set again.
+    only have to set again. `concludes` is set if a repair has succeeded, and now lifts the fence that an
+    earlier run had to leave.
 
     `only_pause` is set for the undo of a treatment past its point of no return. The engine may then resume
     the database's operator, if that loses no data and the treatment can still be finished. Otherwise it
@@ -521,6 +524,7 @@ class HealRequest:
     force: bool = False
     replans: bool = False
     only_pause: bool = False
+    concludes: bool = False
 
 
 #: the name in 0.1.0

@@ -19,12 +19,14 @@ class HostRef:
     `name` is used in messages instead of the prefix, if it is set. `scratch` is True for a folder that this
     run made on this machine: its streams are local pipes, which lose nothing, and no other run has left
     processes there. `reader` names the target of a run that shares the host with others; see `Host.lock`.
+    `holder` describes the run that asks for the lock, for the refusal of other runs.
     """
 
     prefix: tuple[str, ...] = ()
     name: str = field(default="", compare=False)
     scratch: bool = field(default=False, compare=False)
     reader: str = field(default="", compare=False)
+    holder: str = field(default="", compare=False)
 
     @property
     def shown_prefix(self) -> tuple[str, ...]:

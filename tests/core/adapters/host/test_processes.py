@@ -158,6 +158,19 @@ def test_a_program_that_is_not_there_is_named(context: EngineContext) -> None:
         capture(context, HostRef(("no-such-program",)), ["true"])
 
 
+def test_a_refusal_names_the_run_that_has_the_lock_alone(context: EngineContext, tmp_path: Path) -> None:
+    other = HostProcesses(os.environ, tmp_path / "locks")
+    restore = HostRef(holder="run=ab12 command=restore since=2026-01-02T03:12:07Z")
+
+    with context.host.lock(restore), pytest.raises(Refused) as named, other.lock(HERE):
+        pass
+    with context.host.lock(HostRef(reader="shop")), pytest.raises(Refused) as unnamed, other.lock(HERE):
+        pass
+
+    assert named.value.message.endswith("this host: restore (run ab12), since 2026-01-02 03:12:07 UTC")
+    assert unnamed.value.message == "another run of hasteward is working on this host"
+
+
 def test_only_one_run_at_a_time_per_target(context: EngineContext, tmp_path: Path) -> None:
     other = HostProcesses(os.environ, tmp_path / "locks")
     with context.host.lock(HERE):

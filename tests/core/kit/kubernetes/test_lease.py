@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import platform
 import re
 import subprocess
 import sys
@@ -29,7 +30,7 @@ CLUSTER = ClusterRef("toy", "db", "pg")
 def world() -> tuple[EngineContext, FakeKubernetes, VirtualClock]:
     clock = VirtualClock()
     api = FakeKubernetes(lambda *_: Result())
-    run = Run("a" * 16, datetime(2026, 1, 2, tzinfo=UTC))
+    run = Run("a" * 16, datetime(2026, 1, 2, tzinfo=UTC), command="repair")
     return EngineContext(api, clock, RecordingReporter(), run, Approval()), api, clock
 
 
@@ -73,11 +74,13 @@ def test_a_second_run_is_refused_and_told_who_holds_it() -> None:
 
     with (
         hold_lease(context, CLUSTER),
-        pytest.raises(Refused, match="run=aaaaaaaaaaaaaaaa") as caught,
+        pytest.raises(Refused) as caught,
         hold_lease(context, CLUSTER),
     ):
         pass
 
+    other = f"repair (run aaaaaaaaaaaaaaaa on {platform.node()}), since 2026-01-02 00:00:00 UTC"
+    assert caught.value.message == f"another run is working on toy/db/pg: {other}"
     assert caught.value.code == "lease.held"
 
 
@@ -108,7 +111,7 @@ def test_a_holder_in_a_container_with_this_hosts_name_is_not_taken_for_dead() ->
         assert child.stdout is not None
         plant(api, clock, child.stdout.readline().strip())
 
-        with pytest.raises(Refused, match="run=live"), hold_lease(context, CLUSTER):
+        with pytest.raises(Refused, match="run live"), hold_lease(context, CLUSTER):
             pass
         child.communicate("\n")
 

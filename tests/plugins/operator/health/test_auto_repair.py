@@ -178,7 +178,7 @@ def test_without_a_remediation_there_is_no_repair() -> None:
 def test_during_another_run_nothing_is_repaired_and_triages_do_not_count() -> None:
     broken, history = triage(RESTART), observed((0, triage(RESTART)), (3, triage(RESTART)))
     for minute, busy, reason in (
-        (6, "run=ab12", "another run is working on the cluster: run=ab12"),
+        (6, "run=ab12", "another run is working on the cluster: run ab12"),
         (9, "", "pg-2 needs a restart; a repair starts if that lasts for 5 minutes"),
         (12, "", "pg-2 needs a restart; a repair starts if that lasts for 5 minutes"),
         (15, "", "pg-2 needs a restart"),
@@ -205,7 +205,7 @@ def test_an_interrupted_repair_is_finished_immediately() -> None:
     assert decided(history(0)) == AutoRepairDecision(
         repair=True, reason="an interrupted repair must be finished", next_triage=NOW + 2.5 * MINUTE
     )
-    assert decided(history(0, "run=1")).reason == "another run is working on the cluster: run=1"
+    assert decided(history(0, "run=1")).reason == "another run is working on the cluster: run 1"
     assert [decided(history(minute), killed).repair for minute in (0, 4, 5)] == [False, False, True]
 
 

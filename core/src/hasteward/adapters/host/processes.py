@@ -14,6 +14,7 @@ from hasteward.adapters.host.stream import ProcessStream
 from hasteward.domain.errors import DependencyError, Refused
 from hasteward.domain.hosts.command_secrets import masked_text
 from hasteward.domain.hosts.prefix import command_line
+from hasteward.domain.lock_holder import describe_holder
 from hasteward.ports.host import HostRef
 
 __all__ = ["child_environment", "command_line"]
@@ -38,6 +39,8 @@ _INHERITED_NAMES = frozenset(
     }
 )
 _INHERITED_PREFIXES = ("LC_", "DOCKER_")
+#: more than a run writes about itself into a lock file
+_HOLDER_BYTES = 1024
 
 
 class HostProcesses:
@@ -106,11 +109,16 @@ class HostProcesses:
             ) from error
         try:
             if not try_lock(descriptor, shared=shared):
+                holder = describe_holder(os.read(descriptor, _HOLDER_BYTES).decode(errors="replace"))
                 raise Refused(
-                    f"another run of hasteward is working on {host}",
+                    f"another run of hasteward is working on {host}{f': {holder}' if holder else ''}",
                     hint="wait until it has ended",
                     code="lock.held",
                 )
+            # A shared lock names nobody, because its last taker may be the first to end.
+            with contextlib.suppress(OSError):  # on a full disk the lock works without a name
+                os.ftruncate(descriptor, 0)
+                os.write(descriptor, b"" if shared else host.holder.encode())
             yield
         finally:
             os.close(descriptor)

@@ -21,6 +21,7 @@ from typing import Any
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Warned
+from hasteward.domain.lock_holder import describe_holder, holder_facts, work_words
 from hasteward.domain.restore.history import Restores
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import LEASES, ApiConflict, ApiForbidden, ApiNotFound, Json, Kubernetes
@@ -86,7 +87,7 @@ def is_dead_here(holder: str) -> bool:
     `holder` is ``run=... host=... boot=... pid=... start=... pidns=...``. A holder on another host, from
     before the last boot or in another PID namespace cannot be checked, and gives False.
     """
-    facts = dict(word.split("=", 1) for word in holder.split() if "=" in word)
+    facts = holder_facts(holder)
     if facts.get("host") != platform.node() or facts.get("boot") != _boot_id() or _boot_id() == "unknown":
         return False
     # A container can have the host's name, but its process ids mean nothing here. 0.1.0 wrote no namespace.
@@ -196,7 +197,7 @@ def _is_abandoned(context: EngineContext, cluster: ClusterRef, lease: Json) -> b
     if not has_expired and not _is_sibling(holder):
         return False
     state = "has expired" if has_expired else "may be that of a killed pod of this Job"
-    text = f"the Lease of {holder} {state}; waiting to see whether it is renewed"
+    text = f"the Lease of {describe_holder(holder)} {state}; waiting to see whether it is renewed"
     context.reporter.emit(Warned("lease.expired", text))
     waits: list[float] = [RENEW_SECONDS + 5]
     if not has_expired:
@@ -284,8 +285,9 @@ def _acquire(context: EngineContext, cluster: ClusterRef) -> Json:
     namespace = cluster.namespace
     name = lease_name(cluster)
     now = _format_time(context.clock.now())
+    run = context.run
     spec = {
-        "holderIdentity": holder_of(context.run.id),
+        "holderIdentity": f"{holder_of(run.id)} {work_words(run.command, run.started)}",
         "leaseDurationSeconds": DURATION_SECONDS,
         "acquireTime": now,
         "renewTime": now,
@@ -301,10 +303,10 @@ def _acquire(context: EngineContext, cluster: ClusterRef) -> Json:
         }
         return api.create(LEASES, namespace, body)
     if not _is_abandoned(context, cluster, existing):
-        holder = _spec_of(existing).get("holderIdentity")
+        holder = describe_holder(str(_spec_of(existing).get("holderIdentity")))
         raise Refused(
             f"another run is working on {cluster}: {holder}",
-            hint=f"kubectl get lease {name} -n {namespace} -o yaml   # wait until that run has ended",
+            hint="run the same command again when that run has ended",
             code="lease.held",
         )
     transitions = int(_spec_of(existing).get("leaseTransitions") or 0) + 1

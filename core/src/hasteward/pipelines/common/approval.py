@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
+from hasteward.domain.lock_holder import work_words
 from hasteward.domain.plan import Plan
 from hasteward.kit.kubernetes.lease import hold_lease
 from hasteward.plugins import Engine
@@ -64,7 +65,9 @@ def _lock(context: EngineContext, cluster: ClusterRef, stack: ExitStack) -> Call
     """
     if context.via is None:
         return stack.enter_context(hold_lease(context, cluster)).check
-    stack.enter_context(context.host.lock(context.via))
+    run = context.run
+    holder = f"run={run.id} {work_words(run.command, run.started)}"
+    stack.enter_context(context.host.lock(replace(context.via, holder=holder)))
     return lambda: None  # unlike a Lease, the lock cannot expire
 
 

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.lock_holder import describe_holder
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
 from hasteward.pipelines.repair.decision import GateRefusal
@@ -74,7 +75,7 @@ class Observation:
             if assessment.health not in _SERVING or assessment.remediation not in _PRELIMINARY
         }
         if holder:
-            busy = f"another run is working on the cluster: {holder}"
+            busy = f"another run is working on the cluster: {describe_holder(holder)}"
         elif unfinished:
             busy = ""  # the interrupted repair has itself paused the database's operator
         else:
