@@ -12,6 +12,7 @@ from hasteward import Remediation, RepairRequest, Target
 from hasteward.pipelines.repair.branches import SavedBranch, saved_branches
 from hasteward.pipelines.repair.run import RepairResult
 from hasteward.testing import Killed, ToyWorld
+from hasteward.testing.toy.triage import GARBLED
 
 REPAIR = ("repair", *CLUSTER, "--yes")
 
@@ -43,6 +44,16 @@ def test_the_printed_command_shows_what_only_the_branch_had(cli: Cli) -> None:
     output = cli(*REPAIR, *STORE, "-i", "3", "--force").out
 
     assert script_of(cli, output.partition("Look at it: ")[2]) == "a row that only box-3 has\n"
+
+
+def test_files_on_which_no_server_starts_are_offered_as_an_archive(cli: Cli) -> None:
+    cli.machine.harm("illegible", "box-3")
+
+    output = cli(*REPAIR, *STORE, "-i", "3", "--force").out
+
+    assert "diff --rows" not in output
+    command = output.partition("Get them as an archive: ")[2].replace("box-3.tar", "-")
+    assert GARBLED.decode() in cli(*shlex.split(command)[1:]).out
 
 
 def test_a_resumed_repair_names_the_capture_of_the_killed_run(cli: Cli) -> None:

@@ -10,7 +10,7 @@ from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, Sn
 from hasteward.pipelines.compare.parameters import compares_rows
 from hasteward.pipelines.repair.run import RepairResult
 from hasteward.pipelines.snapshots.catalog import list_backups
-from hasteward.pipelines.snapshots.dump_choice import dump_and_capture_filters
+from hasteward.pipelines.snapshots.dump_choice import dump_and_capture_filters, is_capture
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.repository import Repository
@@ -18,11 +18,15 @@ from hasteward.ports.repository import Repository
 
 @dataclass(frozen=True, slots=True)
 class SavedBranch:
-    """The data that a member had. `snapshot` is "" if this run could not look into the repository."""
+    """The data that a member had. `snapshot` is "" if this run could not look into the repository.
+
+    `is_damaged` means that the snapshot holds files that gave no position, so no server will start on them.
+    """
 
     member: str
     ordinal: int
     snapshot: str
+    is_damaged: bool = False
 
 
 def saved_branches(
@@ -41,6 +45,7 @@ def saved_branches(
     if not members or not compares_rows(engine, context.options):
         return []
     saved = _saved_since(repository, result.settled_job or context.run.job)
+    illegible = result.before.illegible if result.before else ()
     branches = []
     for member, ordinal in members.items():
         if saved is None:
@@ -49,7 +54,8 @@ def saved_branches(
         wanted = dump_and_capture_filters(engine, engine.layout(context.options), cluster, ordinal)
         entry = newest_proven(saved, *wanted)
         if entry is not None:
-            branches.append(SavedBranch(member, ordinal, entry.snapshot.id))
+            is_damaged = member in illegible and is_capture(engine, entry)
+            branches.append(SavedBranch(member, ordinal, entry.snapshot.id, is_damaged))
     return branches
 
 

@@ -46,12 +46,14 @@ class SavedData(Result):
 @dataclass(frozen=True, slots=True)
 class SavedBranchData(Result):
     """A branch that was given up. `command` shows the rows that only `member` had. `snapshot` is empty if
-    an interrupted run has saved it, and this run could not read the repository.
+    an interrupted run has saved it, and this run could not read the repository. If the files are
+    `damaged`, no server can read rows from them, and `command` exports the files.
     """
 
     member: str
     snapshot: str
     command: str
+    damaged: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,10 +194,22 @@ class RepairRequest:
 
     def _branch_data(self, branch: SavedBranch) -> SavedBranchData:
         """Describe a member's diverged data that was given up, with the command that shows its rows."""
-        source = [branch.snapshot[:8]] if branch.snapshot else ["-i", str(branch.ordinal)]
+        member = ["-i", str(branch.ordinal)]
+        if branch.is_damaged:
+            words = [
+                "export",
+                *member,
+                "--snapshot",
+                branch.snapshot[:8],
+                "--raw",
+                "-o",
+                f"{branch.member}.tar",
+            ]
+        else:
+            words = ["diff", "--rows", *([branch.snapshot[:8]] if branch.snapshot else member)]
         flags = self.cluster.flags + (self.repository.words if self.repository else ())
-        command = self.cluster.command("diff", "--rows", *source, flags=flags)
-        return SavedBranchData(branch.member, branch.snapshot, command)
+        command = self.cluster.command(*words, flags=flags)
+        return SavedBranchData(branch.member, branch.snapshot, command, branch.is_damaged)
 
 
 @dataclass(frozen=True, slots=True)

@@ -44,8 +44,12 @@ def repair(data: RepairData, paint: Paint) -> Iterable[str]:
         yield from triage(report, paint)
     for branch in data.branches:
         yield ""
-        yield f"The data of {branch.member} was given up. It may have rows that the cluster lacks."
-        yield f"Look at it: {branch.command}"
+        if branch.damaged:
+            yield f"The files of {branch.member} were given up. They are too damaged to compare their rows."
+            yield f"Get them as an archive: {branch.command}"
+        else:
+            yield f"The data of {branch.member} was given up. It may have rows that the cluster lacks."
+            yield f"Look at it: {branch.command}"
 
 
 def unpaused(data: RepairData, paint: Paint, *, repair_command: str) -> Iterable[str]:
