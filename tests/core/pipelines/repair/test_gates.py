@@ -290,6 +290,9 @@ def test_discarding_the_branch_of_somebody_else_is_a_mistake() -> None:
     refusal = decide(BROKEN, RepairRequest(2, discard_branch=3))
 
     assert rule_of(refusal) is GateRule.DISCARD_OTHER
+    # Either number may be the mistyped one.
+    assert isinstance(refusal, GateRefusal)
+    assert "hasteward repair" not in refusal.hint
 
 
 LOST = report(

@@ -515,7 +515,9 @@ def _branch_gate(
         return GateRefusal(
             GateRule.DISCARD_OTHER,
             f"--discard-branch names member {discarded}, but this repair is about {member.member}",
-            f"hasteward repair {report.cluster.flags} -i {discarded} --discard-branch {discarded}",
+            # Either number may be mistyped, so no command is printed that overwrites a member.
+            f"hasteward triage {report.cluster.flags}   (check both numbers; without --discard-branch,"
+            " the member's data is saved first)",
         )
     loses_branch = remediation.overwrites and has_branch(member)
     if not loses_branch or request.escrow or discarded is not None:
