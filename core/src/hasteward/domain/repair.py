@@ -75,6 +75,11 @@ class Act:
     reversal: Reversal
     args: Mapping[str, str] = field(default_factory=dict)
 
+    @property
+    def release_text(self) -> str:
+        """The line for lifting this act at the end of a repair: its argument ``release``, if it has one."""
+        return self.args.get("release") or f"take back: {self.text}"
+
 
 @dataclass(frozen=True, slots=True)
 class Treatment:

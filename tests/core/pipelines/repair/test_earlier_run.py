@@ -27,7 +27,7 @@ def run(world: ToyWorld, **request: Any) -> RepairResult:
     ("call", "title"),
     [
         ("delete configmaps", "finish what run 0000000000000001 began on box-2 of db/box"),
-        ("replace configmaps", "undo what run 0000000000000001 began on db/box"),
+        ("replace configmaps", "continue what run 0000000000000001 began on db/box"),
     ],
 )
 def test_a_run_that_left_only_its_journal_is_not_said_to_have_left_more(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -26,6 +27,7 @@ from hasteward.pipelines.repair.run import repair
 from hasteward.pipelines.repair.unpause import unpause
 from hasteward.testing import ToyEngine, ToyWorld
 from hasteward.testing.toy.heal import Fence, handlers
+from hasteward_commands.repair.wording import repair_sentences
 
 REPAIR = "hasteward repair -e toy -c box -n db"
 OVERWRITE = RepairRequest(instance=3, force=True)
@@ -42,7 +44,7 @@ class Careful(ToyEngine):
     def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
         class Stays(Fence):
             def undo(self, *_: object) -> None:
-                raise Held("box-3 stays fenced")
+                raise Held("box-3 stays fenced: it has rows of its own")
 
         self.orders.append(order)
         at_stake = self.world.servers.files["box-3"]["live"] == self.own and not order.force
@@ -73,6 +75,8 @@ def held() -> ToyWorld:
     fail_once(world, "toytar", RunFailed("no space left", hint="df"))
     with pytest.raises(RunFailed, match="no space left; box-3 stays fenced") as caught:
         world.repair(world.engine, OVERWRITE)
+    # The warning has the reason, and the error does not repeat it.
+    assert caught.value.message.endswith("box-3 stays fenced")
     assert caught.value.hint == f"df\n{REPAIR}"
     assert engine.orders[-1].report is not None
     assert "undo.held" in world.reporter.warnings()
@@ -102,9 +106,21 @@ def test_the_next_repair_works_behind_the_fence_and_lifts_it(held: ToyWorld) -> 
     assert held.repair(held.engine, OVERWRITE).well
 
     assert "planned again" in held.approval.plans[-2].notes[-1]
-    assert held.approval.plans[-1].steps[-1].text == "undo: fence box-3"
+    assert held.approval.plans[-1].steps[-1].text == "take back: fence box-3"
     assert held.kubernetes.writes.count("replace configmaps fences") == 2
     assert (held.unfinished, held.fences) == (False, "box-9")
+
+
+def test_a_repair_that_goes_on_behind_a_fence_is_never_called_an_undo(held: ToyWorld) -> None:
+    held.approval.plans.clear()
+    held.reporter.events.clear()
+
+    result = held.repair(held.engine, OVERWRITE)
+
+    assert result.undone == ()
+    assert held.approval.plans[0].title == "continue what run 0000000000000001 began on box-3 of db/box"
+    shown = repr((held.approval.plans, held.reporter.events, repair_sentences(result)))
+    assert not re.search("undo|undid", shown, re.IGNORECASE)
 
 
 def test_ctrl_c_keeps_the_fence_too() -> None:
@@ -165,4 +181,4 @@ def test_unpause_keeps_the_fence_and_triage_says_why_also_after_a_refused_repair
     report = with_unfinished_repair(held.context(), held.triage(held.engine))
 
     assert held.fences == "box-3,box-9"
-    assert "box-3 stays fenced" in report.diagnoses[0].evidence
+    assert "box-3 stays fenced: it has rows of its own" in report.diagnoses[0].evidence

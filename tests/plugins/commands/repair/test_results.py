@@ -15,7 +15,7 @@ REPAIR = ("repair", "-e", "toy", "-c", "box", "-n", "db")
 
 
 @pytest.mark.parametrize(
-    ("flag", "verb"), [("--no-escrow", "Finished"), ("--no-escrow", "Undid"), ("--unpause", "Undid")]
+    ("flag", "verb"), [("--no-escrow", "Finished"), ("--no-escrow", "Took back"), ("--unpause", "Undid")]
 )
 def test_it_says_whether_an_interrupted_repair_was_finished_or_undone(cli: Any, flag: str, verb: str) -> None:
     run = kill_repair(cli.machine, past_return=verb == "Finished")

@@ -157,11 +157,25 @@ def _undo(context: EngineContext, request: HealRequest, handlers: StepHandlers) 
         if not entry.begun or entry.act.kind == RELEASE:
             continue
         has_changes = entry.act.reversal is Reversal.REVERSIBLE
+        started, done = _undo_events(request, entry.act)
         if has_changes:
-            context.reporter.emit(PhaseStarted("undo", f"undoing: {entry.act.text}"))
+            context.reporter.emit(started)
         _undo_act(context, request, handlers, index, has_changes=has_changes)
         if has_changes:
-            context.reporter.emit(StepDone("undo", f"undone: {entry.act.text}"))
+            context.reporter.emit(done)
+
+
+def _undo_events(request: HealRequest, act: Act) -> tuple[PhaseStarted, StepDone]:
+    """Return the events before and after the undo of `act`.
+
+    A repair that goes on from an earlier run does not call this an undo: the user would fear for the repair.
+    """
+    if request.concludes:
+        return PhaseStarted("heal", act.release_text), StepDone("heal", act.release_text)
+    if request.replans:
+        started = PhaseStarted("heal", f"checking a step of the earlier run: {act.text}")
+        return started, StepDone("heal", f"taken back: {act.text}")
+    return PhaseStarted("undo", f"undoing: {act.text}"), StepDone("undo", f"undone: {act.text}")
 
 
 def _undo_act(

@@ -7,37 +7,55 @@ from dataclasses import dataclass, replace
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Held, Overtaken, Refused
+from hasteward.domain.events import StepDone
 from hasteward.domain.plan import Plan, Step
-from hasteward.domain.repair import CAPTURE, Record, Target
+from hasteward.domain.repair import CAPTURE, Act, Record, Target
 from hasteward.kit.repair.journal import StoredJournal, load_journal
-from hasteward.pipelines.repair.executor import RepairRun, execute_treatment, roll_back, undo_steps
+from hasteward.pipelines.repair.executor import (
+    RepairRun,
+    acts_to_undo,
+    execute_treatment,
+    roll_back,
+    undo_steps,
+)
+
+
+def _undo_plan(cluster: ClusterRef, journal: StoredJournal) -> Plan:
+    """Return the plan that undoes all treatments in the journal of a dead run, last first."""
+    steps = [step for record in reversed(journal.records) for step in undo_steps(record)]
+    notes = ("a fence stays as long as it protects data that is not captured",) if steps else ()
+    return Plan(f"undo {_describe_work(cluster, journal)}", tuple(steps), notes=notes)
 
 
 def leftover_plan(cluster: ClusterRef, journal: StoredJournal, *, only_back: bool = False) -> Plan:
-    """Return the plan, as the user confirms it, for the treatments in the journal of a dead run.
+    """Return the plan with which a repair goes on from the journal of a dead run.
 
-    A treatment that is complete or past its point of no return (`forward`) is finished. The others are
-    undone, last first. With `only_back`, all are undone.
+    A treatment that is complete or past its point of no return (`forward`) is finished. The others are taken
+    back, last first, unless their fences are still needed. With `only_back`, return the plan of `undo`.
     """
-    where = f"{cluster.namespace}/{cluster.name}"
-    finishes = False
-    to_finish: list[Step] = []
-    to_undo: list[Step] = []
+    if only_back:
+        return _undo_plan(cluster, journal)
+    steps: list[Step] = []
+    to_take_back: list[Act] = []
     for record in journal.records:
-        if record.forward and not only_back:
-            finishes = True
-            to_finish += [
-                Step(entry.act.text, entry.act.reversal) for entry in record.entries if not entry.over
-            ]
+        if record.forward:
+            steps += [Step(entry.act.text, entry.act.reversal) for entry in record.entries if not entry.over]
         else:
-            to_undo = undo_steps(record) + to_undo
+            to_take_back = acts_to_undo(record) + to_take_back
+    if to_take_back:
+        steps.append(Step("keep that run's fences until the end of the repair, if they are still needed"))
+        steps += [Step(f"otherwise take back: {act.text}", act.reversal) for act in to_take_back]
+    verb = "finish" if all(record.forward for record in journal.records) else "continue"
+    return Plan(f"{verb} {_describe_work(cluster, journal)}", tuple(steps))
+
+
+def _describe_work(cluster: ClusterRef, journal: StoredJournal) -> str:
+    """Return a phrase such as "what run ab12 began on pg-2 of db/pg", for the title of a plan."""
+    where = f"{cluster.namespace}/{cluster.name}"
     begun = [record.target.member for record in journal.records if record.begun]
     members = ", ".join(dict.fromkeys(begun))
-    # If every act is done, removing the journal still finishes the repair.
-    verb = "finish" if to_finish or (finishes and not to_undo) else "undo"
-    notes = ("a fence stays as long as it protects data that is not captured",) if to_undo else ()
     subject = f"{members} of {where}" if members else where
-    return Plan(f"{verb} what run {journal.run} began on {subject}", tuple(to_finish + to_undo), notes=notes)
+    return f"what run {journal.run} began on {subject}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,8 +101,12 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
                 with contextlib.suppress(Overtaken):  # it is undone below, and planned anew
                     execute_treatment(run, journal.treatment(index))
         treated = tuple(record.target for record in journal.records if record.forward)
-        undone = tuple(record.target for record in journal.records if record.backward)
+        unfinished = [record.target for record in journal.records if record.backward]
         held = roll_back(run, journal, replans=True)
+        if held:
+            run.context.reporter.emit(StepDone("heal", held.message))
+        still_fenced = [record.target for record in journal.records if record.backward]
+        undone = tuple(target for target in unfinished if target not in still_fenced)
         if held or any(record.postponed for record in journal.records):
             return EarlierRun(agreed=True, treated=treated, journal=journal, held=held, undone=undone)
         journal.remove()

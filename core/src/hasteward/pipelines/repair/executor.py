@@ -123,14 +123,19 @@ def postponed_steps(journal: StoredJournal | None) -> tuple[Step, ...]:
     steps = [Step(act.text, act.reversal) for act in _postponed_acts(journal.records)]
     for record in reversed(journal.records):
         if record.backward:  # still to be undone, because its fence had to stay
-            steps += undo_steps(record)
+            steps += [Step(act.release_text, act.reversal) for act in acts_to_undo(record)]
     return tuple(steps)
 
 
-def undo_steps(record: Record) -> list[Step]:
-    """Return the plan steps that undo the reversible acts which a treatment has begun, last act first."""
+def acts_to_undo(record: Record) -> list[Act]:
+    """Return the reversible acts that a treatment has begun, last act first."""
     acts = [entry.act for entry in reversed(record.entries) if entry.begun]
-    return [Step(f"undo: {act.text}", act.reversal) for act in acts if act.reversal is Reversal.REVERSIBLE]
+    return [act for act in acts if act.reversal is Reversal.REVERSIBLE]
+
+
+def undo_steps(record: Record) -> list[Step]:
+    """Return the plan steps that undo a treatment."""
+    return [Step(f"undo: {act.text}", act.reversal) for act in acts_to_undo(record)]
 
 
 def new_record(run: RepairRun, treatment: Treatment) -> Record:
@@ -184,6 +189,7 @@ def treat_member(run: RepairRun, journal: StoredJournal, index: int) -> None:
             raise
         # `held` is the reason why a fence must stay, because it protects data.
         if held := roll_back(run, journal):
+            warn_of_fence(run, held)
             add_fence_to_error(held, error)
             raise
         changes = "the reversible" if isinstance(error, Overtaken) else "all"
@@ -195,10 +201,20 @@ def treat_member(run: RepairRun, journal: StoredJournal, index: int) -> None:
         raise
 
 
+def warn_of_fence(run: RepairRun, held: Held) -> None:
+    """Warn that a fence stays, and why. This is for a run that does not end with the error `held` itself."""
+    text = f"{held.message}; continue with: hasteward repair {run.cluster.flags}"
+    run.context.reporter.emit(Warned("undo.held", text))
+
+
 def add_fence_to_error(held: Held, error: BaseException) -> None:
-    """Add to the error that ends the run why a fence stays (`held`), and which command to run next."""
+    """Add to the error that ends the run what stays fenced, and which command to run next.
+
+    The reason, which follows the colon in the message of `held`, has been reported already.
+    """
     if isinstance(error, HastewardError):
-        error.message = f"{error.message}; {held.message}"
+        what_stays = held.message.partition(": ")[0]
+        error.message = f"{error.message}; {what_stays}"
         if error.hint.startswith("hasteward triage "):  # the rollback has just done that
             error.hint = held.hint
         elif "hasteward repair " not in error.hint:
@@ -206,25 +222,30 @@ def add_fence_to_error(held: Held, error: BaseException) -> None:
 
 
 def report_unfinished(run: RepairRun, text: str, error: BaseException) -> None:
-    """Warn that the repair is unfinished, and name the command that finishes it.
+    """Say that the repair is unfinished, and name the command that finishes it.
 
-    A HastewardError is raised again as RunFailed, with that command as its hint. The caller re-raises any
-    other `error`.
+    A HastewardError is raised again as RunFailed, with that command as its hint. Any other `error` gets a
+    warning, and the caller raises it again.
     """
     hint = f"hasteward repair {run.cluster.flags}"
-    run.context.reporter.emit(Warned("repair.unfinished", f"{text}; finish it with: {hint}"))
     if isinstance(error, HastewardError):
         raise RunFailed(f"{error.message}; {text}", hint=hint, code="repair.unfinished") from error
+    run.context.reporter.emit(Warned("repair.unfinished", f"{text}; finish it with: {hint}"))
 
 
 def roll_back(
-    run: RepairRun, journal: StoredJournal, *, whole: bool = False, force: bool = False, replans: bool = False
+    run: RepairRun,
+    journal: StoredJournal,
+    *,
+    whole: bool = False,
+    force: bool = False,
+    replans: bool = False,
+    concludes: bool = False,
 ) -> Held | None:
     """Undo the treatments that are not to be finished, last first. Return the reason if a fence has to stay.
 
-    The journal then keeps only what is left to do. `whole` undoes every treatment that has begun. `force`
-    lifts fences even if they protect data. `replans` means that a new plan follows in this run, so a fence
-    that stays needs no warning.
+    The journal then keeps only what is left to do. `whole` undoes every treatment that has begun.
+    `HealRequest` describes the other arguments. The caller tells the user of a fence that stays.
     """
     for index, record in reversed(list(enumerate(journal.records))):
         needs_undo = record.begun if whole else record.backward
@@ -232,17 +253,13 @@ def roll_back(
             continue
         try:
             report = _triage_before_undo(run)
-            order = HealRequest(journal.treatment(index), run.escrow, Direction.BACK, report, force, replans)
-            _heal(run, order)
+            order = HealRequest(journal.treatment(index), run.escrow, Direction.BACK, report)
+            _heal(run, replace(order, force=force, replans=replans, concludes=concludes))
         except Held as held:
-            repair = f"hasteward repair {run.cluster.flags}"
-            held.hint = held.hint or repair
+            held.hint = held.hint or f"hasteward repair {run.cluster.flags}"
             # before a new plan, an engine may also keep a fence that protects nothing
             reason = journal.held if replans else held.message
             journal.set(_unfinished_records(journal) or journal.records, held=reason)
-            text = f"{held.message} (undo --force lifts the fence anyway); continue with: {repair}"
-            warning = Warned("undo.held", text)
-            run.context.reporter.emit(StepDone("undo", held.message) if replans else warning)
             return held
         except (HastewardError, KeyboardInterrupt):
             text = f"the changes to {record.target.member} are not undone yet"
@@ -262,7 +279,7 @@ def _triage_before_undo(run: RepairRun) -> TriageReport | None:
     try:
         return triage_once(run.engine, replace(run.context, depth=Depth.PLAIN), run.cluster)
     except HastewardError as error:
-        run.context.reporter.emit(StepDone("undo", f"the triage before the undo failed: {error.message}"))
+        run.context.reporter.emit(StepDone("triage", f"the cluster could not be examined: {error.message}"))
         return None
 
 

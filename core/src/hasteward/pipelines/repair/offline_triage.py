@@ -20,6 +20,7 @@ from hasteward.pipelines.repair.executor import (
     execute_treatment,
     new_record,
     roll_back,
+    warn_of_fence,
 )
 from hasteward.pipelines.triage.run import triage_after_start, triage_once
 from hasteward.plugins import Engine
@@ -217,6 +218,7 @@ def _undo_stop(run: RepairRun, journal: StoredJournal) -> Held | None:
     A journal that is left behind blocks every repair, so a warning says how to remove it.
     """
     if stays := roll_back(run, journal, whole=True):
+        warn_of_fence(run, stays)
         return stays
     try:
         journal.remove()
@@ -230,19 +232,11 @@ def _undo_stop(run: RepairRun, journal: StoredJournal) -> Held | None:
 def release_acts(stopped: Record) -> tuple[Act, ...]:
     """Return the acts that lift a stop, for the end of a repair that goes on from that stop.
 
-    There is one for each reversible act in the record `stopped`, last act first. Its text for the plan is the
-    original act's argument ``release``, if present.
+    There is one for each reversible act in the record `stopped`, last act first.
     """
     done = [entry.act for entry in stopped.entries if entry.act.reversal is Reversal.REVERSIBLE]
     return tuple(
-        Act(
-            f"release-{act.id}",
-            RELEASE,
-            act.member,
-            act.args.get("release") or f"undo: {act.text}",
-            Reversal.READ_ONLY,
-            {"of": act.id},
-        )
+        Act(f"release-{act.id}", RELEASE, act.member, act.release_text, Reversal.READ_ONLY, {"of": act.id})
         for act in reversed(done)
     )
 

@@ -11,14 +11,8 @@ from hasteward.domain.repair import RepairRequest
 from hasteward.kit.kubernetes.helper_pods import abandoned_helpers
 from hasteward.kit.repair.journal import load_journal
 from hasteward.pipelines.common.approval import guarded
-from hasteward.pipelines.repair.earlier_run import (
-    leftover_plan,
-    reread_journal,
-)
-from hasteward.pipelines.repair.executor import (
-    RepairRun,
-    roll_back,
-)
+from hasteward.pipelines.repair.earlier_run import leftover_plan, reread_journal
+from hasteward.pipelines.repair.executor import RepairRun, roll_back
 from hasteward.pipelines.repair.helper_pods import cleanup_steps, delete_helpers, offer_cleanup
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
@@ -81,6 +75,7 @@ def undo(
         journal = reread_journal(undoing, journal)
         delete_helpers(undoing.context, cluster, helper_pods)
         if held := roll_back(undoing, journal, whole=True, force=force):
+            held.message += " (--force lifts the fence anyway)"
             raise held
         journal.remove()
     return UndoResult(journal.run, tuple(step.text for step in plan.steps))

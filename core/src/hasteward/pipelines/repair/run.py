@@ -374,7 +374,7 @@ def _conclude(run: RepairRun, journal: StoredJournal) -> TriageReport:
 
     First, the fences that an earlier run had to leave are lifted. Raises Held if one still protects data.
     """
-    if held := roll_back(run, journal):
+    if held := roll_back(run, journal, concludes=True):
         raise held
     try:
         after = _triage(run)

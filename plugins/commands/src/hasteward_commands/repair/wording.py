@@ -28,9 +28,11 @@ def repair_sentences(result: RepairResult) -> tuple[str, ...]:
         lines.append(f"Finished {_describe_treatments(result.finished)} that run {result.settled} had begun")
     if not result.dry_run:
         if result.undone:
-            lines.append(_undo_sentence(result.undone, result.settled))
+            lines.append(
+                f"Took back {_describe_treatments(result.undone)} that run {result.settled} had begun"
+            )
         if result.settled and not lines:
-            lines.append(f"Took over the journal of run {result.settled}, which had left nothing to undo")
+            lines.append(f"Continued what run {result.settled} had begun")
         members = result.after.assessments if result.after else ()
         serving = [member.member for member in members if member.health in _SERVING]
         lines += [treatment_line(target, serving) for target in result.treated]
@@ -48,12 +50,8 @@ def unpause_sentences(result: UnpauseResult) -> tuple[str, ...]:
             f"Resumed the database's operator; {_describe_treatments(result.unpaused)} is still unfinished",
         )
     if result.undone:
-        return (_undo_sentence(result.undone, result.run),)
+        return (f"Undid {_describe_treatments(result.undone)} that run {result.run} had begun",)
     return ("No repair has left anything to undo",)
-
-
-def _undo_sentence(targets: Sequence[Target], run: str) -> str:
-    return f"Undid {_describe_treatments(targets)} that run {run} had begun"
 
 
 def _describe_treatments(targets: Sequence[Target]) -> str:
