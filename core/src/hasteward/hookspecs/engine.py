@@ -163,7 +163,8 @@ class EngineSpec(PluginSpec):
         Core calls it if `dump` was asked for this member and raised an error with the code
         ``dump.member_unread``: a server that is down cannot be dumped, but may hold commits that no other
         member has. MUST call ``context.approve(plan)`` first and save nothing if the answer is False. MUST
-        NOT stop a server or change the files, and MUST raise if a server has used them in the meantime.
+        NOT stop a server or change the files. MUST raise with the code ``capture.running`` if a server is
+        using the files, and with ``capture.moved`` if one has used them in the meantime.
         """
         raise NotImplementedError
 

@@ -14,6 +14,7 @@ from hasteward.hookspecs import CommandSpec, hookimpl
 #: loaded before the installed plugins; ``hasteward --help`` lists their commands in this order
 DEFAULT_PLUGINS = (
     "hasteward_commands.triage",
+    "hasteward_commands.capture",
     "hasteward_commands.repair",
     "hasteward_commands.undo",
     "hasteward_commands.backup",

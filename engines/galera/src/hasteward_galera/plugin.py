@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
     from hasteward import (
+        Captures,
         Check,
         ClusterRef,
         CompareOptions,
@@ -216,6 +217,13 @@ class GaleraEngine(EngineSpec):
         from hasteward_galera.dump.comparison import compare_rows
 
         return compare_rows(context, cluster, source, options)
+
+    @hookimpl
+    def capture(self, context: EngineContext, cluster: ClusterRef, captures: Captures, instance: int) -> None:
+        """Save the files of a member whose server does not run."""
+        from hasteward_galera.capture.member import capture_member
+
+        capture_member(context, cluster, captures, instance)
 
     @hookimpl
     def extract(

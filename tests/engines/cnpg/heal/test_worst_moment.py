@@ -40,7 +40,7 @@ UNTOUCHED = {FENCED_INSTANCES: '["pg-9"]'}
         ("clone", Point("revert", "in adopt"), "the fence of pg-3 was lifted, and its server runs"),
         ("clone a healthy member", Point("revert, promote the target", "in adopt"), "has become the primary"),
         ("promote a standby", Point("late pass", "before start-pg-3"), "healthy"),
-        ("promote a standby", Point("revert", "in name-pg-3"), "undone: recover pg-3"),
+        ("promote a standby", Point("revert", "in name-pg-3"), "taken back: recover pg-3"),
         ("promote a standby", Point("revert", "before branch-pg-3"), "our fence of pg-1 was lifted"),
     ],
     ids=str,

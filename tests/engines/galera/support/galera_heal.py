@@ -197,7 +197,9 @@ class Truth(World):
             return super().__call__(pod, argv, stdin)
         name = next(one for one in self.servers if one in pod.name)
         self.ran.append(next(key for key in vars(volumes) if getattr(volumes, key) is argv[4]))
-        assert pod.name == name or not self.has_pod(name), "its server may be using the files"
+        # Only `capture` reads beside a pod whose server is down, and then proves that none has run.
+        is_capture = pod.name.startswith("hasteward-capture-") and not self.servers[name].runs
+        assert pod.name == name or is_capture or not self.has_pod(name), "its server may be using the files"
         return scripts[argv[4]](name, list(argv[6:]))
 
     def _clear(self, name: str, words: list[str]) -> Result:

@@ -52,7 +52,7 @@ def test_files_on_which_no_server_starts_are_offered_as_an_archive(cli: Cli) -> 
     output = cli(*REPAIR, *STORE, "-i", "3", "--force").out
 
     assert "diff --rows" not in output
-    command = output.partition("Get them as an archive: ")[2].replace("box-3.tar", "-")
+    command = output.partition("Look at it: ")[2].replace("box-3.tar", "-")
     assert GARBLED.decode() in cli(*shlex.split(command)[1:]).out
 
 

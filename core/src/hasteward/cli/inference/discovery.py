@@ -141,7 +141,8 @@ def _lacks_required_option(typed: TypedCommand) -> bool:
     """
     settings = typed.session.settings
     engine = typed.session.execution.plugins.engines.get(settings.text("engine"))
-    if engine is None or typed.asked.command in {"triage", "repair"}:  # these work on members, not on data
+    works_on_members = typed.asked.command in {"triage", "capture", "repair"}
+    if engine is None or works_on_members:
         return False
     options = {option.name: option.default for option in engine.options} | settings.options()
     for option in options.keys() & typed.assumed.keys():

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import HastewardError, Refused
+from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted, Warned
 from hasteward.domain.plan import Step
 from hasteward.domain.repair import Target
@@ -25,6 +25,14 @@ from hasteward.plugins import Engine
 from hasteward.ports.context import DumpProof, DumpSink, EngineContext
 from hasteward.ports.repository import LockPurpose, Repository
 
+#: the codes with which a dump says that the requested member does not answer
+_MEMBER_SILENT = frozenset({"dump.member_unread", "dump.member_down"})
+
+
+def can_capture_instead(engine: Engine, error: HastewardError) -> bool:
+    """Return whether the engine may save the files of a member whose dump has failed with `error`."""
+    return engine.supports("capture") and error.code in _MEMBER_SILENT
+
 
 @contextmanager
 def _hint_if_repository_full(*alternatives: str) -> Iterator[None]:
@@ -36,7 +44,7 @@ def _hint_if_repository_full(*alternatives: str) -> Iterator[None]:
         yield
     except HastewardError as error:
         if error.code == "restic.full":
-            again = "then run the same repair again; its --backups-path may name another repository"
+            again = "then run the same command again; its --backups-path may name another repository"
             error.hint = "\n".join((error.hint, again, *alternatives))
         raise
 
@@ -51,7 +59,7 @@ class EscrowSnapshot:
 
 @dataclass(slots=True)
 class Escrow:
-    """The backups of one repair, which share its job tag. `snapshots` lists them, oldest first."""
+    """The backups of one repair or capture, which share its job tag. `snapshots` lists them, oldest first."""
 
     engine: Engine
     context: EngineContext
@@ -125,7 +133,25 @@ class Escrow:
             text = f"{target.member} could not be dumped ({error.message}); its files are captured instead"
             self.context.reporter.emit(Warned("escrow.no_dump", text))
 
-    def _dump(self, options: BackupOptions, member: str = "") -> None:
+    def member_data(self, member: str, ordinal: int) -> BackupResult:
+        """Dump a member, or save its files if its server does not answer. The plan must be approved already.
+
+        No server is stopped, so the engine refuses if one is using the files.
+        """
+        self.context.reporter.emit(PhaseStarted("capture", f"capturing {member}"))
+        try:
+            return self._dump(BackupOptions(SnapshotType.DIVERGED, ordinal, reason="escrow"), member)
+        except HastewardError as error:
+            if not can_capture_instead(self.engine, error):
+                raise
+        self.saved = None
+        context = replace(self.context, approve=already_approved)
+        self.engine.hooks.capture(context=context, cluster=self.cluster, captures=self, instance=ordinal)
+        if self.saved is None:
+            raise RunFailed(f"the engine has saved no files of {member}", code="capture.no_files")
+        return self.saved
+
+    def _dump(self, options: BackupOptions, member: str = "") -> BackupResult:
         """Save a dump without a further confirmation, and record it. `member` is "" for the whole cluster."""
         context = replace(self.context, approve=already_approved)
         repository = self.require()
@@ -134,6 +160,7 @@ class Escrow:
                 self.engine, context, self.cluster, repository, options, identity=self._identity()
             )
         self.snapshots.append(EscrowSnapshot(saved.snapshot, member))
+        return saved
 
     def _identity(self) -> dict[str, str]:
         """Return the cluster's identifiers. They are read only once: fewer servers may answer later on."""

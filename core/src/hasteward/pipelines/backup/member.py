@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import RunFailed
+from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Warned
-from hasteward.pipelines.backup.escrow import Escrow
+from hasteward.pipelines.backup.escrow import Escrow, can_capture_instead
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup, dry_run_result
 from hasteward.pipelines.common.approval import guarded
 from hasteward.pipelines.snapshots.hold import write_hold
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.repository import Repository
-
-#: the code of an engine's error if the requested member does not answer
-_UNREAD = "dump.member_unread"
 
 
 def save_member(
@@ -27,8 +24,8 @@ def save_member(
     """Make a backup. If the member `options.instance` is down, capture its files instead of dumping it."""
     try:
         return backup(engine, context, cluster, repository, options)
-    except RunFailed as error:
-        if options.instance is None or not engine.supports("capture") or error.code != _UNREAD:
+    except HastewardError as error:
+        if options.instance is None or not can_capture_instead(engine, error):
             raise
         text = f"{error.message}; its files are captured instead"
         context.reporter.emit(Warned("backup.files_instead", text))

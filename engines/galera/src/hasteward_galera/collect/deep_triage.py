@@ -12,7 +12,6 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from hasteward import (
-    PODS,
     Absent,
     Answer,
     Captured,
@@ -20,7 +19,6 @@ from hasteward import (
     Depth,
     EngineContext,
     HastewardError,
-    Json,
     Known,
     PodRef,
     Question,
@@ -34,6 +32,7 @@ from hasteward import (
 from hasteward_galera.analyse.components import components, server_of, servers_keep_starting
 from hasteward_galera.analyse.space import waits_for_space
 from hasteward_galera.collect.fenced_readings import FencedReadings
+from hasteward_galera.collect.volume_users import volume_users
 from hasteward_galera.evidence import (
     BY_HELPER,
     BY_STOP,
@@ -46,9 +45,8 @@ from hasteward_galera.evidence import (
 )
 from hasteward_galera.facts.galera import parse_files, parse_recovered, parse_volume
 from hasteward_galera.facts.helpers import RECOVERY_KIB, data_folder, reader_pod
-from hasteward_galera.facts.objects import is_gated, mapping, pvcs_in_use
 from hasteward_galera.facts.shell import files_argv, recover_argv
-from hasteward_galera.resources import CONTAINER, MOUNT, SCRATCH, claim_of
+from hasteward_galera.resources import MOUNT, SCRATCH
 
 
 def deepen(
@@ -175,45 +173,15 @@ def _with_read_error(member: MemberEvidence, error: Exception) -> MemberEvidence
 
 
 def _volume_users(context: EngineContext, cluster: ClusterRef, owner: MemberEvidence) -> object:
-    """Return a snapshot of the pods that use a member's volume, to compare before and after a read.
+    """Return the pods on a member's volume, to compare before and after a read.
 
-    It includes restart counts, so that it reveals a server that has run in between. In the member's own pod,
-    only the server's container counts.
+    The member's failing recovery Job does not count.
     """
     try:
-        pods = context.kubernetes.list(PODS, cluster.namespace)
+        users = volume_users(context, cluster, owner.name)
     except HastewardError:
         return object()  # unequal to everything, so the result counts as unproven
-    users: list[object] = []
-    for pod in pods:
-        if not _is_volume_user(pod, owner):
-            continue
-        metadata = pod["metadata"]
-        containers = mapping(pod.get("status")).get("containerStatuses") or ()
-        if metadata["name"] == owner.name:
-            containers = [container for container in containers if container.get("name") == CONTAINER]
-        states = [
-            (container.get("restartCount"), "running" in mapping(container.get("state")))
-            for container in containers
-        ]
-        users.append((metadata["name"], metadata.get("uid"), states))
-    return users
-
-
-def _is_volume_user(pod: Json, owner: MemberEvidence) -> bool:
-    """Return whether the pod is the member's own or mounts its PVC, and so could change its data.
-
-    Gated pods, hasteward's own pods and the member's failing recovery Job do not count.
-    """
-    pod_name = pod["metadata"]["name"]
-    if claim_of(owner.name) not in pvcs_in_use(pod) and pod_name != owner.name:
-        return False
-    if is_gated(mapping(pod.get("spec"))):
-        return False
-    labels = mapping(pod["metadata"].get("labels"))
-    if labels.get("app.kubernetes.io/managed-by") == "hasteward":
-        return False
-    return owner.job is None or pod_name != owner.job.name
+    return [user for user in users if owner.job is None or user.pod != owner.job.name]
 
 
 def _read_in_helper_pods(

@@ -45,11 +45,10 @@ def repair(data: RepairData, paint: Paint) -> Iterable[str]:
     for branch in data.branches:
         yield ""
         if branch.damaged:
-            yield f"The files of {branch.member} were given up. They are too damaged to compare their rows."
-            yield f"Get them as an archive: {branch.command}"
+            yield f"The files of {branch.member} were given up. No server starts on them to show their rows."
         else:
             yield f"The data of {branch.member} was given up. It may have rows that the cluster lacks."
-            yield f"Look at it: {branch.command}"
+        yield f"Look at it: {branch.command}"
 
 
 def unpaused(data: RepairData, paint: Paint, *, repair_command: str) -> Iterable[str]:

@@ -65,6 +65,7 @@ ROWS = {
 WITHOUT_ROW = {
     "runs the commands above": ["run", "serve", "worker", "console"],
     "has gates of its own, from a triage of all members": ["repair"],
+    "saves every member in any state, and never as the cluster's backup": ["capture"],
     "reads the state of servers, and none of their rows": [
         *("triage", "doctor", "config init", "get status", "get kept", "get changes", "get containers"),
     ],
