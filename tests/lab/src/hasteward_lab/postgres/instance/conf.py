@@ -123,6 +123,12 @@ def write(settings: Settings, context: dict[str, Any]) -> bool:
     cluster = context["cluster"]
     pgdata = settings.pgdata
     spec = cluster.get("spec", {}).get("postgresql", {})
+    lines = {name: "\n".join(spec.get(name, [])) for name in ("pg_hba", "pg_ident")}
+    # These two come first, so they return to a directory that was emptied.
+    changed = [
+        _write_if_changed(pgdata / "pg_hba.conf", _HBA.format(user=lines["pg_hba"])),
+        _write_if_changed(pgdata / "pg_ident.conf", _IDENT.format(user=lines["pg_ident"])),
+    ]
     version = major(pgdata)
     retry_ms = max(_RETRY_MS * float(context.get("scale", 1.0)), _MIN_RETRY_MS)
     extra = {
@@ -131,12 +137,9 @@ def write(settings: Settings, context: dict[str, Any]) -> bool:
         "wal_receiver_timeout": f"{int(max(retry_ms, _MIN_TIMEOUT_MS))}ms",
         "wal_sender_timeout": f"{int(max(retry_ms, _MIN_TIMEOUT_MS))}ms",
     }
-    lines = {name: "\n".join(spec.get(name, [])) for name in ("pg_hba", "pg_ident")}
-    changed = [
+    changed += [
         _write_if_changed(pgdata / "custom.conf", _custom_conf(cluster, version, extra)),
         _write_if_changed(pgdata / "override.conf", _override_conf(settings, cluster)),
-        _write_if_changed(pgdata / "pg_hba.conf", _HBA.format(user=lines["pg_hba"])),
-        _write_if_changed(pgdata / "pg_ident.conf", _IDENT.format(user=lines["pg_ident"])),
     ]
     main = pgdata / "postgresql.conf"
     if "include 'override.conf'" not in main.read_text(encoding="utf-8"):

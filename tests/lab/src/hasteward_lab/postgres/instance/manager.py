@@ -89,6 +89,7 @@ class Manager:
         try:
             web.serve(Probes(self).answer)
             self._start_watching()
+            self._configure()
             self._rewind_if_needed()
             tablespaces.make_folders(self.cluster)
             if is_fenced(self.cluster, self.settings.pod):
@@ -193,10 +194,25 @@ class Manager:
 
     # Starting.
 
+    def _configure(self) -> None:
+        """Write the configuration files. While that fails, the container runs on without a server.
+
+        Only a data directory that does not exist ends the container.
+        """
+        while True:
+            try:
+                conf.write(self.settings, self.told)
+            except OSError as error:
+                logs.error("Reconciler error", error=str(error))
+                if not self.settings.pgdata.exists():
+                    raise End(1) from error
+                self._pause(1.0)
+            else:
+                return
+
     def _rewind_if_needed(self) -> None:
         """Rewind a former primary's data directory, unless this instance is the target primary."""
         backoff = 1.0
-        conf.write(self.settings, self.told)
         while self.settings.holds_primary():
             # Rewrite on every attempt: a failed pg_rewind can leave these files empty.
             conf.write(self.settings, self.told)
