@@ -7,7 +7,7 @@ state of the files is compared before and after: if it changed, nothing is saved
 
 The tar starts with a file of ours, `NOTE`, that describes it. The manifest's catalog has the same content::
 
-    {"member", "image": "" when not known, "major": text, "tablespaces": {OID: LOCATION}, "bytes": on disk,
+    {"member", "image": "" when not known, "major": text or "", "tablespaces": {OID: LOCATION}, "bytes": on disk,
      "control": {"system_id", "state", "timeline", "checkpoint", "redo"} | null,
      "end": {"timeline", "lsn", "history": [{"timeline", "lsn"}, ...]} | null,
      "doubt": why recovery may fail, or ""}
@@ -56,7 +56,8 @@ END_MARKER = bytes(tarfile.BLOCKSIZE)
 STATE = (
     DIRECTORY
     + r"""
-[ -f "$d/PG_VERSION" ] || { echo "there is no PG_VERSION in $d" >&2; exit 1; }
+[ -n "$(ls -A "$d")" ] || [ -d "$v/pg_wal" ] || { echo "there are no files in $d" >&2; exit 1; }
+w=$d/pg_wal; [ -e "$w" ] || w=$v/pg_wal
 s=gone
 for p in /proc/[0-9]*; do
   read -r n 2>/dev/null <"$p/comm" || continue
@@ -65,23 +66,31 @@ done
 echo "@@server"; echo "$s"
 echo "@@major"; cat "$d/PG_VERSION"
 echo "@@version"; postgres --version 2>/dev/null
-echo "@@kib"; du -skL "$d" | { read -r k x; echo "$k"; }
+echo "@@kib"; du -sckL "$d" "$w" | { while read -r k x; do t=$k; done; echo "$t"; }
 echo "@@tablespaces"
 for l in "$d"/pg_tblspc/*; do
   if [ -L "$l" ]; then printf '%s %s\n' "${l##*/}" "$(readlink "$l")"; fi
 done
 echo "@@mark"
 cksum <"$d/global/pg_control"
-TZ=UTC ls -lnL "$d/pg_wal/" | cksum
+TZ=UTC ls -lnL "$w/" | cksum
 echo "@@end"
 """
 )
-#: $1 data directory; follows symbolic links, so WAL and tablespaces on other volumes are included
+#: $1 data directory; follows symbolic links, so WAL and tablespaces on other volumes are included. A link may
+#: lead nowhere only if its volume is mounted. A WAL volume is also included if the link to it is gone.
 TAR = (
     DIRECTORY
     + r"""
 s=; if tar --sort=name --version >/dev/null 2>&1; then s=--sort=name; fi
-exec tar -c -h $s -f - -C "$d" .
+set --
+for l in "$d/pg_wal" "$d"/pg_tblspc/*; do
+  [ -h "$l" ] && [ ! -e "$l" ] && t=$(readlink "$l") && mountpoint -q "${t%/*}" || continue
+  set -- "$@" --exclude=".${l#"$d"}"
+done
+[ ! -e "$d" ] || set -- "$@" -C "$d" .
+[ -e "$d/pg_wal" ] || [ ! -d "$v/pg_wal" ] || set -- "$@" -C "$v" ./pg_wal
+exec tar -c -h $s -f - "$@"
 """
 )
 

@@ -22,10 +22,13 @@ from hasteward import (
     capture,
 )
 from hasteward_cnpg.evidence import IN_USE, FileFacts, Illegible, Lsn, Position, Tally
+from hasteward_cnpg.evidence.directory import Inaccessible, Leftovers
 from hasteward_cnpg.facts.files import (
     DirectoryInspection,
     NoPosition,
     Presence,
+    ReadRefused,
+    check_reads,
     control_of,
     lacks_wal,
     parse_end,
@@ -38,21 +41,27 @@ from hasteward_cnpg.facts.files import (
 from hasteward_cnpg.facts.lineage import Stretch, stretches_past
 from hasteward_sql.postgresql.collect.client import one_line
 
-#: the member's own container has PGDATA; a helper pod gets the directory as $1
-DIRECTORY = "d=${1:-${PGDATA:-/var/lib/postgresql/data/pgdata}}\n"
-#: $1 data directory; prints whether it has data, which processes use it, and its control data. A control file
-#: that is missing counts as broken, except in an unfinished clone or after pg_upgrade, which have none.
+#: The member's own container has PGDATA; a helper pod gets the directory as $1. A WAL volume would be at $v.
+DIRECTORY = "d=${1:-${PGDATA:-/var/lib/postgresql/data/pgdata}}; v=${d%/*/*}/wal\n"
+#: $1 data directory; prints which processes use it, its control data or else a listing, and the reads that
+#: fail. A control file that is missing counts as broken, except in an unfinished clone or after pg_upgrade,
+#: which have none. Files that may have to be captured are all checked for permissions.
 LOOK = (
     DIRECTORY
     + r"""
 if [ -f "$d/global/pg_control" ]; then p=there
 elif [ -f "$d/global/pg_filenode.map" ] && [ ! -e "$d/backup_label" ] && [ ! -e "$d/global/pg_control.old" ]
 then p=there
-elif [ ! -e "$d" ] && mountpoint -q "${d%/*}" 2>/dev/null; then p=empty
-elif [ -d "$d" ] && l=$(ls -A "$d" 2>/dev/null) && { [ -z "$l" ] || [ "$l" = lost+found ]; }; then p=empty
-elif [ -f "$d/PG_VERSION" ] && [ -r "$d/global" ]; then p=partial
+elif [ -e "$d" ] || mountpoint -q "${d%/*}" 2>/dev/null; then p=listed
 else p=unknown; fi
-s=gone w=
+list() {
+  echo "@@$1"
+  [ -e "$2" ] || return 0
+  l=$(ls -A "$2/" 2>/dev/null) || p=unknown
+  printf '%s\n' "$l" | while IFS= read -r x; do [ -z "$x" ] || printf './%s\n' "$x"; done
+}
+if [ $p = listed ]; then list inside "$d"; list beside "${d%/*}"; list wal "$v/pg_wal"; fi
+s=gone w= b= m=
 for p2 in /proc/[0-9]*; do
   read -r n 2>/dev/null <"$p2/comm" || continue
   if [ "$n" = postgres ] && [ "$p2/cwd" -ef "$d" ]; then s=running; fi
@@ -60,7 +69,10 @@ for p2 in /proc/[0-9]*; do
 done
 echo "@@presence"; echo "$p"; echo "@@server"; echo "$s"; echo "@@worker"; echo "$w"
 if [ $p = there ]; then
-  b=
+  for f in PG_VERSION postgresql.conf global/pg_filenode.map base pg_xact pg_multixact pg_tblspc; do
+    [ -e "$d/$f" ] || m="$m $f"
+  done
+  echo "@@missing"; echo "$m"
   c=$(pg_controldata "$d" 2>&1) || b=broken
   case $c in *'CRC checksum does not match'*) b=broken ;; esac
   echo "@@control"; printf '%s\n' "$c"
@@ -79,6 +91,14 @@ if [ $p = there ]; then
   done
   echo "@@room"; df -Pk "$d" "$d/pg_wal/." 2>/dev/null
 fi
+echo "@@errors"
+{
+  for f in "$d/global/pg_control" "$d"/pg_wal/*.history; do [ ! -e "$f" ] || cat "$f" >/dev/null; done
+  for f in "$d/pg_wal" "$d"/pg_wal/0*; do [ ! -e "$f" ] || [ -r "$f" ] || echo "$f: Permission denied"; done
+  ls "$d/" "$d/pg_wal/" >/dev/null
+  [ "$p$b$m" = there ] || find -L "$d" "$v/pg_wal" -name lost+found -prune -o -type l \
+    -o \( ! -readable -o -type d ! -executable \) -prune -printf '%p: Permission denied\n'
+} 2>&1 | head -n 20
 echo "@@end"
 """
 )
@@ -148,6 +168,7 @@ BYTES = (
 o=$2 n=$3; shift 3
 for f do
   [ -f "$d/pg_wal/$f" ] || continue
+  dd if="$d/pg_wal/$f" bs=8192 skip=$((o / 8192)) count=1 >/dev/null 2>&1 || exit
   dd if="$d/pg_wal/$f" bs=1 skip="$o" count="$n" 2>/dev/null | cksum
   exit
 done
@@ -186,11 +207,13 @@ def read_files(context: EngineContext, place: DataLocation) -> Reading[FileFacts
     """Read a stopped member's control data and WAL position from its files.
 
     The result is Absent if the mounted volume has no data, and Unread if the files are in use or the read
-    fails. It is Illegible if they were read but give no position, so that a retry would not help.
+    fails. It is Illegible if they were read or listed but give no position, so that a retry would not help.
     """
     source = f"the files of {place.pod.name}"
     try:
         return _inspect_directory(context, place, source)
+    except ReadRefused as error:
+        return Inaccessible(f"{source}: {error}", error.errors)
     except NoPosition as error:
         return Illegible(f"{source}: {error}")
     except (HastewardError, ValueError) as error:
@@ -207,9 +230,15 @@ def _inspect_directory(context: EngineContext, place: DataLocation, source: str)
         return Unread(f"{source}: {IN_USE}")
     if inspection.worker:
         return Unread(f"{source}: {inspection.worker} is running on them")
+    check_reads(inspection.errors)
     match inspection.presence:
+        case Presence.EMPTY if inspection.beside:
+            names = ", ".join(inspection.beside)
+            return Leftovers(f"{source}: the data directory has no data; beside it: {names}", inside=False)
         case Presence.EMPTY:
             return Absent(f"{source}: the volume is mounted and has no data")
+        case Presence.CONFIGURATION:
+            return Leftovers(f"{source}: the data directory has only configuration files", inside=True)
         case Presence.UNKNOWN:
             return Unread(f"{source}: it is unknown whether there is a data directory")
         case Presence.PARTIAL:

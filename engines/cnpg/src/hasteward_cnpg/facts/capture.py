@@ -48,7 +48,7 @@ def parse_state(text: str, algorithm: Algorithm) -> FilesState:
             raise ValueError(f"the output has no {name}")
         return lines[0]
 
-    major = value("major")
+    major = "".join(sections.get("major", []))  # PG_VERSION may be gone
     match = _VERSION.search(" ".join(sections.get("version", [])))
     tablespaces = {}
     for line in sections.get("tablespaces", []):

@@ -55,6 +55,35 @@ _WAL_MISSING_OR_DAMAGED = re.compile(
     r"could not find (?:file|any WAL file|a valid record)|could not open file .*No such file"
     r"|error in WAL record at|WAL segment size|is not there"
 )
+#: the file system has refused a read; a file that does not exist is no such error
+_READ_ERROR = re.compile(
+    r"Permission denied|Operation not permitted|Input/output error|Stale file handle"
+    r"|Structure needs cleaning|Bad message"
+)
+_ERRORS_SHOWN = 3
+#: files without content of their own: the instance manager or the server writes them again
+_GENERATED = re.compile(
+    r"pg_hba\.conf|pg_ident\.conf|custom\.conf|override\.conf|\.check-empty-wal-archive|cnpg_initialized-.*"
+    r"|postmaster\.(?:pid|opts)|current_logfiles|standby\.signal|lost\+found"
+)
+_CONFIGURATION = re.compile(r".*\.conf|PG_VERSION")
+#: what a volume has without a person's doing
+_USUAL_ON_VOLUME = re.compile(r"pgdata(?:\.hasteward-.*)?|lost\+found")
+
+
+class ReadRefused(ValueError):
+    """The file system has refused to read files. Each of the `errors` names a file and the cause."""
+
+    def __init__(self, errors: tuple[str, ...]) -> None:
+        super().__init__(errors[0])
+        self.errors = errors
+
+
+def check_reads(output: str) -> None:
+    """Raise ReadRefused if a tool's `output` says that a read failed: such a file is not known to be gone."""
+    errors = [line.strip() for line in output.splitlines() if _READ_ERROR.search(line)]
+    if errors:
+        raise ReadRefused(tuple(errors[:_ERRORS_SHOWN]))
 
 
 class NoPosition(ValueError):
@@ -63,15 +92,18 @@ class NoPosition(ValueError):
 
 def lacks_wal(message: str) -> bool:
     """Return whether pg_waldump stopped because WAL is missing or damaged, and not because a read failed."""
-    return _WAL_MISSING_OR_DAMAGED.search(message) is not None
+    return _WAL_MISSING_OR_DAMAGED.search(message) is not None and not _READ_ERROR.search(message)
 
 
 class Presence(StrEnum):
     """What is in the data directory. A failed mount looks like an empty one, so it may be unknown."""
 
     THERE = "there"
-    #: files of a server, but no control file: an unfinished clone, or the remains of pg_upgrade
+    #: files that may be data, but no control file: a half-deleted directory, or an unfinished clone
     PARTIAL = "partial"
+    #: no data, but settings that a person may have made
+    CONFIGURATION = "configuration"
+    #: nothing, or only files that are generated
     EMPTY = "empty"
     UNKNOWN = "unknown"
 
@@ -97,6 +129,12 @@ class DirectoryInspection:
     broken: bool = False
     #: standby.signal exists
     standby: bool = False
+    #: the files and directories that a server needs and that are gone, apart from the control file and WAL
+    missing: tuple[str, ...] = ()
+    #: unusual names on the volume, outside the data directory; only listed if that has no control file
+    beside: tuple[str, ...] = ()
+    #: the messages of reads that failed
+    errors: str = ""
 
 
 def parse_inspection(text: str) -> DirectoryInspection:
@@ -113,13 +151,19 @@ def parse_inspection(text: str) -> DirectoryInspection:
         lines = sections.get(section)
         return lines[0].strip() if lines else default
 
+    def listing(section: str) -> list[str]:
+        return [line.removeprefix("./") for line in sections.get(section, [])]
+
+    presence = first_line("presence", default="unknown")
+    if presence == "listed":
+        presence = _presence_in(listing("inside"), wal_volume=listing("wal"))
     histories = {}
     for name, lines in sections.items():
         if match := _HISTORY.fullmatch(name.removeprefix("history ")):
             timeline = int(match[1], 16)
             histories[timeline] = "\n".join(lines)
     return DirectoryInspection(
-        presence=Presence(first_line("presence", default="unknown")),
+        presence=Presence(presence),
         running=first_line("server", default="running") != "gone",
         control="\n".join(sections.get("control", [])),
         segments=tuple(name for name in sections.get("segments", []) if _SEGMENT.fullmatch(name)),
@@ -129,7 +173,26 @@ def parse_inspection(text: str) -> DirectoryInspection:
         header=" ".join(sections.get("header", [])),
         broken="header" in sections,
         standby="standby" in sections,
+        missing=tuple(first_line("missing", default="").split()),
+        beside=tuple(name for name in listing("beside") if not _USUAL_ON_VOLUME.fullmatch(name)),
+        errors="\n".join(sections.get("errors", [])),
     )
+
+
+def _presence_in(names: list[str], *, wal_volume: list[str]) -> Presence:
+    """Classify a data directory without a control file, by the `names` in it and those on its WAL volume.
+
+    Any name that is not known may be data. WAL on a volume of its own outlives the data directory, and may
+    have commits that no other member has.
+    """
+    if any(_SEGMENT.match(name) for name in wal_volume):
+        return Presence.PARTIAL
+    own = [name for name in names if not _GENERATED.fullmatch(name)]
+    if not own:
+        return Presence.EMPTY
+    if all(_CONFIGURATION.fullmatch(name) for name in own):
+        return Presence.CONFIGURATION
+    return Presence.PARTIAL
 
 
 def _parse_free_bytes(lines: list[str]) -> tuple[int, int] | None:
@@ -240,9 +303,10 @@ def parse_end(start: WalStart, message: str, segment_bytes: int) -> Position:
     """Return the position at which valid WAL ends, from the `message` with which pg_waldump stopped.
 
     The message names an invalid record or page (``invalid record length at 0/3000148``), or a missing segment
-    after `start`. Otherwise this raises NoPosition if WAL is missing or damaged, and a plain ValueError for
-    any other failure.
+    after `start`. Otherwise this raises NoPosition if WAL is missing or damaged, ReadRefused if a segment
+    cannot be read, and a plain ValueError for any other failure.
     """
+    check_reads(message)
     end = _end_of_valid_wal(message, segment_bytes)
     if end is not None:
         return Position(start.timeline, max(start.at, end), start.ancestors)

@@ -1,0 +1,28 @@
+"""Two readings of a data directory that call for more care than their base classes."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from hasteward import Absent, Unread
+
+
+@dataclass(frozen=True, slots=True)
+class Leftovers(Absent):
+    """The data directory has no data, but the volume has files that a person may have put there.
+
+    So the volume is never deleted. If the files are `inside` the directory, they are captured before a clone
+    replaces it; a clone does not touch files beside it.
+    """
+
+    inside: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Inaccessible(Unread):
+    """The file system has refused to read some files, and will do so again until a person acts.
+
+    Each of the `errors` names a file and the cause.
+    """
+
+    errors: tuple[str, ...]
