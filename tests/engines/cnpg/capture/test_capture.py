@@ -151,12 +151,18 @@ def test_a_volume_that_is_not_mounted_fails_the_capture(api: LocalKubernetes, cr
         captured(api)
 
 
-def test_a_directory_that_is_no_data_directory_fails_the_capture(
+def test_a_half_deleted_directory_is_captured_and_an_empty_one_is_not(
     api: LocalKubernetes, crashed: Server
 ) -> None:
     (crashed.data / "PG_VERSION").unlink()
+    shutil.rmtree(crashed.data / "global")
 
-    with pytest.raises(RunFailed, match="there is no PG_VERSION"):
+    _, proof, warnings = captured(api)
+
+    assert (proof.catalog["major"], proof.catalog["end"], warnings) == ("", None, ["capture.doubt"])
+    shutil.rmtree(crashed.data)
+    crashed.data.mkdir()
+    with pytest.raises(RunFailed, match="there are no files"):
         captured(api)
 
 

@@ -8,12 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.domain.reading import Absent, Known, Unread
+from hasteward.domain.reading import Absent, Known, Unread, why_not
 from hasteward.ports.kubernetes import PodRef
 from hasteward_cnpg.collect.files import DataLocation, read_checksum, read_files, read_tally
-from hasteward_cnpg.evidence import UNREADABLE, Fork, Lsn, Position
+from hasteward_cnpg.evidence import UNREADABLE, Fork, Illegible, Lsn, Position
+from hasteward_cnpg.evidence.directory import Inaccessible, Leftovers
 from hasteward_cnpg.facts.files import (
     Presence,
+    ReadRefused,
     WalStart,
     parse_control,
     parse_end,
@@ -24,7 +26,7 @@ from hasteward_cnpg.facts.files import (
     segments_with,
 )
 
-from tests.engines.cnpg.support.cnpg_kit import LocalKubernetes, Server, context_for, run
+from tests.engines.cnpg.support.cnpg_kit import AS_USER, LocalKubernetes, Server, context_for, run
 
 SEGMENT = 16 * 1024 * 1024
 OWN = DataLocation(PodRef("db", "pg-1", "postgres"), "")
@@ -200,7 +202,7 @@ def test_the_wal_of_a_copy_matches_and_another_servers_does_not(
 
 
 @pytest.mark.servers
-def test_what_cannot_be_read_is_unread_and_what_is_empty_is_absent(
+def test_listed_files_are_illegible_unless_they_are_known_to_hold_no_data(
     crashed: tuple[LocalKubernetes, str, str],
 ) -> None:
     api, _, _ = crashed
@@ -211,13 +213,33 @@ def test_what_cannot_be_read_is_unread_and_what_is_empty_is_absent(
     for entry in list(data.iterdir()):
         shutil.rmtree(entry) if entry.is_dir() else entry.unlink()
     empty = read_files(context, OWN)
-    (data / "something").touch()
-    strange = read_files(context, OWN)
-    (data / "something").unlink()
+    found = {}
+    for name in ("pg_hba.conf", "pg_ident.conf", "postgresql.auto.conf", "@@something"):
+        (data / name).touch()
+        found[name] = read_files(context, OWN)
 
-    assert isinstance(no_log, Unread)
+    assert isinstance(no_log, Illegible)
     assert isinstance(empty, Absent)
-    assert isinstance(strange, Unread)
+    assert found["pg_ident.conf"] == empty, "the instance manager writes these two back"
+    assert found["postgresql.auto.conf"] == Leftovers(why_not(found["postgresql.auto.conf"]), inside=True)
+    assert isinstance(found["@@something"], Illegible)
+
+
+@pytest.mark.servers
+@pytest.mark.parametrize("path", ["global/pg_control", "global", "pg_wal", f"pg_wal/{1:08X}{1:016X}", "."])
+def test_a_file_that_may_not_be_read_is_neither_gone_nor_the_end_of_the_wal(
+    crashed: tuple[LocalKubernetes, str, str], path: str
+) -> None:
+    api, _, _ = crashed
+    locked = api.servers["pg-1"].data / path
+    locked.chmod(0)
+    api.rewrites.append(lambda _pod, argv: [*AS_USER, *argv])  # root reads everything
+
+    found = read_files(context_for(api), OWN)
+
+    locked.chmod(0o700)
+    assert isinstance(found, Inaccessible), found
+    assert str(locked) in found.errors[0]
 
 
 @pytest.mark.servers
@@ -282,6 +304,12 @@ def test_a_record_that_was_cut_off_at_a_page_is_not_valid_wal() -> None:
 def test_an_unknown_message_gives_no_end_of_wal(words: str) -> None:
     with pytest.raises(ValueError, match="the end of its WAL was not found"):
         parse_end(START, words, SEGMENT)
+
+
+@pytest.mark.parametrize("cause", ["Permission denied", "Input/output error"])
+def test_a_segment_that_cannot_be_opened_is_not_the_end_of_wal(cause: str) -> None:
+    with pytest.raises(ReadRefused):
+        parse_end(START, f'could not open file "000000010000000000000003": {cause}', SEGMENT)
 
 
 def test_truncated_output_is_rejected() -> None:

@@ -37,6 +37,7 @@ from hasteward_cnpg.evidence import (
     Trouble,
     failed,
 )
+from hasteward_cnpg.evidence.directory import Inaccessible, Leftovers
 from hasteward_cnpg.facts.capacity import counted, rounded_size
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.psql_errors import server_message
@@ -87,6 +88,8 @@ def assess(
         health_notes = (*health_notes, f"its log: {member.last_error}")
     needed = remedy(member, health, standing, cluster, primary_server, patience=patience)
     has_files = standing is not Standing.NOTHING and not is_lost(member.claim)
+    has_own_settings = isinstance(member.position, Leftovers) and member.position.inside
+    is_fenced_as_diverged = cluster is not None and member.name in cluster.diverged
     return Assessment(
         member=member.name,
         role=_role(member),
@@ -98,11 +101,11 @@ def assess(
         remediation=needed.remediation,
         reason=needed.reason,
         branch=decision.branches.get(member.name),
-        blank=isinstance(member.position, Absent),
+        blank=isinstance(member.position, Absent) and not has_own_settings,
         behind=better_candidate(evidence, decision, member),
         # A member that the operator has fenced as diverged gets new PVCs, so its files are saved first.
         # Even WAL without a commit can hold a prepared transaction.
-        capture=cluster is not None and member.name in cluster.diverged and has_files,
+        capture=(is_fenced_as_diverged and has_files) or has_own_settings,
     )
 
 
@@ -143,6 +146,8 @@ def _is_running_but_unreadable(member: MemberEvidence, patience: float) -> bool:
     `patience` seconds to start.
     """
     if not failed(member.position) or not isinstance(member.pod, Known):
+        return False
+    if isinstance(member.position, Inaccessible):  # no server uses these files
         return False
     pod = member.pod.value
     starting = pod.fresh and not member.troubles and (pod.unready is None or pod.unready <= patience)
