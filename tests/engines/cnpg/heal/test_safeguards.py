@@ -28,6 +28,7 @@ from hasteward_cnpg.collect import files as reading
 from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import ClaimState, Evidence, Trouble
 from hasteward_cnpg.facts import shell
+from hasteward_cnpg.facts.files import Presence, parse_inspection
 from hasteward_cnpg.facts.logs import troubles
 from hasteward_cnpg.facts.scratch import Captured, settings
 from hasteward_cnpg.plan.acts import StepKind
@@ -278,7 +279,8 @@ def test_a_clone_has_no_connection_settings_that_override_the_operators() -> Non
 def test_data_is_created_for_its_owner_only_and_lost_and_found_is_ignored() -> None:
     for script in (shell.CLONE, shell.REWIND, shell.ADOPT):
         assert "umask 077" in script
-    assert '"$l" = lost+found' in reading.LOOK
+    listing = parse_inspection("@@presence\nlisted\n@@inside\n./lost+found\n@@beside\n./lost+found\n@@end\n")
+    assert (listing.presence, listing.beside) == (Presence.EMPTY, ())
 
 
 def test_a_member_that_holds_nothing_is_given_a_clone_and_not_left_to_loop() -> None:

@@ -48,7 +48,9 @@ class Site:
         lab = self.lab
         lab.wait_ready(timeout=SETTLES_WITHIN)
         mark = f"row-{len(self.acknowledged)}"
-        lab.psql(lab.primary, f"CREATE TABLE IF NOT EXISTS marks (m text); INSERT INTO marks VALUES ('{mark}')")  # noqa: S608  ours
+        lab.psql(
+            lab.primary, f"CREATE TABLE IF NOT EXISTS marks (m text); INSERT INTO marks VALUES ('{mark}')"
+        )  # noqa: S608  ours
         self.acknowledged.add(mark)
         lab.wait(lambda: all(mark in (marks or ()) for marks in _held(lab).values()), SETTLES_WITHIN)
         done = lab.exec(member, ["sh", "-c", f"cd {DATA_DIRECTORY} && {DAMAGE[state]}"])
