@@ -21,7 +21,3 @@ rules:
   - apiGroups: [barmancloud.cnpg.io]
     resources: [objectstores]
     verbs: [get]
-  # The plan says whether the scratch Cluster fits.
-  - apiGroups: [""]
-    resources: [resourcequotas]
-    verbs: [list]

@@ -15,6 +15,10 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, create, delete]
+  # Triage names the quota that keeps a member from being created.
+  - apiGroups: [""]
+    resources: [resourcequotas]
+    verbs: [list]
   - apiGroups: [postgresql.cnpg.io]
     resources: [clusters]
     verbs: [get, list, patch]

@@ -9,6 +9,10 @@ rules:
   - apiGroups: [""]
     resources: [pods, persistentvolumeclaims]
     verbs: [list]
+  # Triage names the quota that keeps a member from being created.
+  - apiGroups: [""]
+    resources: [resourcequotas]
+    verbs: [list]
   - apiGroups: [postgresql.cnpg.io]
     resources: [clusters]
     verbs: [get, list]

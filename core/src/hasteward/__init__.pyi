@@ -169,6 +169,14 @@ from .kit.repair.steps import Memo as Memo
 from .domain.repair import Entry as Entry
 from .domain.repair import ActState as ActState
 
+# Members that do not start
+from .kit.kubernetes.workload import read_workload as read_workload
+from .domain.holdups import Workload as Workload
+from .domain.holdups import Holdup as Holdup
+from .domain.holdups import HoldupKind as HoldupKind
+from .domain.holdups import with_findings as with_findings
+from .domain.holdups import with_changes as with_changes
+
 # Helper pods
 from .kit.kubernetes.helper_pods import helper_pod as helper_pod
 from .kit.kubernetes.helper_pods import helper_pods as helper_pods
@@ -178,7 +186,7 @@ from .kit.kubernetes.helper_pods import SecretMount as SecretMount
 from .kit.kubernetes.helper_pods import Scratch as Scratch
 from .kit.kubernetes.admission import Provisions as Provisions
 from .kit.kubernetes.quota import small_quotas as small_quotas
-from .kit.kubernetes.quota import SmallQuota as SmallQuota
+from .domain.quota import SmallQuota as SmallQuota
 from .kit.kubernetes.helper_pods import manifest as manifest
 from .kit.kubernetes.helper_pods import start_helper as start_helper
 from .kit.kubernetes.helper_pods import end_helper as end_helper

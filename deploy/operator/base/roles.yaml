@@ -39,6 +39,10 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list]
+  # Triage names the quota that keeps a member from being created.
+  - apiGroups: [""]
+    resources: [resourcequotas]
+    verbs: [list]
   # An exec over WebSocket is authorized twice: as get, and as create.
   - apiGroups: [""]
     resources: [pods/exec]

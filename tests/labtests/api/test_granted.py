@@ -130,9 +130,9 @@ def test_the_three_roles_are_what_is_used_and_no_more(
         ("volumeSnapshot", "completed"),
     ]
     story.lab.client.call("PATCH", cluster, {"spec": {"backup": None}})
-    # Triage reads the pod's log to find why a server is down.
+    # Triage reads the pod's log and the quotas to find why a server is down.
     story.lab.stop("pg-3")
-    for role in ("backup", "repair"):
+    for role in ("view", "backup", "repair"):
         story.asks_for(role, "triage", *here, code=20)
     # Exporting a capture converts it to a dump, in a pod that the repair role may create.
     captured = [sys.executable, str(CAPTURE), str(story.lab.kubeconfig), "3"]

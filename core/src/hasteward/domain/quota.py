@@ -1,9 +1,11 @@
-"""Calculate a pod's use of a ResourceQuota, and parse the API server's "exceeded quota" errors."""
+"""Calculate what new objects use of a ResourceQuota, and parse the API server's "exceeded quota" errors."""
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Iterable, Mapping
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
@@ -96,3 +98,98 @@ def _parse_amounts(text: str) -> dict[str, Decimal]:
         key, _, quantity = pair.partition("=")
         amounts[key] = parse_quantity(quantity)
     return amounts
+
+
+@dataclass(frozen=True, slots=True)
+class SmallQuota:
+    """A ResourceQuota that has no room for new objects.
+
+    `text` gives the figures, and `command` raises the limits far enough. `is_temporary` means that there will
+    be room once the pods of Jobs and the deleted pods have ended.
+    """
+
+    text: str
+    command: str
+    is_temporary: bool
+
+
+def quotas_without_room(
+    quotas: Iterable[Mapping[str, Any]],
+    *,
+    pod: Mapping[str, Any] | None,
+    claims: Sequence[Mapping[str, Any]],
+    counts: Mapping[str, int],
+    ending: Sequence[Mapping[str, Any]] = (),
+) -> list[SmallQuota]:
+    """Return the quotas that have no room for a pod and PVCs with these specs, and for other objects.
+
+    `counts` has the number of the other objects by resource. `ending` are the specs of the pods that will
+    free their share by themselves.
+    """
+    demand = _demand(claims, counts)
+    too_small = []
+    for quota in quotas:
+        shortages = _shortages(quota, pod, demand)
+        if not shortages:
+            continue
+        name = quota["metadata"]["name"]
+        namespace = quota["metadata"]["namespace"]
+        figures = "; ".join(map(_describe, shortages))
+        limits = {shortage.key: _quantity(shortage.used + shortage.requested) for shortage in shortages}
+        patch = json.dumps({"spec": {"hard": limits}}, separators=(",", ":"))
+        too_small.append(
+            SmallQuota(
+                text=f"ResourceQuota {name} is too small ({figures})",
+                command=f"kubectl patch resourcequota {name} -n {namespace} --type merge -p '{patch}'",
+                is_temporary=all(shortage.ends_without(ending) for shortage in shortages),
+            )
+        )
+    return too_small
+
+
+def _demand(claims: Sequence[Mapping[str, Any]], counts: Mapping[str, int]) -> dict[str, Decimal]:
+    """Return how much of each quota key the PVCs and the other counted objects use."""
+    demand: dict[str, Decimal] = defaultdict(Decimal)
+    for resource, count in {**counts, "persistentvolumeclaims": len(claims)}.items():
+        demand[resource] = demand[f"count/{resource}"] = Decimal(count)
+    for claim in claims:
+        size = parse_quantity(claim["resources"]["requests"]["storage"])
+        demand["requests.storage"] += size
+        if storage_class := claim.get("storageClassName"):
+            demand[f"{storage_class}.storageclass.storage.k8s.io/requests.storage"] += size
+            demand[f"{storage_class}.storageclass.storage.k8s.io/persistentvolumeclaims"] += 1
+    return demand
+
+
+def _shortages(
+    quota: Mapping[str, Any], pod: Mapping[str, Any] | None, demand: Mapping[str, Decimal]
+) -> list[Shortage]:
+    """Return the keys of a quota that the pod and the other objects (`demand`) would exceed together.
+
+    A quota with a scope that may leave the pod out is ignored.
+    """
+    spec = quota.get("spec") or {}
+    if spec.get("scopeSelector") or set(spec.get("scopes") or ()) - {"NotTerminating"}:
+        return []
+    used = (quota.get("status") or {}).get("used") or {}
+    shortages = []
+    for key, limit in sorted((spec.get("hard") or {}).items()):
+        requested = demand.get(key, Decimal()) + (pod_usage(pod, key) if pod else 0)
+        in_use = parse_quantity(used.get(key, 0))
+        if requested and in_use + requested > parse_quantity(limit):
+            shortages.append(Shortage(key, requested, in_use, parse_quantity(limit)))
+    return shortages
+
+
+def _describe(shortage: Shortage) -> str:
+    requested, used, limited = map(_quantity, (shortage.requested, shortage.used, shortage.limited))
+    return f"{shortage.key}: {requested} needed, {used} of {limited} used"
+
+
+def _quantity(value: Decimal) -> str:
+    """Format a number as a Kubernetes quantity, with a unit if that is exact: ``2Gi``, ``1.5``."""
+    for unit in ("Ti", "Gi", "Mi", "G", "M"):
+        factor = parse_quantity(f"1{unit}")
+        if value and not value % factor:
+            return f"{int(value / factor)}{unit}"
+    return f"{value.normalize():f}"

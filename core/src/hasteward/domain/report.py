@@ -115,6 +115,10 @@ class Assessment:
     names another member that is known to have all of this member's data and more; promoting this member is
     then never suggested. `capture` asks for the member's files to be saved as part of the escrow, even if it
     has no commits of its own.
+
+    `changing` says how the member is being made or replaced, as in scaling or a rollout, if that is all that
+    keeps it from being healthy. It then raises no alert. A member that the cluster's specification asks for
+    and that does not exist is assessed too: it is down, and no repair treats it.
     """
 
     member: str
@@ -130,6 +134,7 @@ class Assessment:
     blank: bool = False
     behind: str = ""
     capture: bool = False
+    changing: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -171,7 +171,7 @@ def _is_consequence(fact: Fact, candidates: Sequence[tuple[Fact, Reason]]) -> bo
 def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:  # noqa: C901  a case for each fact
     """Yield the reasons for attention that follow from one fact, if any."""
     match fact:
-        case Triaged() if fact.state not in {"healthy", "untriaged"}:
+        case Triaged() if fact.state not in {"healthy", "changing", "untriaged"}:
             yield _health_reason(fact, now)
         case Promised():
             yield from _promise_reasons(fact, now)

@@ -86,7 +86,7 @@ FAMILIES = (
     Family("triage_total_instances", "The number of members.", _CLUSTER),
     Family(
         "triage_result",
-        "1 for the last result: healthy, unhealthy, split-brain or unknown. The others are absent.",
+        "1 for the last result: healthy, changing, unhealthy, split-brain or unknown. The others are absent.",
         (*_CLUSTER, "result"),
     ),
     Family("repair_total", "Repairs that have ended.", (*_CLUSTER, "status"), _COUNTER),

@@ -60,6 +60,8 @@ _BASE_RIGHTS = (
     Right("list", "", "persistentvolumeclaims"),
     # logs of servers that are down
     Right("get", "", "pods", "log"),
+    # to name a quota that keeps a member from being created
+    Right("list", "", "resourcequotas", always=False),
     # an exec over WebSocket needs both
     Right("get", "", "pods", "exec"),
     Right("create", "", "pods", "exec"),
@@ -99,7 +101,6 @@ _RECOVER_RIGHTS = (
     ),
     Right("list", "postgresql.cnpg.io", "backups", always=False),
     Right("get", "barmancloud.cnpg.io", "objectstores", always=False),
-    Right("list", "", "resourcequotas", always=False),
 )
 #: a repair changes annotations of the Cluster, the member's pod, and runs a helper pod on its volumes
 _REPAIR_RIGHTS = (

@@ -86,7 +86,10 @@ def test_a_failed_job_of_an_older_operator_is_reported_too() -> None:
 
     (finding,) = world.triage(ENGINE).diagnoses
 
-    assert finding.remedy == "kubectl logs pg-3-join-x -n db -c join --tail=200"
+    assert finding.remedy.splitlines() == [
+        "kubectl logs pg-3-join-x -n db -c join --tail=200",
+        "kubectl delete job pg-3-join -n db",
+    ]
 
 
 def test_a_long_clone_does_not_use_up_the_servers_time_to_start() -> None:

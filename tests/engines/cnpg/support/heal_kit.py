@@ -94,6 +94,8 @@ class Truth:
     crashing: set[str] = field(default_factory=set)
     #: hung servers: fencing does not stop them, recreating the pod does
     hanging: set[str] = field(default_factory=set)
+    #: servers that answer, in pods whose readiness probe has not passed yet
+    unready: set[str] = field(default_factory=set)
     #: members that also crash or hang in a new pod
     stubborn: set[str] = field(default_factory=set)
     #: extra pod status fields while its server crashes or hangs
@@ -222,7 +224,7 @@ class Truth:
             return {"phase": "Running", "podIP": "10.0.0.99"}
         looping = name in self.crashing or "pgdata" not in self.volumes[name]
         state: Json = {"waiting": {"reason": "CrashLoopBackOff"}} if looping else {"running": {}}
-        ready = self.serves(api, name)
+        ready = self.serves(api, name) and name not in self.unready
         row = {"name": "postgres", "ready": ready, "restartCount": 4 if looping else 0, "state": state}
         more = self.more_status.get(name, {}) if name in self.crashing | self.hanging else {}
         return {"phase": "Running", "podIP": f"10.0.0.{name[-1]}", "containerStatuses": [row], **more}

@@ -77,6 +77,7 @@ LATER = {
     *(Right("clinic.hasteward.prplanit.com", "standalonedatabases", verb) for verb in ("get", "patch")),
     # to find out why a server does not run
     Right("", "pods/log", "get"),
+    Right("", "resourcequotas", "list"),
     # to increase the count of an Event
     *(Right("", "events", verb) for verb in ("get", "patch")),
     # to find out why the pod of a Job does not start

@@ -30,6 +30,7 @@ from hasteward_cnpg.collect.files import DataLocation, read_files
 from hasteward_cnpg.collect.logs import log_lines
 from hasteward_cnpg.collect.seeding import with_seeding
 from hasteward_cnpg.collect.server import read_server, server_query
+from hasteward_cnpg.collect.vacancies import with_vacancies
 from hasteward_cnpg.evidence import (
     ClaimState,
     ClusterFacts,
@@ -79,6 +80,7 @@ def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
         primaries_now = _primaries(current_facts)
         if primaries_now is None or primaries_now == _primaries(evidence.cluster):
             break
+    evidence = with_vacancies(short(context), cluster, snapshot.body, evidence)
     # Finally, note which volumes cannot be enlarged.
     return with_fixed_volumes(short(context), cluster, evidence)
 

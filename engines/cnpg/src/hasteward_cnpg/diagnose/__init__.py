@@ -39,6 +39,7 @@ from hasteward_cnpg.diagnose.member import (
     source_lost,
 )
 from hasteward_cnpg.diagnose.space import forced_relief
+from hasteward_cnpg.diagnose.vacancies import with_vacancies
 from hasteward_cnpg.evidence import (
     BY_HELPER,
     ClusterFacts,
@@ -70,7 +71,7 @@ def report(
     (list of ``kind, member, text``) and ``standbys``, ``slots``, ``databases`` as the primary lists them.
     """
     analysis = analyse(evidence, lag_bytes=lag_bytes, patience=patience)
-    return TriageReport(
+    existing_members = TriageReport(
         cluster=cluster,
         authority=analysis.authority,
         authority_reason=analysis.reason,
@@ -88,6 +89,7 @@ def report(
         illegible=analysis.illegible,
         forced_relief=forced_relief(cluster, evidence, analysis),
     )
+    return with_vacancies(existing_members, evidence, analysis)
 
 
 def _describe_maintenance(evidence: Evidence) -> str:

@@ -8,6 +8,7 @@ from enum import StrEnum
 from hasteward import Absent, Known, Reading, Unread
 from hasteward_cnpg.evidence.lsn import Lsn as Lsn
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
+from hasteward_cnpg.evidence.vacancies import UnfinishedJob, Vacancy
 from hasteward_cnpg.evidence.volumes import FailedWrite, VolumeFacts
 from hasteward_cnpg.evidence.wal import Archiver, WalFacts
 from hasteward_cnpg.resources import SLOT_PREFIX
@@ -444,6 +445,9 @@ class Evidence:
     members: tuple[MemberEvidence, ...]
     #: the names of the PVCs that were detached from the cluster on purpose
     detached: tuple[str, ...] = ()
+    #: what members wait for that are not ready, or that the spec asks for and `members` lacks
+    vacancies: tuple[Vacancy, ...] = ()
+    unfinished_job: UnfinishedJob | None = None
 
     def member(self, name: str) -> MemberEvidence | None:
         """Return the member called `name`, or None."""

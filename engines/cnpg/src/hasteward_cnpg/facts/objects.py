@@ -12,6 +12,7 @@ from typing import Any
 from hasteward import ClusterRef, Helper, Mount, Provisions
 from hasteward_cnpg.evidence import ClaimState, ClusterFacts, ContainerState, FailedJoin, PodFacts
 from hasteward_cnpg.facts.ages import age_of
+from hasteward_cnpg.facts.names import claim_of
 from hasteward_cnpg.facts.redaction import without_secrets
 from hasteward_cnpg.resources import (
     BOOTSTRAP_CONTAINER,
@@ -120,10 +121,32 @@ def _declared_sizes(spec: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
 
     The size is "" if it is given only in a PVC template.
     """
-    volumes = {field: spec.get(field) for field in ("storage", "walStorage") if spec.get(field)}
-    for tablespace in spec.get("tablespaces") or ():
-        volumes[f"tablespaces {mapping(tablespace).get('name')}"] = mapping(tablespace).get("storage")
-    return tuple((field, str(mapping(volume).get("size") or "")) for field, volume in volumes.items())
+    return tuple((field, str(volume.get("size") or "")) for field, volume in _declared_volumes(spec).items())
+
+
+def declared_claims(
+    spec: Mapping[str, Any], member: str, *, default_class: str | None = None
+) -> dict[str, dict[str, Any]]:
+    """Return the storage class and size of each PVC that a Cluster's `spec` gives a member, by PVC name."""
+    claims = {}
+    for volume_field, volume in _declared_volumes(spec).items():
+        template = mapping(volume.get("pvcTemplate"))
+        requests = mapping(mapping(template.get("resources")).get("requests"))
+        claims[claim_of(member, volume_field)] = {
+            "storageClassName": volume.get("storageClass")
+            or template.get("storageClassName")
+            or default_class,
+            "resources": {"requests": {"storage": volume.get("size") or requests.get("storage", 0)}},
+        }
+    return claims
+
+
+def _declared_volumes(spec: Mapping[str, Any]) -> dict[str, Mapping[str, Any]]:
+    """Return the volumes of a Cluster's spec by field: ``storage``, ``walStorage``, ``tablespaces NAME``."""
+    volumes = {field: mapping(spec.get(field)) for field in ("storage", "walStorage") if spec.get(field)}
+    for tablespace in map(mapping, spec.get("tablespaces") or ()):
+        volumes[f"tablespaces {tablespace.get('name')}"] = mapping(tablespace.get("storage"))
+    return volumes
 
 
 def replica_source(body: Mapping[str, Any]) -> str | None:

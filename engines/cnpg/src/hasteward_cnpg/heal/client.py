@@ -20,10 +20,12 @@ from hasteward import (
     is_helper,
     short,
 )
-from hasteward_cnpg.collect import read_cluster
+from hasteward_cnpg.collect import cluster_body, read_cluster
 from hasteward_cnpg.collect.clusters import data_claims, member_pods
 from hasteward_cnpg.collect.server import read_server
+from hasteward_cnpg.collect.vacancies import read_unfinished_job
 from hasteward_cnpg.evidence import ClusterFacts, ContainerState, ServerFacts
+from hasteward_cnpg.evidence.vacancies import UnfinishedJob
 from hasteward_cnpg.facts.objects import failed_join, is_bootstrapping, mapping, name_of, parse_pod, uid_of
 from hasteward_cnpg.facts.server import why_not_following
 from hasteward_cnpg.resources import (
@@ -310,6 +312,15 @@ class ClusterClient:
         if failure := failed_join(member, [body]):
             return f"its clone has failed ({failure.ended}), and the operator tries again"
         return "the operator is cloning it" if is_bootstrapping(body) else ""
+
+    def awaited_job(self, context: EngineContext, member: str) -> UnfinishedJob | None:
+        """Return the Job for whose sake the operator creates no pod for `member`; None if none is known."""
+        try:
+            if self.pod(context, member) is not None:
+                return None
+            return read_unfinished_job(short(context), self.cluster, cluster_body(context, self.cluster))
+        except HastewardError:
+            return None
 
     def is_pod_held_up(self, context: EngineContext, member: str) -> bool:
         """Return whether `member` has no pod while another member's pod is not ready; False if unknown.

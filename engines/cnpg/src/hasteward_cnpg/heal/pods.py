@@ -134,8 +134,9 @@ class Rejoin(BaseStep):
         """Wait until the repaired member streams. Return the reason if the wait is postponed, otherwise None.
 
         The wait is postponed to the end of the run if another member is down, because the operator creates a
-        pod only if all others are ready. A timeout, or a sign that the member will never stream, ends the
-        wait with just a warning, because the final triage reports the state.
+        pod only if all others are ready, or if a Job of the operator is stuck. A timeout, or a sign that the
+        member will never stream, ends the wait with just a warning, because the final triage reports the
+        state.
         """
         del memo
         started = last_report = context.clock.monotonic()
@@ -144,6 +145,10 @@ class Rejoin(BaseStep):
             if not why or self._was_scaled_away(context, act):
                 return None
             waited = context.clock.monotonic() - started
+            job = self.client.awaited_job(context, act.member) if waited > PATIENCE_SECONDS else None
+            if job is not None and job.holdup is not None:
+                return f"{act.member} gets no pod: {job.text}"
+            why = why if job is None else job.text
             if context.clock.monotonic() - last_report > _REPORT_SECONDS:
                 last_report = context.clock.monotonic()
                 text = f"{act.member} does not stream after {waited:.0f} s: {why}"

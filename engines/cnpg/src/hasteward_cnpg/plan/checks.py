@@ -97,3 +97,13 @@ class BasePlanner:
                 " remove the fence first",
                 f"{save_commands}to lift it: {commands.unfence(self._cluster, self._facts, member)}",
             )
+
+    def job_notes(self) -> tuple[str, ...]:
+        """Return notes if a pod that the plan deletes will not come back while the operator awaits a Job."""
+        job = self._evidence.unfinished_job
+        if job is None:
+            return ()
+        note = f"{job.text}, so a member whose pod this plan deletes stays down until then"
+        if job.holdup is None:
+            return (note,)
+        return (note, *(f"better first: {command}" for command in job.remedy.splitlines()))

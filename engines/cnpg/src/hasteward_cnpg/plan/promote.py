@@ -54,7 +54,7 @@ def promotion_plan(
         member.name for member in evidence.members if member.name != target.member
     )
     treatment = Treatment(target, planner.acts(), planner.preconditions())
-    return RepairPlan((treatment,), notes=(note,), gives_up=losses_to_confirm)
+    return RepairPlan((treatment,), notes=(note, *planner.job_notes()), gives_up=losses_to_confirm)
 
 
 class _PromotionPlanner(BasePlanner):

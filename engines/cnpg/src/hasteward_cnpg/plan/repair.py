@@ -63,7 +63,7 @@ def repair_plan(
     names = [target.member for target in targets]
     return RepairPlan(
         treatments,
-        notes=(*_pause_notes(treatments), *planner.fence_notes(names)),
+        notes=(*_pause_notes(treatments), *planner.fence_notes(names), *planner.job_notes()),
         gives_up=(*planner.lifted_fences(names), *planner.lost_quorum(names)),
     )
 
@@ -81,7 +81,7 @@ def stop_plan(
         return RepairPlan(())
     planner = _RepairPlanner(cluster, evidence, inputs, analyse(evidence))
     treatments = tuple(planner.stop(member) for member in unresponsive)
-    return RepairPlan(treatments, notes=_pause_notes(treatments))
+    return RepairPlan(treatments, notes=(*_pause_notes(treatments), *planner.job_notes()))
 
 
 def _pause_notes(treatments: tuple[Treatment, ...]) -> tuple[str, ...]:
@@ -229,6 +229,9 @@ class _RepairPlanner(BasePlanner):
         if not inputs.pod and not self._inputs.all_others_active(name):
             # the operator creates it once the others are ready, perhaps as a result of this plan
             return (self._rejoin_step(name),)
+        job = self._evidence.unfinished_job
+        if not inputs.pod and job is not None:
+            raise self._refuse("no_pod", f"{name} has no pod to restart: {job.text}", job.remedy)
         if not inputs.pod:
             raise self._refuse(
                 "no_pod",

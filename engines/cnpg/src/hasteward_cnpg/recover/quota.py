@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hasteward import ClusterRef, EngineContext, HastewardError, Json, KeptKind, Untried, small_quotas
-from hasteward_cnpg.facts.objects import mapping
+from hasteward_cnpg.facts.objects import declared_claims, mapping
 from hasteward_cnpg.facts.recovery_job import SIDECAR
 from hasteward_cnpg.facts.scratch_cluster import newest_operator_version
 from hasteward_cnpg.recover.servers import scratch_clusters
@@ -26,7 +26,7 @@ def check_quotas(
             context,
             cluster.namespace,
             pod=_expected_pod(spec, members),
-            claims=_expected_claims(spec),
+            claims=list(declared_claims(spec, cluster.name).values()),
             counts=_expected_object_counts(members),
         )
     except HastewardError as error:
@@ -56,22 +56,6 @@ def _expected_pod(spec: Json, members: Sequence[Json]) -> Json:
     resources = {container["name"]: container.get("resources") for container in containers}
     server = spec.get("resources") or resources.get(CONTAINER)
     return {"containers": [{"resources": server}, {"resources": resources.get(SIDECAR)}]}
-
-
-def _expected_claims(spec: Json) -> list[Json]:
-    """Return the storage class and size of each PVC that the operator creates for a Cluster with this
-    spec.
-    """
-    volumes = [spec[key] for key in ("storage", "walStorage") if key in spec]
-    volumes += [tablespace["storage"] for tablespace in spec["tablespaces"]]
-    claims = []
-    for volume in volumes:
-        template = mapping(volume.get("pvcTemplate"))
-        requests = mapping(mapping(template.get("resources")).get("requests"))
-        size = volume.get("size") or requests.get("storage", 0)
-        storage_class = volume.get("storageClass") or template.get("storageClassName")
-        claims.append({"storageClassName": storage_class, "resources": {"requests": {"storage": size}}})
-    return claims
 
 
 def _expected_object_counts(members: Sequence[Json]) -> dict[str, int]:

@@ -45,7 +45,9 @@ if TYPE_CHECKING:
     from hasteward_commands.status.machine import LocalMachine
 
 #: the states in which a cluster is checked for an interrupted repair, even if nothing is paused
-_SUSPECT_STATES = frozenset({TriageState.UNHEALTHY, TriageState.SPLIT_BRAIN, TriageState.UNKNOWN})
+_SUSPECT_STATES = frozenset(
+    {TriageState.CHANGING, TriageState.UNHEALTHY, TriageState.SPLIT_BRAIN, TriageState.UNKNOWN}
+)
 
 
 class _ListedCluster(NamedTuple):

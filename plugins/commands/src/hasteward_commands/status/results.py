@@ -15,9 +15,9 @@ from hasteward_commands.status.reasons import NoteData, ReasonData, UncoveredDat
 
 @dataclass(frozen=True, slots=True)
 class ClusterStatusData(Result):
-    """A cluster. `state` is healthy, unhealthy or split-brain; unknown if triage could not tell, unread if it
-    has failed, untriaged if the engine does not support it or the cluster is hibernated. `reason` is empty
-    for a healthy cluster.
+    """A cluster. `state` is healthy, unhealthy or split-brain; changing while members are only being made or
+    replaced, unknown if triage could not tell, unread if it has failed, untriaged if the engine does not
+    support it or the cluster is hibernated. `reason` is empty for a healthy cluster.
 
     `members` and `healthy` are numbers, null without a triage. `policy` is null if the cluster has none; for
     backups that a job or a crontab makes, it has the times and no name. `table` is the name that the

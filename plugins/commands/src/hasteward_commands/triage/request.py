@@ -34,7 +34,8 @@ class MemberData(Result):
     """A member: its `health`, the `evidence` for it, and what is `missing` to know more.
 
     `ordinal` is its number for ``-i``. `remediation` (none, restart, wait, rewind, reseed) is the least that
-    would make it healthy. `branch` is null if the member has no data of its own.
+    would make it healthy. `branch` is null if the member has no data of its own. `changing` says how it is
+    being made or replaced, as in scaling or a rollout; otherwise it is "".
     """
 
     member: str
@@ -47,6 +48,7 @@ class MemberData(Result):
     remediation: str
     reason: str
     branch: BranchData | None
+    changing: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,6 +153,7 @@ def triage_data(report: TriageReport) -> TriageData:
                 branch=None
                 if member.branch is None
                 else BranchData(member.branch.text, member.branch.commits),
+                changing=member.changing,
             )
             for member in report.assessments
         ),

@@ -15,6 +15,8 @@ class TriageState(StrEnum):
     """The state of a cluster."""
 
     HEALTHY = "healthy"
+    #: nothing is wrong but that members are being made or replaced, as in scaling or a rollout
+    CHANGING = "changing"
     UNHEALTHY = "unhealthy"
     SPLIT_BRAIN = "split-brain"
     #: triage could not determine the cluster's health
@@ -37,7 +39,12 @@ def state_and_reason(report: TriageData) -> tuple[TriageState, str]:
     reason = _main_reason(report, critical, unhealthy)
     if report.authority == Authority.DIVERGED:
         return TriageState.SPLIT_BRAIN, reason
-    has_seen_fault = critical or any(member.health != Health.UNDETERMINABLE for member in unhealthy)
+    unexplained = [member for member in unhealthy if not member.changing]
+    # The data of a member that is starting cannot be read, which leaves the authority open.
+    is_undisputed = report.authority in {Authority.PROVABLE, Authority.UNDETERMINABLE}
+    if unhealthy and is_undisputed and not (unexplained or critical or report.recovering):
+        return TriageState.CHANGING, "; ".join(dict.fromkeys(member.changing for member in unhealthy))
+    has_seen_fault = critical or any(member.health != Health.UNDETERMINABLE for member in unexplained)
     if report.authority == Authority.UNDETERMINABLE and not has_seen_fault:
         return TriageState.UNKNOWN, reason
     return TriageState.UNHEALTHY, reason

@@ -73,6 +73,7 @@ from hasteward_operator.task_commands import TaskCommands
 
 _TRIAGE_EVENTS = {
     TriageState.HEALTHY: "Healthy",
+    TriageState.CHANGING: "Changing",
     TriageState.UNHEALTHY: "Unhealthy",
     TriageState.SPLIT_BRAIN: "SplitBrain",
     TriageState.UNKNOWN: "Unknown",
@@ -360,9 +361,8 @@ class Announcer:
         is_first_and_healthy = not previous_state and state == TriageState.HEALTHY
         if state != previous_state and not is_first_and_healthy:
             message = f"{reason or 'every member is healthy'}   [{managed.request.command('triage')}]"
-            self._cluster_event(
-                managed, EventText(_TRIAGE_EVENTS[state], message, warning=state != TriageState.HEALTHY)
-            )
+            is_alert = state not in {TriageState.HEALTHY, TriageState.CHANGING}
+            self._cluster_event(managed, EventText(_TRIAGE_EVENTS[state], message, warning=is_alert))
         changes = {"last-triage": stamp(now.replace(microsecond=0)), "last-triage-result": str(state)}
         findings = {
             "last-triage-reason": reason or None,

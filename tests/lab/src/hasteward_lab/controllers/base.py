@@ -47,8 +47,12 @@ class Controller(ABC):
 
     def create_pod(self, owner: Object, pod: Object, component: str) -> bool:
         """Create a pod. If that is forbidden, as by a quota, record an Event on `owner` and return False."""
+        return self.create_for(owner, PODS, automount.mounted(self.store, pod), component)
+
+    def create_for(self, owner: Object, resource: Resource, item: Object, component: str) -> bool:
+        """Create an object. If that is forbidden, record an Event on `owner` and return False."""
         try:
-            self.store.create(PODS, automount.mounted(self.store, pod))
+            self.store.create(resource, item)
         except ApiError as error:
             if error.reason != "Forbidden":
                 raise

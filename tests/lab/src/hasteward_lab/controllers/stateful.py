@@ -8,7 +8,7 @@ import json
 from typing import Any
 
 from hasteward_lab.api import admission
-from hasteward_lab.api.resources import CLAIMS, PODS, STATEFUL_SETS
+from hasteward_lab.api.resources import CLAIMS, PODS, QUOTAS, STATEFUL_SETS
 from hasteward_lab.controllers.base import Controller, owned_by, reference
 from hasteward_lab.kubelet.status import is_ready
 
@@ -18,7 +18,8 @@ Object = dict[str, Any]
 class StatefulSets(Controller):
     """The statefulset controller."""
 
-    watches = (STATEFUL_SETS, PODS)
+    # The real controller retries a refused pod after a back-off; here a change of the quota stands for that.
+    watches = (STATEFUL_SETS, PODS, QUOTAS)
 
     def reconcile(self) -> None:
         """Reconcile every StatefulSet."""
@@ -140,7 +141,8 @@ class StatefulSets(Controller):
         for template in spec.get("volumeClaimTemplates") or []:
             volume_name = template["metadata"]["name"]
             claim = f"{volume_name}-{name}"
-            self._ensure_pvc(stateful_set, template, claim)
+            if not self._ensure_pvc(stateful_set, template, claim):
+                return
             volumes = [volume for volume in pod_spec.get("volumes", []) if volume["name"] != volume_name]
             pod_spec["volumes"] = [
                 *volumes,
@@ -158,11 +160,11 @@ class StatefulSets(Controller):
         pod_meta |= {"annotations": dict(annotations), "ownerReferences": reference(stateful_set)}
         self.create_pod(stateful_set, {"metadata": pod_meta, "spec": pod_spec}, "statefulset-controller")
 
-    def _ensure_pvc(self, stateful_set: Object, template: Object, name: str) -> None:
-        """Create a PVC from a volumeClaimTemplate, unless it exists."""
+    def _ensure_pvc(self, stateful_set: Object, template: Object, name: str) -> bool:
+        """Create a PVC from a volumeClaimTemplate, unless it exists. Return False if that is forbidden."""
         namespace = stateful_set["metadata"]["namespace"]
         if self.store.find(CLAIMS, namespace, name):
-            return
+            return True
         labels = {
             **(template["metadata"].get("labels") or {}),
             **(stateful_set["spec"].get("selector", {}).get("matchLabels") or {}),
@@ -172,7 +174,9 @@ class StatefulSets(Controller):
         if policy.get("whenDeleted") == "Delete":
             meta["ownerReferences"] = reference(stateful_set)
         claim = {"metadata": meta, "spec": copy.deepcopy(template["spec"])}
-        self.store.create(CLAIMS, admission.defaulted(CLAIMS, claim))
+        return self.create_for(
+            stateful_set, CLAIMS, admission.defaulted(CLAIMS, claim), "statefulset-controller"
+        )
 
     def _write_status(self, stateful_set: Object, pods: dict[int, Object], revision: str) -> None:
         """Write a StatefulSet's status. `revision` becomes the current revision once all pods have it."""

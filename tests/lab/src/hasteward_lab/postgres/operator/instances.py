@@ -216,8 +216,13 @@ class Instances:
         view = self._desk.write_status(view, change)
         self._desk.event(view.cluster, "CreatingInstance", f"Creating instance {name}")
         maker = self._maker(view.cluster)
-        self.make_claims(maker, name)
+        if self._level.bootstrap_in_pod:
+            self.make_claims(maker, name)
+            self.bootstrap(maker, name, "join")
+            return
+        # The Job comes first. If a quota then refuses a PVC, every later pass waits for that Job.
         self.bootstrap(maker, name, "join")
+        self.make_claims(maker, name)
 
     def recover(self, view: View) -> float:
         """Make the first instance of a Cluster from an archive."""

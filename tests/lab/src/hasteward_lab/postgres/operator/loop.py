@@ -76,6 +76,9 @@ class Loop:
         try:
             return await self._pass.run()
         except ApiError as error:
+            if error.reason == "Forbidden":
+                # A quota has refused a pod or a PVC. The real operator only logs that, and backs off.
+                return 5.0
             if error.code != CONFLICT:
                 traceback.print_exc()
             return 0.0

@@ -1,0 +1,49 @@
+"""Pods that do not start, PVCs and quotas, as the API server shows them in the namespace ``db``."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from hasteward import Json
+from hasteward.testing.clock import VirtualClock
+
+NOW = VirtualClock().now()
+
+
+def ago(seconds: float) -> str:
+    return (NOW - timedelta(seconds=seconds)).isoformat()
+
+
+def pending(name: str, age: float, status: Json, *, claim: str = "", labels: Json | None = None) -> Json:
+    """A pod that was created `age` seconds ago and mounts `claim`. It is Pending unless `status` differs."""
+    volumes: list[Json] = [{"name": "tmp", "emptyDir": {}}]
+    if claim:
+        volumes.append({"name": "data", "persistentVolumeClaim": {"claimName": claim}})
+    return {
+        "metadata": {"name": name, "namespace": "db", "creationTimestamp": ago(age), "labels": labels or {}},
+        "spec": {"containers": [], "volumes": volumes},
+        "status": {"phase": "Pending", **status},
+    }
+
+
+def unschedulable(message: str) -> Json:
+    condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
+    return {"conditions": [condition]}
+
+
+def waiting(reason: str, message: str, *, kind: str = "containerStatuses", name: str = "server") -> Json:
+    return {kind: [{"name": name, "state": {"waiting": {"reason": reason, "message": message}}}]}
+
+
+def claim(name: str, phase: str = "Bound") -> Json:
+    return {
+        "metadata": {"name": name, "namespace": "db"},
+        "spec": {"resources": {"requests": {"storage": "1Gi"}}},
+        "status": {"phase": phase},
+    }
+
+
+def quota(key: str, amount: object) -> Json:
+    """A ResourceQuota that is named like its one key, and is used up."""
+    hard = {key: str(amount)}
+    return {"metadata": {"name": key, "namespace": "db"}, "spec": {"hard": hard}, "status": {"used": hard}}
