@@ -7,6 +7,7 @@ were removed and may hold unique entries. The engine sees only the evidence, som
 from __future__ import annotations
 
 import random
+import re
 from dataclasses import dataclass, replace
 
 import pytest
@@ -14,19 +15,22 @@ import sweeps
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from hasteward.cli.render.hints import hint_lines
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Reversal
-from hasteward.domain.reading import Absent, Known, Unread
+from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.repair import RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Remediation
 from hasteward.pipelines.repair.decision import RepairDecision
 from hasteward.pipelines.repair.gates import decide
-from hasteward_vault.analyse import analyse, leads
+from hasteward_vault.analyse import analyse, leads, status_of
 from hasteward_vault.diagnose import report
 from hasteward_vault.evidence import (
     AutopilotPeer,
     Evidence,
+    Illegible,
     MemberEvidence,
+    NeedsHelper,
     Peer,
     PodFacts,
     Raft,
@@ -38,6 +42,9 @@ from hasteward_vault.evidence import (
 from hasteward_vault.plan import StepKind, repair_plan
 
 from tests.engines.vault.support.vault_kit import CLUSTER
+
+#: files that give no position, cannot be read, or were deleted under their server; a full volume
+HARMS = ("illegible", "unreadable", "deleted", "full")
 
 
 @dataclass(frozen=True)
@@ -60,6 +67,8 @@ class Node:
     term: int = 3
     #: the other servers that a removed server still lists as peers
     remembers: frozenset[str] = frozenset()
+    #: what else is wrong with a volume that has data: one of `HARMS`
+    harm: str = ""
 
 
 @dataclass(frozen=True)
@@ -71,6 +80,8 @@ class Truth:
     #: live, reachable peers outside the StatefulSet
     outside: tuple[str, ...]
     autopilot: bool
+    #: whether the StatefulSet has a volumeClaimTemplate
+    claims: bool = True
 
     @property
     def voters(self) -> list[str]:
@@ -129,7 +140,18 @@ def truth_of(number: int) -> Truth:
     )
     dead = ("bao-8",) if dice.below(3) == 1 else ()
     outside = ("elsewhere",) if dice.below(5) == 1 else ()
-    return Truth(nodes, dead, outside, autopilot=dice.below(5) != 1)
+    autopilot = dice.below(5) != 1
+    nodes = tuple(_harmed(node, dice.below(16)) for node in nodes)
+    return Truth(nodes, dead, outside, autopilot, claims=dice.below(10) != 1)
+
+
+def _harmed(node: Node, roll: int) -> Node:
+    if not node.data or not 0 < roll <= len(HARMS):
+        return node
+    harm = HARMS[roll - 1]
+    return replace(
+        node, harm=harm, sealed=node.sealed or harm == "illegible", alive=node.alive or harm == "deleted"
+    )
 
 
 # Draw bytes, which are uniform; with a large integer Hypothesis mostly varies the low digits.
@@ -139,7 +161,7 @@ truths = st.binary(min_size=24, max_size=24).map(lambda drawn: truth_of(int.from
 def status(truth: Truth, node: Node) -> Status:
     leader = truth.leader
     follows = leader.name if leader is not None and leader.side == node.side and node.voter else ""
-    deluded = node.deluded and (leader is None or leader.side != node.side) and node.voter
+    deluded = node.deluded and (leader is None or leader.side != node.side) and node.alive
     active = node.data and (node is leader or deluded)
     if active:
         follows = node.name
@@ -183,41 +205,57 @@ def raft(truth: Truth, node: Node) -> Raft:
     return Raft(peers, Known(watched, "a") if truth.autopilot else Unread("403"), Unread("403"))
 
 
-def evidence(truth: Truth) -> Evidence:
+def evidence(truth: Truth, *, deep: bool = True) -> Evidence:
+    """What a triage sees. A server that is not alive keeps crashing."""
     members = []
     for number, node in enumerate(truth.nodes):
+        restarts = 0 if node.alive else 4
         pod = PodFacts(
-            "Running", terminating=False, running=node.alive, reason="", restarts=0, address="", uid="u"
+            "Running",
+            terminating=False,
+            running=node.alive,
+            reason="",
+            restarts=restarts,
+            address="",
+            uid="u",
         )
         unread = Unread("no answer")
         member = MemberEvidence(
             node.name, number, Known(pod, "api"), unread, unread, Absent("it does not claim to lead")
         )
+        if node.readable and (node.alive or deep):
+            member = replace(member, volume=Known(Volume(100, 0 if node.harm == "full" else 90), "df"))
         if node.alive and node.readable:
             said = status(truth, node)
-            volume = Known(Volume(100, 90), "df")
-            member = replace(member, status=Known(said, "exec"), volume=volume)
+            deleted = ("vault.db",) if node.harm == "deleted" else ()
+            member = replace(member, status=Known(said, "exec"), deleted=deleted)
             if said.active:
                 member = replace(member, raft=Known(raft(truth, node), "exec"))
         members.append(member)
-    if not any(leads(member) for member in members):
-        members = [
-            _with_files(truth, node, member) for node, member in zip(truth.nodes, members, strict=True)
-        ]
-    facts = SetFacts("bao", len(truth.nodes), {}, "openbao", "/data", "data")
+    has_leader = any(leads(member) for member in members)
+    for place, (node, member) in enumerate(zip(truth.nodes, members, strict=True)):
+        said = status_of(member)
+        if not has_leader or said is None or said.sealed:
+            members[place] = replace(member, log=_files(truth, node, deep=deep))
+        if not has_leader and not node.alive:
+            claim = Known("pv", "api") if node.data else Absent("there is no claim")
+            members[place] = replace(members[place], claim=claim if node.readable else Unread("403"))
+    facts = SetFacts("bao", len(truth.nodes), {}, "openbao", "/data", "data" if truth.claims else "")
     return Evidence(facts, Known(len(members), "api"), tuple(members))
 
 
-def _with_files(truth: Truth, node: Node, member: MemberEvidence) -> MemberEvidence:
-    """Add the evidence that is only collected when there is no leader."""
-    if not node.alive:
-        claim = Known("pv", "api") if node.data else Absent("there is no claim")
-        return replace(member, claim=claim if node.readable else Unread("403"))
-    if not node.data or not node.readable:
-        return member
+def _files(truth: Truth, node: Node, *, deep: bool) -> Reading[RaftLog]:
+    if not node.alive and not deep:
+        return NeedsHelper("not deep")
+    if not node.readable or node.harm in {"unreadable", "deleted"}:
+        return Unread("failed")
+    if not node.data:
+        return Absent("no Raft data")
+    if node.harm == "illegible":
+        return Illegible("truncated")
     names = truth.voters if node.voter else sorted({node.name, *node.remembers})
     peers = tuple(Peer(name, f"{name}.x:8201", voter=True, leader=False) for name in names)
-    return replace(member, log=Known(RaftLog(peers, node.term, node.applied), "exec"))
+    return Known(RaftLog(peers, node.term, node.applied), "exec")
 
 
 def planned(shown: Evidence, request: RepairRequest) -> RepairPlan:
@@ -270,14 +308,19 @@ def check(truth: Truth, request: RepairRequest) -> RepairPlan:
         if StepKind.RESTART in kinds:
             assert name not in working, "who follows is not stopped"
         if StepKind.WIPE in kinds:
-            node = next(node for node in truth.nodes if node.name == name)
-            alone = node.data and not node.voter
-            assert not alone or kinds.index(StepKind.CAPTURE) < kinds.index(StepKind.WIPE), (
-                "captured before it is lost"
-            )
-            assert not alone or request.escrow
+            check_wipe(next(node for node in truth.nodes if node.name == name), request, kinds)
         assert len(voters & working) >= len(voters) // 2 + 1, "a majority is left after every step"
     return plan
+
+
+def check_wipe(node: Node, request: RepairRequest, kinds: list[str]) -> None:
+    """Data of its own, and files that give no position, are captured before they are lost."""
+    is_captured = StepKind.CAPTURE in kinds[: kinds.index(StepKind.WIPE)]
+    if (node.data and not node.voter) or node.harm == "illegible":
+        assert is_captured, "captured before it is lost"
+        assert request.escrow
+    assert not (is_captured and node.harm == "deleted"), "a capture would lack what the server holds"
+    assert request.instance is not None or node.harm not in {"illegible", "deleted"}, "a person decides"
 
 
 def check_survivor(truth: Truth, request: RepairRequest, treatment: Treatment) -> None:
@@ -294,10 +337,13 @@ def check_survivor(truth: Truth, request: RepairRequest, treatment: Treatment) -
     captured = {act.member for act in treatment.acts[:first_loss] if act.kind == StepKind.CAPTURE}
     holders = {node.name: (node.term, node.applied) for node in truth.nodes if node.data}
     assert captured == set(holders), "whoever holds anything is captured before the way back ends"
-    assert holders[survivor.name] == max(holders.values()), "nobody that is left holds more"
+    usable = [node for node in truth.nodes if node.data and node.harm != "illegible"]
+    assert survivor in usable
+    assert all(node.harm not in {"unreadable", "deleted"} for node in usable), "a failed read is a hard stop"
+    assert holders[survivor.name] == max(holders[node.name] for node in usable), "nobody usable holds more"
     assert kinds.count(StepKind.ALONE) == 1
     if survivor.voter:
-        votes = sum(node.voter for node in truth.nodes if node.data)
+        votes = sum(node.voter for node in usable)
         assert votes < len(truth.voters) // 2 + 1, "a majority that is left elects a leader itself"
 
 
@@ -344,6 +390,55 @@ def test_hiding_a_member_never_widens_a_plan(truth: Truth, request: RepairReques
     if request.escrow and not request.force:
         assert bold <= full
     check(less, request)
+
+
+def advised_repairs(truth: Truth, *, deep: bool) -> list[RepairRequest]:
+    """The repairs that a triage prints. Each that can lose data must stand below a hint that says so."""
+    requests = []
+    for finding in report(CLUSTER, evidence(truth, deep=deep)).diagnoses:
+        hint = ""
+        for label, text in hint_lines(finding.remedy):
+            if label == "hint":
+                hint = text
+                assert "hasteward " not in text, "a command has a line of its own"
+                continue
+            assert "--yes" not in text
+            assert not text.startswith("hasteward triage") or not deep, "it would only say the same again"
+            if text.startswith("hasteward repair"):
+                flags = {flag: int(value) for flag, value in re.findall(r"(-i|--discard-branch) (\d+)", text)}
+                request = RepairRequest(
+                    flags.get("-i"), force="--force" in text, discard_branch=flags.get("--discard-branch")
+                )
+                treatments = planned(evidence(truth), request).treatments
+                assert treatments, f"it is refused, or does nothing: {text}"
+                assert "gives up" in hint or not any(one.target.gives_up for one in treatments), text
+                requests.append(request)
+    return requests
+
+
+@pytest.mark.parametrize(
+    "count", [400, pytest.param(20_000, marks=[pytest.mark.long, pytest.mark.timeout(1800)])]
+)
+def test_triage_prints_only_repairs_that_are_accepted(count: int) -> None:
+    rolls = random.Random(7)  # noqa: S311  not for security
+    kinds = set()
+    for _ in range(count):
+        number = rolls.getrandbits(192)
+        for deep in (False, True):
+            try:
+                requests = advised_repairs(truth_of(number), deep=deep)
+            except AssertionError as error:
+                raise AssertionError(f"truth_of({number}), {deep=}: {error}") from error
+            kinds |= {(request.force, request.discard_branch is not None) for request in requests}
+    assert kinds == {(False, False), (True, False), (True, True)}
+
+
+def test_every_unhealthy_cluster_has_advice() -> None:
+    rolls = random.Random(7)  # noqa: S311  not for security
+    for _ in range(1000):
+        number = rolls.getrandbits(192)
+        found = report(CLUSTER, evidence(truth_of(number)))
+        assert found.healthy or any(finding.remedy for finding in found.diagnoses), number
 
 
 def test_the_model_does_plan_something() -> None:

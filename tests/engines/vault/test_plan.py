@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from hasteward import Branch, Known, Refused, Remediation, Target
+from hasteward import Absent, Branch, Known, Refused, Remediation, Target
 from hasteward_vault.analyse import analyse
 from hasteward_vault.evidence import Evidence, MemberEvidence, RaftLog
 from hasteward_vault.plan import repair_plan
@@ -56,10 +56,11 @@ def test_a_member_that_cannot_be_captured_is_not_wiped(third: MemberEvidence) ->
 
 def test_a_start_from_one_survivor_names_its_data_and_those_who_are_peers_no_longer() -> None:
     log = Known(RaftLog(tuple(map(peer, range(4))), 3, 50), "files")
-    evidence = seen(*(replace(server(number, initialized=number < 2), log=log) for number in range(4)))
+    empty = [replace(server(number, initialized=False), log=Absent("no Raft data")) for number in (2, 3)]
+    evidence = seen(replace(server(0), log=log), replace(server(1), log=log), *empty)
     found = analyse(evidence)
 
     plan = repair_plan(CLUSTER, evidence, found, (Target("bao-0", 0, Remediation.BOOTSTRAP, ""),))
 
     assert found.assessments[0].branch == Branch("its data and its log, up to entry 50 of term 3", None)
-    assert plan.notes[-1] == "no longer peers afterwards; the next repair reseeds them: bao-1"
+    assert plan.notes[-1] == "no longer peers afterwards; another repair rebuilds them: bao-1"

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from hasteward import Absent, Forbidden, Known, Reading, Unread
 
 _NOT_READ = Unread("it was not read")
+#: a server that has restarted this often is not expected to recover
+_CRASH_LOOP = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +44,16 @@ class PodFacts:
     def alive(self) -> bool:
         """Whether the server's container runs."""
         return self.running and not self.terminating
+
+    @property
+    def crashed(self) -> bool:
+        """Whether the server has run and exited, and waits for the kubelet to start it again."""
+        return self.restarts > 0 and not self.running and not self.terminating
+
+    @property
+    def crash_loops(self) -> bool:
+        """Whether the server has crashed so often that another start is unlikely to help."""
+        return self.crashed and self.restarts >= _CRASH_LOOP
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,6 +171,16 @@ class RaftLog:
 
 
 @dataclass(frozen=True, slots=True)
+class Illegible(Unread):
+    """Raft files that were listed and read, but give no position. Reading them again does not help."""
+
+
+@dataclass(frozen=True, slots=True)
+class NeedsHelper(Unread):
+    """The files of a crashed server, which only a deep triage reads."""
+
+
+@dataclass(frozen=True, slots=True)
 class Volume:
     """The file system of the data folder, in bytes."""
 
@@ -171,9 +193,11 @@ class MemberEvidence:
     """One member; `ordinal` is the number at the end of its name.
 
     `raft` is read only from a member that claims to lead: a standby forwards the request to the leader. `log`
-    and `claim` are read only when no member leads: `log` from the files of a running server, `claim` (the
-    volume its PVC is bound to) for a member that does not run. Without a PVC there is no data. `kept` are
-    the files in which restores kept replaced data.
+    comes from the member's files, and is Absent if they hold no data; beside a leader it is read only for a
+    member that is not unsealed. `claim` is the volume that its PVC is bound to, read when no member leads and
+    this one does not run. Without a PVC there is no data. `kept` are the files in which restores kept
+    replaced data. `deleted` are the Raft files that its server has open, but that are gone from the volume.
+    `has_peers_file` says that ``raft/peers.json`` was seen when `log` was read.
     """
 
     name: str
@@ -185,6 +209,8 @@ class MemberEvidence:
     kept: tuple[str, ...] = ()
     log: Reading[RaftLog] = _NOT_READ
     claim: Reading[str] = _NOT_READ
+    deleted: tuple[str, ...] = ()
+    has_peers_file: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from hasteward import (
+    Absent,
     Act,
     ClusterRef,
     Known,
@@ -20,7 +21,8 @@ from hasteward import (
     Treatment,
     size,
 )
-from hasteward_vault.analyse import Analysis, Quorum, status_of
+from hasteward_vault.analyse import Analysis, status_of
+from hasteward_vault.analyse.leadership import is_capturable
 from hasteward_vault.evidence import Evidence, MemberEvidence
 
 
@@ -162,6 +164,7 @@ def _plan_bootstrap(cluster: ClusterRef, evidence: Evidence, analysis: Analysis,
         _capture_step(server.name, f"its log ends at entry {server.log.index}", folder)
         for server in [survivor] + others
     ]
+    acts += [_capture_step(other, "its files give no position", folder) for other in remaining.illegible]
     peers_json = json.dumps([{"id": survivor.peer.id, "address": survivor.peer.address, "non_voter": False}])
     write = f"write raft/peers.json on {name}, which makes it the only peer when it starts"
     restart = (
@@ -175,8 +178,7 @@ def _plan_bootstrap(cluster: ClusterRef, evidence: Evidence, analysis: Analysis,
         ),
     ]
     for other in evidence.members:
-        status = status_of(other)
-        if status is not None and not status.initialized:
+        if status_of(other) is not None and isinstance(other.log, Absent):
             text = f"wait until {other.name}, which is empty, has joined; it has to be unsealed"
             acts.append(Act(f"follow-{other.name}", StepKind.FOLLOW, other.name, text, Reversal.READ_ONLY))
     pod_uid = member.pod.value.uid if isinstance(member.pod, Known) else ""
@@ -250,11 +252,8 @@ def _rejoin_step(name: str) -> Act:
 
 def check_majority(cluster: ClusterRef, analysis: Analysis, name: str) -> None:
     """Raise Refused if the other voters would have no majority once member `name` is removed."""
-    is_voter = any(match.member == name and match.peer.voter for match in analysis.peers)
-    if not is_voter or analysis.quorum is None:
-        return
-    remaining = Quorum(analysis.quorum.voters - 1, analysis.reached_without(name))
-    if remaining.spare < 0:
+    remaining = analysis.quorum_without(name)
+    if remaining is not None and remaining.spare < 0:
         raise Refused(
             f"without {name} there is no majority ({remaining}): no writes until it is back",
             hint=f"hasteward triage {cluster.flags}   (repair another member first)",
@@ -263,14 +262,12 @@ def check_majority(cluster: ClusterRef, analysis: Analysis, name: str) -> None:
 
 
 def _require_capturable(cluster: ClusterRef, target: Target, member: MemberEvidence) -> None:
-    """Raise Refused unless the member's files can be captured: it runs, and does not claim to lead."""
-    pod = member.pod.value if isinstance(member.pod, Known) else None
-    status = member.status.value if isinstance(member.status, Known) else None
-    if pod is None or not pod.alive or status is None or status.active:
+    """Raise Refused unless the member's data can be captured."""
+    if not is_capturable(member):
         raise Refused(
-            f"{target.member} has to be captured before it is overwritten ({target.gives_up}), which needs a"
-            " running container and a server that does not claim to lead",
-            hint=f"kubectl describe pod {target.member} -n {cluster.namespace}",
+            f"{target.member} has to be captured before it is overwritten ({target.gives_up}), which needs"
+            " files that can be read and a server that does not claim to lead",
+            hint=f"hasteward triage {cluster.flags} --deep",
             code="plan.no_capture",
         )
 
@@ -289,5 +286,5 @@ def _repair_notes(treatments: list[Treatment]) -> tuple[str, ...]:
     if kinds & {StepKind.REJOIN, StepKind.LEAD}:
         notes.append("a restarted server is sealed; unseal it, unless auto-unseal is set up")
     if former_peers:
-        notes.append(f"no longer peers afterwards; the next repair reseeds them: {', '.join(former_peers)}")
+        notes.append(f"no longer peers afterwards; another repair rebuilds them: {', '.join(former_peers)}")
     return tuple(notes)

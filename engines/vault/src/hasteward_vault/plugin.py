@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from hasteward import (
     Capability,
+    Depth,
     DumpLayout,
     EngineInfo,
     EngineSpec,
@@ -123,7 +124,7 @@ class VaultEngine(EngineSpec):
         from hasteward_vault.collect import collect
         from hasteward_vault.diagnose import report
 
-        return report(cluster, collect(context, cluster))
+        return report(cluster, collect(context, cluster, deep=context.depth >= Depth.DEEP))
 
     @hookimpl
     def plan(

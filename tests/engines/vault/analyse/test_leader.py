@@ -165,9 +165,10 @@ def test_a_peer_is_dead_if_it_was_one_of_our_pods_and_a_proven_leader_misses_it(
 
 
 def test_a_survivor_is_offered_only_once_nobody_else_can_return() -> None:
-    left = (replace(server(0), log=Known(RaftLog(UNLED, 3, 50), "files")), server(1, initialized=False))
+    empty = [replace(server(number, initialized=False), log=Absent("no Raft data")) for number in (1, 2)]
+    left = (replace(server(0), log=Known(RaftLog(UNLED, 3, 50), "files")), empty[0])
 
-    lost, unsure = analyse(seen(*left, server(2, initialized=False))), analyse(seen(*left, member(2)))
+    lost, unsure = analyse(seen(*left, empty[1])), analyse(seen(*left, member(2)))
 
     assert (lost.authority, lost.reason) == (Authority.MAJORITY_LOST, lost.survival.text)
     assert [one.kind for one in unsure.questions] == [Uncertainty.NO_LEADER, Uncertainty.MAY_RETURN]

@@ -8,8 +8,8 @@ import pytest
 
 from hasteward import Absent, Known
 from hasteward_vault.analyse.leadership import Question, Uncertainty
-from hasteward_vault.analyse.survival import Survival, survival
-from hasteward_vault.evidence import MemberEvidence, Peer, RaftLog
+from hasteward_vault.analyse.survival import Survival, survival, total_loss
+from hasteward_vault.evidence import Illegible, MemberEvidence, Peer, RaftLog
 
 from tests.engines.vault.support.vault_evidence import FAILED, member, peer, pod, seen, server
 
@@ -23,7 +23,7 @@ def survivor(number: int, term: int = 3, index: int = 50, peers: tuple[Peer, ...
 
 
 def empty(number: int) -> MemberEvidence:
-    return replace(server(number, initialized=False), log=Known(RaftLog((), 0, 0), "files"))
+    return replace(server(number, initialized=False), log=Absent("no Raft data"))
 
 
 def left(*members: MemberEvidence) -> Survival:
@@ -42,6 +42,37 @@ def test_a_voter_is_lost_if_it_runs_empty_or_has_no_volume() -> None:
     )
 
 
+def test_beside_a_survivor_that_is_about_to_continue_alone_no_other_is_fit() -> None:
+    five = tuple(map(peer, range(5)))
+    sealed = replace(survivor(0, peers=five), status=server(0, sealed=True).status, has_peers_file=True)
+
+    found = left(sealed, survivor(1, peers=five), empty(2), empty(3), empty(4))
+
+    assert [one.name for one in found.fit] == ["bao-0"]
+
+
+def test_the_loss_is_total_only_if_every_member_is_proven_lost_and_one_has_had_data() -> None:
+    damaged = replace(server(0), log=Illegible("truncated"))
+
+    assert total_loss(seen(damaged, empty(1))) == (
+        "the files of bao-0 give no position (truncated)",
+        "bao-1 is empty",
+    )
+    for members in ((damaged, survivor(1)), (damaged, member(1)), (empty(0), empty(1))):
+        assert total_loss(seen(*members)) == ()
+
+
+def test_files_that_give_no_position_count_as_lost_and_are_named_for_the_capture() -> None:
+    crashed = member(1, pod=pod(running=False), log=Illegible("truncated"), claim=Known("pv-1", "api"))
+    found = left(survivor(0), crashed, replace(empty(2), log=survivor(2).log))
+
+    assert (found.lost, found.illegible) == (True, ("bao-1", "bao-2"))
+    assert found.gone == (
+        "the files of bao-1 give no position (truncated)",
+        "bao-2 has a Raft log, but is not initialized",
+    )
+
+
 @pytest.mark.parametrize("peers", [THREE, THREE[:2]], ids=["peer", "removed"])
 @pytest.mark.parametrize(
     ("third", "why"),
@@ -49,7 +80,12 @@ def test_a_voter_is_lost_if_it_runs_empty_or_has_no_volume() -> None:
         (replace(server(2), log=FAILED), "runs, but its data could not be read (timed out)"),
         (
             replace(survivor(2), status=FAILED),
-            "runs, but its data could not be read (its server did not answer)",
+            "runs, but its server did not answer",
+        ),
+        (member(2, log=Illegible("truncated")), "runs, but its server did not answer"),
+        (
+            replace(server(2, initialized=False), log=FAILED),
+            "runs, but its data could not be read (timed out)",
         ),
         (member(2, pod=FAILED, claim=Absent("it has no claim")), "could not be read (timed out)"),
         (

@@ -77,7 +77,7 @@ def damaged(bao: Bao) -> None:
         victim, ["sh", "-c", "head -c 65536 /dev/urandom | dd of=/openbao/data/raft/raft.db conv=notrunc"]
     )
     bao.lab.kill(victim)
-    bao.until(lambda report: any("--discard-branch" in one.remedy for one in report.diagnoses), seconds=180)
+    bao.until(lambda report: any("--deep" in one.remedy for one in report.diagnoses), seconds=180)
 
 
 def full(bao: Bao) -> None:
@@ -123,7 +123,7 @@ def patient(harm: Callable[[Bao], None], folder: Path) -> Iterator[Patient]:
 @pytest.mark.parametrize(
     "harm",
     [
-        pytest.param(harm, marks=() if harm in (sealed, damaged) else pytest.mark.long)
+        pytest.param(harm, marks=() if harm is sealed else pytest.mark.long)
         for harm in (taken_out, sealed, all_sealed, dead_peer, majority_lost, damaged, full)
     ],
 )

@@ -116,3 +116,7 @@ def log(term: int, index: int, entries: int = 30, **change: int) -> bytes:
         for number in range(max(1, index - entries + 1), index + 1)
     }
     return bolt({b"conf": {b"CurrentTerm": term.to_bytes(8, "big")}, b"logs": rows}, **change)
+
+
+#: the files that a server creates on an empty volume
+BLANK = {"vault.db": bolt({b"config": {}, b"data": {}}), "raft/raft.db": bolt({b"conf": {}, b"logs": {}})}

@@ -29,7 +29,7 @@ from hasteward_vault.facts.bolt import BLOCK
 from hasteward_vault.plugin import plugin
 from hasteward_vault.resources import STATEFUL_SETS
 
-from tests.engines.vault.support.vault_files import log, store
+from tests.engines.vault.support.vault_files import BLANK, log, store
 
 CLUSTER = ClusterRef("vault", "vault", "bao")
 TOKEN = "s.canary0123456789"
@@ -97,6 +97,12 @@ class Server:
     #: term and index of its last log entry
     term: int = 3
     index: int = 50
+    restarts: int = 0
+    #: what is on its volume in place of the sound Raft files, by path; None for a file that cannot be read
+    files: dict[str, bytes | None] | None = None
+    #: its files were deleted, and it still has them open
+    deleted: bool = False
+    hangs: bool = False
 
 
 @dataclass
@@ -133,7 +139,8 @@ class World:
 
     def __call__(self, pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
         """What a container answers to one exec."""
-        server = self.servers[pod.name]
+        # A helper pod is called hasteward-MEMBER-RUN.
+        server = self.servers.get(pod.name) or self.servers["-".join(pod.name.split("-")[1:3])]
         if argv[0] != "env":  # the search for orphans
             return Result()
         text, words = argv[4], list(argv[6:])
@@ -150,6 +157,7 @@ class World:
             shell.STORED: self._stored,
             shell.CAPABILITIES: self._may,
             shell.BLOCKS: self._blocks,
+            shell.LIST_FILES: self._list_files,
             shell.WRITE_PEERS_JSON: self._alone,
             shell.REMOVE_PEERS_JSON: self._not_alone,
         }
@@ -179,13 +187,11 @@ class World:
                 "raft_applied_index": server.applied,
             }
         code = 2 if server.sealed else 0
-        size, free = 1000 * 1024, server.free * 1024
-        used = size - free
-        text = (
-            f"@@ address 0\n{server.address}\n@@ status {code}\n{json.dumps(body)}\n"
-            f"@@ disk 0\nFilesystem 1024-blocks Used Available Capacity Mounted on\n"
-            f"/dev/x {size} {used} {free} {100 * used // size}% {words[0]}\n@@ kept 0\n"
-        )
+        status = "1\ncontext deadline exceeded" if server.hangs else f"{code}\n{json.dumps(body)}"
+        text = f"@@ address 0\n{server.address}\n@@ status {status}\n{_df(server, words[0])}"
+        if server.deleted:
+            text += f"@@ deleted 0\nlrwx------ 1 bao bao 64 Nov 25 03:00 7 -> {words[0]}/vault.db (deleted)\n"
+        text += "@@ kept 0\n"
         if server is self.servers["bao-0"]:
             text += "".join(f"-rw------- 1 bao bao 8192 Nov 25 03:00 {path}\n" for path in self.kept)
         return Result(text.encode())
@@ -265,17 +271,31 @@ class World:
         self.others = [name for name in self.others if name != words[-1]]
         return Result(b"Peer removed successfully!\n")
 
+    def files(self, server: Server) -> dict[str, bytes | None]:
+        """The files on a server's volume, by path."""
+        if server.files is not None:
+            return server.files
+        if not server.initialized:
+            return dict(BLANK)
+        peers = dict.fromkeys(self.voters, True) | dict.fromkeys(self.others, False)
+        return {"vault.db": store(peers, server.term, 1), "raft/raft.db": log(server.term, server.index)}
+
     def _capture(self, server: Server, _words: list[str], _stdin: bytes) -> Result:
+        if None in self.files(server).values():
+            return Result(b"", b"tar: Permission denied", 2)
         return Result(f"vault.db of {server.name}".encode() + bytes(1024))
+
+    def _list_files(self, server: Server, words: list[str], _stdin: bytes) -> Result:
+        paths = [*self.files(server), *(["raft/peers.json"] if server.name in self.told else [])]
+        top = "\n".join(sorted({path.partition("/")[0] for path in paths}))
+        below = "\n".join(path.removeprefix("raft/") for path in paths if path.startswith("raft/"))
+        return Result(f"{_df(server, words[0])}@@ data 0\n{top}\n@@ raft 0\n{below}\n".encode())
 
     def _blocks(self, server: Server, words: list[str], _stdin: bytes) -> Result:
         path, first, count = words[0], int(words[1]), int(words[2])
-        if not server.initialized:
-            return Result(b"", b"dd: no such file", 1)
-        peers = dict.fromkeys(self.voters, True) | dict.fromkeys(self.others, False)
-        content = (
-            store(peers, server.term, 1) if path.endswith("vault.db") else log(server.term, server.index)
-        )
+        content = self.files(server)[path.removeprefix("/openbao/data/")]
+        if content is None:
+            return Result(b"", b"dd: Permission denied", 1)
         return Result(content[first * BLOCK : (first + count) * BLOCK])
 
     def _alone(self, server: Server, words: list[str], _stdin: bytes) -> Result:
@@ -356,9 +376,10 @@ class World:
     @staticmethod
     def _pod(server: Server, uid: str) -> dict[str, Any]:
         state: dict[str, Any] = {"running": {}} if server.running else {"waiting": {"reason": "Crash"}}
-        rows = [{"name": "openbao", "state": state, "restartCount": 0}]
+        rows = [{"name": "openbao", "state": state, "restartCount": server.restarts}]
         body = _named(server.name, uid)
         body["metadata"]["labels"] = dict(_LABELS)
+        body["spec"] = {"nodeName": "node", "containers": [{"name": "openbao", "image": "openbao"}]}
         return body | {"status": {"phase": "Running", "podIP": "10.0.0.1", "containerStatuses": rows}}
 
     def _stateful_set(self) -> dict[str, Any]:
@@ -371,6 +392,15 @@ class World:
             "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
         }
         return {"metadata": {"name": "bao", "namespace": "vault", "labels": dict(_LABELS)}, "spec": spec}
+
+
+def _df(server: Server, folder: str) -> str:
+    size, free = 1000 * 1024, server.free * 1024
+    used = size - free
+    return (
+        "@@ disk 0\nFilesystem 1024-blocks Used Available Capacity Mounted on\n"
+        f"/dev/x {size} {used} {free} {100 * used // size}% {folder}\n"
+    )
 
 
 def _not_installed(status: int, why: str) -> Result:

@@ -66,6 +66,13 @@ class Analysis:
         """Count the voters other than `member` that are proven to follow the leader."""
         return len(self.reached - {member})
 
+    def quorum_without(self, member: str) -> Quorum | None:
+        """Return the quorum once `member` is removed from the peers; None if it is not known to vote."""
+        is_voter = any(match.member == member and match.peer.voter for match in self.peers)
+        if not is_voter or self.quorum is None:
+            return None
+        return Quorum(self.quorum.voters - 1, self.reached_without(member))
+
     def has(self, kind: Uncertainty) -> bool:
         """Whether this kind of uncertainty is among the reasons why no leader is proven."""
         return any(question.kind is kind for question in self.questions)

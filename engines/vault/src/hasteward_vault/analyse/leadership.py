@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward import Forbidden, Known, counted
-from hasteward_vault.evidence import AutopilotPeer, Evidence, MemberEvidence, Peer, Raft, Status
+from hasteward import Forbidden, Known, Unread, counted
+from hasteward_vault.evidence import AutopilotPeer, Evidence, Illegible, MemberEvidence, Peer, Raft, Status
 
 #: a standby with more entries than this still to apply is lagging
 LAG_ENTRIES = 1000
@@ -80,6 +80,24 @@ def status_of(member: MemberEvidence | None) -> Status | None:
 def raft_of(member: MemberEvidence | None) -> Raft | None:
     """Return the Raft configuration that the member reports, or None if it was not read."""
     return member.raft.value if member is not None and isinstance(member.raft, Known) else None
+
+
+def crash_loops(member: MemberEvidence) -> bool:
+    """Whether the member's server has crashed so often that another start is unlikely to help."""
+    return isinstance(member.pod, Known) and member.pod.value.crash_loops
+
+
+def is_capturable(member: MemberEvidence) -> bool:
+    """Whether a capture would save the member's data: it is on its volume, and within reach.
+
+    It is within reach if the server answers and does not claim to lead, or if the files were read.
+    """
+    if member.deleted or not isinstance(member.pod, Known) or member.pod.value.terminating:
+        return False
+    status = status_of(member)
+    if status is not None:
+        return not status.active
+    return isinstance(member.log, Illegible) or not isinstance(member.log, Unread)
 
 
 def claims_to_lead(member: MemberEvidence) -> bool:

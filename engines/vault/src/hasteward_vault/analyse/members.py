@@ -20,7 +20,7 @@ from hasteward import (
 from hasteward_vault.analyse.leadership import PeerMatch, status_of
 from hasteward_vault.analyse.remedies import Remedy, dead_peer, remedy
 from hasteward_vault.analyse.survival import Survivor
-from hasteward_vault.evidence import MemberEvidence, PodFacts, Status
+from hasteward_vault.evidence import Illegible, MemberEvidence, PodFacts, Status
 
 
 class Judgement(NamedTuple):
@@ -47,7 +47,12 @@ def assess(
         member=member.name,
         role=_role(member, peer_match, leader),
         health=health,
-        evidence=(*_describe_pod(member.pod), *health_evidence, *_describe_free_space(member)),
+        evidence=(
+            *_describe_pod(member.pod),
+            *_describe_files(member),
+            *health_evidence,
+            *_describe_free_space(member),
+        ),
         missing=missing,
         details=_details(member, peer_match, leader),
         ordinal=member.ordinal,
@@ -96,8 +101,11 @@ def _role(member: MemberEvidence, peer_match: PeerMatch | None, leader: MemberEv
     status = status_of(member)
     if status is None:
         return "unknown"
+    if status.sealed and not status.initialized:
+        return "not initialized"
     if status.sealed:
-        return "sealed" if status.initialized else "not initialized"
+        # An empty server calls itself initialized as soon as it has asked the leader to join.
+        return "empty" if isinstance(member.log, Absent) else "sealed"
     if member is leader:
         return "leader"
     if status.active:
@@ -118,6 +126,19 @@ def _describe_pod(pod: Reading[PodFacts]) -> list[str]:
         case Absent(proof):
             return [proof]
         case Unread():
+            return []
+
+
+def _describe_files(member: MemberEvidence) -> list[str]:
+    """Describe what is wrong with the member's Raft files, as lines of evidence."""
+    if member.deleted:
+        return [f"its server has deleted files open: {', '.join(member.deleted)}"]
+    match member.log:
+        case Absent(proof):
+            return [proof]
+        case Illegible(reason):
+            return [f"its files give no position ({reason})"]
+        case Known() | Unread():
             return []
 
 

@@ -10,8 +10,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward import Absent, Branch, Health, Known, Remediation, Unread
-from hasteward_vault.analyse.leadership import PeerMatch, status_of
-from hasteward_vault.evidence import MemberEvidence, Status
+from hasteward_vault.analyse.leadership import PeerMatch, crash_loops, status_of
+from hasteward_vault.evidence import Illegible, MemberEvidence, Status
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +38,13 @@ def remedy(
         return Remedy(Remediation.NONE, "", _UNKNOWN_DATA)
     if member is leader or health is Health.HEALTHY:
         return _NO_REMEDY_NEEDED
+    # Waiting does not help these members, and only a person may give up files that could not be compared.
+    if member.deleted:
+        return _needs_person("its files were deleted, so a restart would lose its data")
+    if isinstance(member.log, Illegible):
+        return _needs_person("its files give no position, so only you can decide to rebuild it")
+    if crash_loops(member):
+        return _needs_person("its server keeps crashing")
     match member.pod:
         case Absent():
             return _wait("its StatefulSet recreates its pod")
@@ -53,6 +60,10 @@ def remedy(
 def _wait(reason: str) -> Remedy:
     """Propose to wait, because the member may recover by itself. Its data is unknown until then."""
     return Remedy(Remediation.WAIT, reason, _UNKNOWN_DATA)
+
+
+def _needs_person(reason: str) -> Remedy:
+    return Remedy(Remediation.NONE, reason, _UNKNOWN_DATA)
 
 
 def _running_remedy(member: MemberEvidence, peer_match: PeerMatch | None, health: Health) -> Remedy:
@@ -75,13 +86,14 @@ def _unsealed_remedy(status: Status, peer_match: PeerMatch | None, health: Healt
 
     A server that is no longer a peer is reseeded, and a standby that does not follow is restarted.
     """
+    own_data = Branch(f"up to entry {status.applied}, from the time it was a peer", None)
+    if status.active:
+        branch = own_data if peer_match is None else None
+        return Remedy(Remediation.WAIT, "it still claims to lead, so it is left alone", branch)
     if peer_match is None:
-        own_data = f"up to entry {status.applied}, from the time it was a peer"
         why = "it is not a peer of the cluster and does not rejoin by itself"
-        return Remedy(Remediation.RESEED, why, Branch(own_data, None))
+        return Remedy(Remediation.RESEED, why, own_data)
     match health:
-        case Health.NOT_STREAMING if status.active:
-            return Remedy(Remediation.WAIT, "it still claims to lead, so it is left alone")
         case Health.NOT_STREAMING:
             return Remedy(Remediation.RESTART, "its server runs, but does not follow the leader")
         case Health.LAGGING:

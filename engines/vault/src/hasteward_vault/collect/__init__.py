@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from hasteward import (
-    PODS,
     Absent,
     Answer,
     ClusterRef,
@@ -22,6 +22,7 @@ from hasteward import (
 )
 from hasteward_vault.analyse.leadership import claims_to_lead, leads
 from hasteward_vault.collect.files import with_files
+from hasteward_vault.collect.pods import list_pods
 from hasteward_vault.collect.scripts import ask_server
 from hasteward_vault.collect.token import Access, access
 from hasteward_vault.evidence import (
@@ -33,13 +34,12 @@ from hasteward_vault.evidence import (
     PodFacts,
     Raft,
     SetFacts,
-    Status,
-    Volume,
 )
 from hasteward_vault.facts.answers import (
     document,
     host_of,
     parse_autopilot,
+    parse_deleted,
     parse_kept,
     parse_key_term,
     parse_peers,
@@ -59,26 +59,42 @@ from hasteward_vault.facts.shell import RAFT, RENEW, STATUS
 from hasteward_vault.resources import LABEL_INSTANCE, STATEFUL_SETS, pod_of
 
 _DENIED = "permission denied"
+#: how long a server with damaged files needs to start and exit
+_CRASH_SECONDS = 2.0
 _LOOPBACK = ("127.0.0.1", "::1", "localhost")
 
 
-def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
+def collect(context: EngineContext, cluster: ClusterRef, *, deep: bool = False) -> Evidence:
     """Read the StatefulSet, its pods, every server's status, and the Raft configuration of claimed leaders.
 
-    Raises InvalidInput if the cluster does not exist.
+    With `deep`, helper pods read the files of crashed servers. Raises InvalidInput if the cluster does not
+    exist.
     """
+    evidence = _read_servers(context, cluster)
+    if deep and any(map(_may_be_crashing, evidence.members)):
+        # Between two crashes a container runs for a moment, in which nothing about it can be read.
+        context.clock.sleep(_CRASH_SECONDS)
+        evidence = _read_servers(context, cluster)
+    has_leader = any(_may_lead(member) for member in evidence.members)
+    return with_files(context, cluster, evidence, has_leader=has_leader, deep=deep)
+
+
+def _read_servers(context: EngineContext, cluster: ClusterRef) -> Evidence:
     stateful_set = read_set(context, cluster)
-    pods = attempt("the list of pods", lambda: _list_pods(context, cluster, stateful_set))
+    pods = attempt("the list of pods", lambda: list_pods(context, cluster, stateful_set))
     names = [f"{stateful_set.name}-{number}" for number in range(stateful_set.replicas)]
     if isinstance(pods, Known):
         names += sorted(set(pods.value) - set(names), key=ordinal_of)
     members = tuple(_read_member(context, cluster, stateful_set, name, pods) for name in names)
     inventory = Known(len(pods.value), pods.source) if isinstance(pods, Known) else pods
-    evidence = Evidence(stateful_set, inventory, members)
-    if any(_may_lead(member) for member in members):
-        return evidence
-    # Without a leader, only the Raft files and the PVCs show who has the latest data.
-    return with_files(context, cluster, evidence)
+    return Evidence(stateful_set, inventory, members)
+
+
+def _may_be_crashing(member: MemberEvidence) -> bool:
+    """Whether a container that has crashed before runs, but its server did not answer."""
+    if not isinstance(member.pod, Known) or isinstance(member.status, Known):
+        return False
+    return member.pod.value.alive and member.pod.value.restarts > 0
 
 
 def _may_lead(member: MemberEvidence) -> bool:
@@ -111,20 +127,6 @@ def read_set(context: EngineContext, cluster: ClusterRef) -> SetFacts:
         ) from error
 
 
-def _list_pods(
-    context: EngineContext, cluster: ClusterRef, stateful_set: SetFacts
-) -> dict[str, Mapping[str, Any]]:
-    """Return the pods of the StatefulSet by name: they match its selector and are named like its members."""
-    labels = ",".join(f"{key}={value}" for key, value in stateful_set.selector.items())
-    pods = {name_of(pod): pod for pod in context.kubernetes.list(PODS, cluster.namespace, labels=labels)}
-    prefix = f"{stateful_set.name}-"
-    return {name: pod for name, pod in pods.items() if name.startswith(prefix) and _has_ordinal(name)}
-
-
-def _has_ordinal(name: str) -> bool:
-    return name.rpartition("-")[2].isdigit()
-
-
 def _read_member(
     context: EngineContext,
     cluster: ClusterRef,
@@ -137,32 +139,35 @@ def _read_member(
     if not isinstance(pod, Known) or not pod.value.alive:
         unread = pod if isinstance(pod, Unread) else Unread(f"{name}: its container does not run")
         return MemberEvidence(name, ordinal_of(name), pod, status=unread, volume=unread, raft=unread)
-    status, volume, kept = _read_server(context, cluster, stateful_set, name, pod.value)
-    raft: Reading[Raft] = Absent(f"{name} does not claim to lead, so its Raft configuration was not read")
-    match status:
+    member = _read_server(context, cluster, stateful_set, name, pod)
+    match member.status:
         case Known(server) if server.active and not server.sealed:
-            raft = read_raft(context, cluster, stateful_set, name)
+            return replace(member, raft=read_raft(context, cluster, stateful_set, name))
         case Known():
-            pass
+            return member
         case Absent(why) | Unread(why):
-            raft = Unread(why)
-    return MemberEvidence(name, ordinal_of(name), pod, status, volume, raft, kept)
+            return replace(member, raft=Unread(why))
 
 
 def _read_server(
-    context: EngineContext, cluster: ClusterRef, stateful_set: SetFacts, name: str, pod: PodFacts
-) -> tuple[Reading[Status], Reading[Volume], tuple[str, ...]]:
-    """Read a server's status, the space on its volume, and the files that restores have kept there."""
-    match attempt(
-        f"status of {name}", lambda: _query_local_server(context, cluster, stateful_set, name, pod)
-    ):
-        case Known(parts):
-            status = attempt(f"status of {name}", lambda: parse_status(document(parts["status"])))
-            volume = attempt(f"df in {name}", lambda: parse_volume(parts["disk"]))
-            kept_files = parse_kept(parts["kept"]) if "kept" in parts else ()
-            return status, volume, kept_files
-        case Unread() as unread:
-            return unread, unread, ()
+    context: EngineContext, cluster: ClusterRef, stateful_set: SetFacts, name: str, pod: Known[PodFacts]
+) -> MemberEvidence:
+    """Read what needs no token: a server's status, and the space and the files on its volume."""
+    source = f"status of {name}"
+    answers = attempt(source, lambda: _query_local_server(context, cluster, stateful_set, name, pod.value))
+    if isinstance(answers, Unread):
+        return MemberEvidence(name, ordinal_of(name), pod, status=answers, volume=answers, raft=answers)
+    parts = answers.value
+    return MemberEvidence(
+        name,
+        ordinal_of(name),
+        pod,
+        status=attempt(source, lambda: parse_status(document(parts["status"]))),
+        volume=attempt(f"df in {name}", lambda: parse_volume(parts["disk"])),
+        raft=Absent(f"{name} does not claim to lead, so its Raft configuration was not read"),
+        kept=parse_kept(parts["kept"]) if "kept" in parts else (),
+        deleted=parse_deleted(parts["deleted"]) if "deleted" in parts else (),
+    )
 
 
 def _find_pod(

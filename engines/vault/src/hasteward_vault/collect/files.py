@@ -1,9 +1,10 @@
-"""Reads the Raft logs of running servers and the volume claims of the others, when no member leads."""
+"""Reads the members' Raft files, and the PVCs of those that do not run."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 
 from hasteward import (
     PERSISTENT_VOLUME_CLAIMS,
@@ -20,38 +21,50 @@ from hasteward import (
     capture,
     short,
 )
-from hasteward_vault.collect.scripts import script
-from hasteward_vault.evidence import Evidence, RaftLog
-from hasteward_vault.facts.bolt import BLOCK, Blocks, MetaPage, newest_meta_page, root
+from hasteward_vault.analyse.leadership import status_of
+from hasteward_vault.collect.pods import at_files
+from hasteward_vault.collect.scripts import ask_server, script
+from hasteward_vault.evidence import Evidence, MemberEvidence, NeedsHelper, RaftLog, SetFacts
+from hasteward_vault.facts.answers import parse_volume
+from hasteward_vault.facts.bolt import BLOCK, Blocks
 from hasteward_vault.facts.objects import name_of
-from hasteward_vault.facts.raftfiles import LOG, STORE, parse_log
-from hasteward_vault.facts.shell import BLOCKS
-from hasteward_vault.resources import pod_of
+from hasteward_vault.facts.raftfiles import LOG, PEERS, STORE, read_position
+from hasteward_vault.facts.shell import BLOCKS, LIST_FILES
 
 _TRIES = 3
 _CACHED_BLOCKS = 32  # blocks: two pages of the largest size
 
 
-def with_files(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
-    """Return the evidence with the Raft log of every running server, and the PVC of every other member.
+def with_files(
+    context: EngineContext, cluster: ClusterRef, evidence: Evidence, *, has_leader: bool, deep: bool
+) -> Evidence:
+    """Add what the members' files and PVCs show: who still has data, and whose data is the latest.
 
-    When no member leads, these show which members still have data and whose data is the latest.
+    Beside a leader, only the files of members that are not unsealed are read. Those of a crashed server need
+    a helper pod, and so `deep`.
     """
-    claims: Reading[dict[str, Json]] | None = None
+    list_claims = cache(lambda: attempt("the list of PVCs", partial(_list_pvcs, context, cluster)))
     members = []
     for member in evidence.members:
-        match member.pod:
-            case Known(pod) if pod.alive:
-                place = pod_of(cluster, member.name, evidence.stateful_set.container)
-                read = partial(_read_raft_log, context, place, evidence.stateful_set.data)
-                members.append(replace(member, log=attempt(f"the files of {member.name}", read)))
-            case Known() | Absent():
-                if claims is None:
-                    claims = attempt("the list of PVCs", partial(_list_pvcs, context, cluster))
-                members.append(replace(member, claim=_bound_volume(evidence, member.name, claims)))
-            case Unread(why):
-                members.append(replace(member, claim=Unread(why)))
+        status = status_of(member)
+        if has_leader and status is not None and not status.sealed:
+            members.append(member)
+            continue
+        with_log = _with_log(context, cluster, evidence.stateful_set, member, deep=deep)
+        members.append(with_log if has_leader else _with_claim(evidence, with_log, list_claims))
     return replace(evidence, members=tuple(members))
+
+
+def _with_claim(
+    evidence: Evidence, member: MemberEvidence, list_claims: Callable[[], Reading[dict[str, Json]]]
+) -> MemberEvidence:
+    match member.pod:
+        case Known(pod) if pod.alive:
+            return member
+        case Known() | Absent():
+            return replace(member, claim=_bound_volume(evidence, member.name, list_claims()))
+        case Unread(why):
+            return replace(member, claim=Unread(why))
 
 
 def _list_pvcs(context: EngineContext, cluster: ClusterRef) -> dict[str, Json]:
@@ -73,41 +86,68 @@ def _bound_volume(evidence: Evidence, member: str, claims: Reading[dict[str, Jso
             return Unread(why)
 
 
-def _read_raft_log(context: EngineContext, pod: PodRef, folder: str) -> RaftLog:
-    """Read the peers and the end of the Raft log from the two BoltDB files of a running server.
+def _with_log(
+    context: EngineContext, cluster: ClusterRef, stateful_set: SetFacts, member: MemberEvidence, *, deep: bool
+) -> MemberEvidence:
+    """Add the position in the files of a running or crashed server, and the space on its volume."""
+    if not isinstance(member.pod, Known) or not (member.pod.value.alive or member.pod.value.crashed):
+        return member
+    source = f"the files of {member.name}"
+    is_running = member.pod.value.alive
+    if member.deleted:
+        return replace(member, log=Unread(f"{source} were deleted while its server has them open"))
+    if not is_running and not deep:
+        return replace(member, log=NeedsHelper(f"{source} are read only with --deep"))
 
-    The result is consistent only if neither file was written meanwhile, so otherwise they are read again.
-    Raises RunFailed if the server keeps writing to them.
+    def read() -> MemberEvidence:
+        with at_files(context, cluster, stateful_set, member.name, in_helper=not is_running) as place:
+            listing = ask_server(context, place, LIST_FILES, stateful_set.data)
+            names = listing["data"].text.splitlines()
+            names += [f"raft/{name}" for name in listing["raft"].text.splitlines()]
+            present = [name for name in (STORE, LOG) if name in names]
+            if is_running and present != [STORE, LOG]:
+                # A server creates both when it starts. So its data is elsewhere, and must not count as lost.
+                raise RunFailed(f"{STORE} or {LOG} is not in {stateful_set.data}", code="vault.files")
+            files = {
+                name: partial(_read_blocks, context, place, f"{stateful_set.data}/{name}") for name in present
+            }
+            log = _read_raft_log(files, source)
+        volume = attempt(f"df in {place.name}", lambda: parse_volume(listing["disk"]))
+        return replace(
+            member,
+            log=log,
+            volume=member.volume if is_running else volume,
+            has_peers_file=PEERS in names,
+        )
+
+    result = attempt(source, read)
+    return result.value if isinstance(result, Known) else replace(member, log=result)
+
+
+def _read_raft_log(files: dict[str, partial[bytes]], source: str) -> Reading[RaftLog]:
+    """Read the peers and the end of the Raft log from those of the two BoltDB files that exist.
+
+    A write during the read can make sound files look damaged, so they are then read again. Every write
+    changes the beginning of its file. Raises RunFailed if the server keeps writing.
     """
-    read_store = partial(_read_blocks, context, pod, f"{folder}/{STORE}")
-    read_log = partial(_read_blocks, context, pod, f"{folder}/{LOG}")
     for _ in range(_TRIES):
-        store_meta, store_root = root(_cached(read_store))
-        log_meta, log_root = root(_cached(read_log))
-        raft_log = parse_log(store_root, log_root)
-        if _is_unchanged(read_store, store_meta) and _is_unchanged(read_log, log_meta):
-            return raft_log
-    raise RunFailed(f"the Raft files of {pod.name} changed while they were read", code="vault.files")
+        beginnings = {name: blocks(0, _CACHED_BLOCKS) for name, blocks in files.items()}
+        cached = {name: _cached(blocks, beginnings[name]) for name, blocks in files.items()}
+        log = read_position(cached.get(STORE), cached.get(LOG), source)
+        if all(blocks(0, _CACHED_BLOCKS) == beginnings[name] for name, blocks in files.items()):
+            return log
+    raise RunFailed("they changed while they were read", code="vault.files")
 
 
-def _cached(blocks: Blocks) -> Blocks:
-    """Return a reader that caches the beginning of the file, where most of the needed pages are."""
-    cache = blocks(0, _CACHED_BLOCKS)
+def _cached(blocks: Blocks, beginning: bytes) -> Blocks:
+    """Return a reader that takes what it can from the file's `beginning`, where most needed pages are."""
 
     def read(first: int, count: int) -> bytes:
-        end = (first + count) * BLOCK
-        # A read from block 0 asks for no more than was cached, and exceeds the cache only in a short file.
-        if end <= len(cache) or first == 0:
-            return cache[first * BLOCK : end]
+        if first + count <= _CACHED_BLOCKS:
+            return beginning[first * BLOCK : (first + count) * BLOCK]
         return blocks(first, count)
 
     return read
-
-
-def _is_unchanged(blocks: Blocks, meta_before: MetaPage) -> bool:
-    """Read a BoltDB file's two meta pages again, and return whether `meta_before` is still the newest."""
-    meta_pages = blocks(0, 2 * meta_before.page_size // BLOCK)
-    return newest_meta_page(meta_pages) == meta_before
 
 
 def _read_blocks(context: EngineContext, pod: PodRef, path: str, first: int, count: int) -> bytes:

@@ -13,6 +13,7 @@ from hasteward_vault.evidence import AutopilotPeer, Peer, Status, Volume
 _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "µs": 1e-6, "us": 1e-6, "ns": 1e-9}
 #: the column of ``ls -l`` that has the file's size, counted from 0
 LS_SIZE_COLUMN = 4
+_DELETED_FILE = re.compile(r"/([^/]+) \(deleted\)$", re.MULTILINE)
 _SPAN = re.compile(r"([0-9.]+)(h|ms|m|s|µs|us|ns)")
 
 
@@ -111,6 +112,11 @@ def seconds(text: str) -> float | None:
     if not spans or "".join(number + unit for number, unit in spans) != text:
         return None
     return sum(float(number) * _UNITS[unit] for number, unit in spans)
+
+
+def parse_deleted(answer: Answer) -> tuple[str, ...]:
+    """Return the file names in lines like ``lrwx------ ... 7 -> /vault/data/vault.db (deleted)``."""
+    return tuple(sorted(set(_DELETED_FILE.findall(answer.text))))
 
 
 def parse_kept(answer: Answer) -> tuple[str, ...]:

@@ -35,11 +35,12 @@ class BoltError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class MetaPage:
-    """The newest meta page. `write` is its transaction id: unchanged means that nothing was written."""
+    """The newest meta page. `write` is its transaction id, and `pages` the number of pages in use."""
 
     page_size: int
     root: int
     write: int
+    pages: int = 0
 
 
 class _BranchRow(NamedTuple):
@@ -82,12 +83,12 @@ def _parse_meta(file_start: bytes, offset: int) -> MetaPage | None:
     begin = offset + _PAGE_HEADER.size
     if len(file_start) < begin + _META.size + _CHECKSUM.size:
         return None
-    magic, version, page_size, _, root, _, _, _, transaction_id = _META.unpack_from(file_start, begin)
+    magic, version, page_size, _, root, _, _, pages, transaction_id = _META.unpack_from(file_start, begin)
     (checksum,) = _CHECKSUM.unpack_from(file_start, begin + _META.size)
     is_intact = _fnv(file_start[begin : begin + _META.size]) == checksum
     if not is_intact or (magic, version) != (_MAGIC, _VERSION) or page_size % BLOCK or not page_size:
         return None
-    return MetaPage(page_size, root, transaction_id)
+    return MetaPage(page_size, root, transaction_id, pages)
 
 
 def _fnv(data: bytes) -> int:

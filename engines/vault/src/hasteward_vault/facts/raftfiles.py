@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hasteward_vault.evidence import Peer, RaftLog
-from hasteward_vault.facts.bolt import BoltError, Bucket
+from hasteward import Absent, Known, Reading
+from hasteward_vault.evidence import Illegible, Peer, RaftLog
+from hasteward_vault.facts.bolt import BLOCK, Blocks, BoltError, Bucket, root
 from hasteward_vault.facts.entries import varint
 
-STORE, LOG = "vault.db", "raft/raft.db"
+STORE, LOG, PEERS = "vault.db", "raft/raft.db", "raft/peers.json"
 #: protobuf field numbers in ``latest_config``, in each of its servers, and in ``latest_indexes``
 _SERVERS_FIELD = 2
 _SUFFRAGE_FIELD, _ID_FIELD, _ADDRESS_FIELD = 1, 2, 3
@@ -21,7 +22,42 @@ _TERM_FIELD, _INDEX_FIELD = 1, 2
 _LARGEST_FIXINT = 0x7F
 
 
-def parse_log(store: Bucket, log: Bucket) -> RaftLog:
+def read_position(store: Blocks | None, log: Blocks | None, source: str) -> Reading[RaftLog]:
+    """Return what ``vault.db`` and ``raft.db`` say; None stands for a file that does not exist.
+
+    The result is Absent if neither holds data, and Illegible if they hold something that gives no position.
+    """
+    try:
+        store_root = _open(STORE, store)
+        log_root = _open(LOG, log)
+        if store_root is not None and _has_rows(store_root, b"data"):
+            return Known(parse_log(store_root, log_root), source)
+        if log_root is not None and _has_rows(log_root, b"logs"):
+            return Illegible(f"{STORE} is missing or empty, but {LOG} has entries")
+    except ValueError as error:
+        return Illegible(str(error))
+    return Absent("its volume holds no Raft data")
+
+
+def _open(name: str, blocks: Blocks | None) -> Bucket | None:
+    """Return the root bucket of a file; None if the file is missing or empty. BoltError if it is damaged."""
+    if blocks is None or not blocks(0, 1):
+        return None
+    try:
+        meta, bucket = root(blocks)
+    except BoltError as error:
+        raise BoltError(f"{name}: {error}") from error
+    last_block = meta.pages * meta.page_size // BLOCK - 1
+    if len(blocks(last_block, 1)) < BLOCK:
+        raise BoltError(f"{name} is truncated")
+    return bucket
+
+
+def _has_rows(file_root: Bucket, bucket: bytes) -> bool:
+    return file_root.bucket(bucket).last() is not None
+
+
+def parse_log(store: Bucket, log: Bucket | None) -> RaftLog:
     """Return the peers and the end of the log, given the root buckets of ``vault.db`` and ``raft.db``.
 
     Raises BoltError if something that every server writes is missing.
@@ -36,7 +72,7 @@ def parse_log(store: Bucket, log: Bucket) -> RaftLog:
     applied = {number: value for number, value in index_fields if isinstance(value, int)}
     term = applied.get(_TERM_FIELD, 0)
     index = applied.get(_INDEX_FIELD, 0)
-    last = log.bucket(b"logs").last()
+    last = log.bucket(b"logs").last() if log is not None else None
     if last is not None:
         key, entry = last
         last_index = int.from_bytes(key, "big")

@@ -53,7 +53,8 @@ esac
 w() { { printf '%s' "$t" | HOME=$d "$b" "$@" 9<&0 <&6; } 6<&0; }
 """
 
-#: $1 the data folder. Prints the address in use, the status, the free space and what restores kept there
+#: $1 the data folder. Prints the address in use, the status, the free space, what restores kept there, and
+#: the Raft files that were deleted while the server has them open
 STATUS = (
     _PROGRAM
     + r"""
@@ -63,8 +64,20 @@ say status "$b" status -format=json
 say disk df -Pk "$1"
 kept() { set +f; for k in "$1"/hasteward-kept-*; do if [ -f "$k" ]; then ls -l "$k"; fi; done; }
 say kept kept "$1"
+deleted() { set +f; ls -l /proc/[0-9]*/fd 2>/dev/null | grep -E '/(vault|raft)\.db \(deleted\)$'; }
+say deleted deleted
 """
 )
+
+#: $1 the data folder. Prints the free space, and the names in the folder and in its subfolder `raft`
+LIST_FILES = r"""
+echo "@@ disk 0"
+df -Pk "$1"
+echo "@@ data 0"
+ls -A "$1" || exit
+echo "@@ raft 0"
+if ls -A "$1" | grep -qx raft; then ls -A "$1/raft"; fi
+"""
 
 #: checks the folder in which the server unpacks a snapshot before it installs it
 TEMPORARY = r"""
@@ -170,19 +183,25 @@ w operator raft snapshot restore $1 /dev/stdin
 """
 )
 
-#: $1 the data folder of an idle server. Writes all files of Raft and its storage as a tar. Every write
-#: changes the beginning of its file, so an unchanged beginning proves that nothing was written meanwhile.
+#: $1 the data folder of an idle server. Writes all of it as a tar, for damaged files may have any name.
+#: Every write changes the beginning of its file, so an unchanged beginning proves that nothing was written
+#: meanwhile. Some tars refuse to write an empty archive, which is two blocks of zeros.
 CAPTURE = r"""
-cd "$1" || exit 1
+cd "$1" && ls -A >/dev/null || exit 1
+set --
+for f in * .[!.]* ..?*; do
+  if [ "$f" != lost+found ] && { [ -e "$f" ] || [ -L "$f" ]; }; then set -- "$@" "$f"; fi
+done
+if [ $# = 0 ]; then exec head -c 1024 /dev/zero; fi
 mark() { for f in vault.db raft/raft.db; do if [ -f "$f" ]; then head -c 131072 "$f" | cksum; fi; done; }
 m=$(mark)
-tar -cf - vault.db raft || exit
+tar -cf - -- "$@" || exit
 if [ "$(mark)" != "$m" ]; then echo 'the server wrote to its files during the capture' >&2; exit 75; fi
 """
 
 #: $1 the file, $2 the first block of 4096 bytes, $3 how many
 BLOCKS = r"""
-exec dd if="$1" bs=4096 skip="$2" count="$3" 2>/dev/null
+exec dd if="$1" bs=4096 skip="$2" count="$3"
 """
 
 #: $1 the data folder, $2 a Raft configuration with this server as the only peer, applied when the server

@@ -17,17 +17,21 @@ from hasteward import (
     DumpSink,
     EngineContext,
     HealRequest,
+    Known,
     Memo,
     Overtaken,
     Record,
     Refused,
+    Remediation,
     RunFailed,
     SectionWriter,
     StepHandler,
+    Unproven,
     capture,
     walk,
 )
 from hasteward_vault.analyse import Analysis, status_of
+from hasteward_vault.collect.pods import at_files
 from hasteward_vault.collect.scripts import script
 from hasteward_vault.collect.token import access
 from hasteward_vault.evidence import Evidence, Status
@@ -47,6 +51,7 @@ from hasteward_vault.plan import StepKind, check_majority
 from hasteward_vault.resources import CAPTURE_FILE, CAPTURE_FORMAT, pod_of
 
 _END_MARKER = bytes(512)
+_CAPTURE_TRIES = 3
 
 
 def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
@@ -82,42 +87,61 @@ class _Capture(ClusterStep):
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Raise Refused if the member leads or follows, because its files could change during the capture."""
-        self._require_idle(context, act)
-        del record
+        self._require_idle(context, act, record)
         return {}
 
-    def _require_idle(self, context: EngineContext, act: Act) -> Evidence:
-        """Read the cluster and return its evidence. Raises Refused unless the member to capture is idle.
+    def _require_idle(self, context: EngineContext, act: Act, record: Record) -> Evidence:
+        """Read the member to capture. Raises Refused if it leads or follows, because its files may change.
 
-        The files of a member that leads or follows may change during the capture. The cluster must also have
-        a leader, unless its majority is lost for good.
+        The cluster must have a leader, except before a bootstrap; without a leader, every member is idle.
         """
         evidence, analysis = self.read(context)
-        if analysis.survival is None or not analysis.survival.lost:
+        if record.target.remediation is not Remediation.BOOTSTRAP:
             self.require_leader(analysis)
-        status = status_of(evidence.member(act.member))
-        if status is None or status.active or act.member in analysis.following:
-            text = f"{act.member} leads, follows or cannot be read: its data may change during the capture"
+        member = evidence.member(act.member)
+        if member is None or member.deleted or (analysis.leader and leads_or_follows(analysis, act.member)):
+            text = f"{act.member} leads, follows or has lost its files, so its data cannot be captured"
             raise self.refused("not_idle", text)
         return evidence
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Save the member's Raft files as a capture, checking before and after that the member is idle."""
-        evidence = self._require_idle(context, act)
-        pod = pod_of(self.cluster, act.member, evidence.stateful_set.container)
+        """Save the member's files as a capture, checking before and after that the member is idle.
+
+        A crashing server writes to its files at each start, so a capture that meets a start is repeated.
+        """
+        del memo
+        for tries_left in reversed(range(_CAPTURE_TRIES)):
+            evidence = self._require_idle(context, act, record)
+            try:
+                self._save(context, act, record, evidence)
+            except (RunFailed, Unproven):
+                restarts = _restarts(self.read(context).evidence, act.member)
+                if not tries_left or restarts == _restarts(evidence, act.member):
+                    raise
+            else:
+                return
+
+    def _save(self, context: EngineContext, act: Act, record: Record, evidence: Evidence) -> None:
         status = status_of(evidence.member(act.member))
         version = status.version if status is not None else ""
 
         def produce(sink: DumpSink) -> DumpProof:
-            """Stream a tar of the Raft files into `sink`, then check that the member is still idle."""
+            """Stream a tar of the files into `sink`, then check that the member is still idle."""
             writer = SectionWriter(context, sink, Algorithm.SHA256)
             argv = script(CAPTURE, act.args["data"])
-            writer.stream("raft-data", "", pod, argv, end_marker=_END_MARKER)
-            self._require_idle(context, act)
+            with at_files(
+                context, self.cluster, evidence.stateful_set, act.member, in_helper=status is None
+            ) as pod:
+                writer.stream("raft-data", "", pod, argv, end_marker=_END_MARKER)
+            self._require_idle(context, act, record)
             return DumpProof(act.member, version, writer.sections, {"data": act.args["data"]})
 
         self.captures.save(ordinal_of(act.member), CAPTURE_FILE, CAPTURE_FORMAT, produce)
-        del memo, record
+
+
+def _restarts(evidence: Evidence, name: str) -> int | None:
+    member = evidence.member(name)
+    return member.pod.value.restarts if member is not None and isinstance(member.pod, Known) else None
 
 
 class _RemovePeer(ClusterStep):

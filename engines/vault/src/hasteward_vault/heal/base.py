@@ -45,9 +45,9 @@ class ClusterStep(StepHandler):
         """Build the error that stops a repair because the cluster is no longer as the plan found it."""
         return Refused(text, hint=f"hasteward triage {self.cluster.flags}", code=f"heal.{code}")
 
-    def read(self, context: EngineContext) -> ClusterState:
-        """Read the cluster as it is now."""
-        evidence = collect(context, self.cluster)
+    def read(self, context: EngineContext, *, deep: bool = False) -> ClusterState:
+        """Read the cluster as it is now; with `deep`, also the files of crashed servers."""
+        evidence = collect(context, self.cluster, deep=deep)
         return ClusterState(evidence, analyse(evidence))
 
     def wait(

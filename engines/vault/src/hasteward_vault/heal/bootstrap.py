@@ -50,13 +50,13 @@ class WritePeersFile(_BootstrapStep):
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Check that the majority is still lost, and record the container to write in."""
         del act
-        evidence, analysis = self.read(context)
+        evidence, analysis = self.read(context, deep=True)
         self.require_majority_lost(context, record, analysis)
         return {"container": evidence.stateful_set.container}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Write `raft/peers.json` atomically, if the majority is still lost. Fails if another one exists."""
-        self.require_majority_lost(context, record, self.read(context).analysis)
+        self.require_majority_lost(context, record, self.read(context, deep=True).analysis)
         context.check_lease()
         pod = pod_of(self.cluster, act.member, memo["container"])
         answer = capture(context, pod, script(WRITE_PEERS_JSON, act.args["data"], act.args["peers"]))
@@ -90,7 +90,7 @@ class RestartSurvivor(_BootstrapStep):
 
         It leads if its server has restarted meanwhile, and has applied `raft/peers.json`.
         """
-        analysis = self.read(context).analysis
+        analysis = self.read(context, deep=True).analysis
         if analysis.leader != act.member:
             self.require_majority_lost(context, record, analysis)
         return {}
@@ -102,7 +102,7 @@ class RestartSurvivor(_BootstrapStep):
         removed instead.
         """
         del memo
-        analysis = self.read(context).analysis
+        analysis = self.read(context, deep=True).analysis
         planned_uid = record.preconditions["pod"]
         if uid_of(context, PODS, self.cluster, act.member) != planned_uid:
             return
@@ -158,5 +158,5 @@ class AwaitFollower(ClusterStep):
 
 def _why_not_joined(analysis: Analysis, member: str) -> str:
     if not analysis.leader:
-        return f"{member} cannot join yet: {analysis.reason}"
+        return f"{member} cannot join yet: no member leads"
     return f"{member} has not joined yet: {describe_member(analysis, member)}"

@@ -137,6 +137,7 @@ def stateful_set(cluster: str, namespace: str, members: int, image: str, size: s
         "metadata": {"labels": labels(cluster)},
         "spec": {
             "terminationGracePeriodSeconds": 10,
+            "securityContext": {"runAsNonRoot": True, "runAsUser": 100},
             "containers": [_container(cluster, namespace, image)],
             "volumes": [
                 {"name": "config", "configMap": {"name": f"{cluster}-config"}},

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import json
-import math
 from typing import Any, NamedTuple
 
 from hasteward import (
+    Absent,
     Assessment,
     ClusterRef,
     Diagnosis,
@@ -15,7 +14,6 @@ from hasteward import (
     Remediation,
     Severity,
     TriageReport,
-    size,
 )
 from hasteward_vault.analyse import (
     LAG_ENTRIES,
@@ -27,16 +25,29 @@ from hasteward_vault.analyse import (
     raft_of,
     status_of,
 )
-from hasteward_vault.analyse.leadership import claims_to_lead
-from hasteward_vault.evidence import Evidence, MemberEvidence
+from hasteward_vault.analyse.leadership import claims_to_lead, crash_loops
+from hasteward_vault.analyse.survival import Survival
+from hasteward_vault.diagnose.advice import (
+    START_ANEW,
+    cli_command,
+    enlarge,
+    is_full,
+    logs_command,
+    plain_repair,
+)
+from hasteward_vault.diagnose.volumes import (
+    about_disk_space,
+    about_files,
+    about_lost_data,
+    crash_remedy,
+    is_stuck,
+    return_remedy,
+)
+from hasteward_vault.evidence import Evidence, Illegible, MemberEvidence
 from hasteward_vault.facts.lifetime import NEW_TOKEN
 
-#: a volume with a smaller share of free space than this is reported as almost full
-_LEAST_FREE = 0.1
 #: the members' versions are reported if there are at least this many different ones
 _LEAST_VERSIONS = 2
-#: a server that has restarted this often is not expected to recover
-_CRASH_LOOP = 3
 
 
 class _Finding(NamedTuple):
@@ -79,27 +90,15 @@ def report(cluster: ClusterRef, evidence: Evidence, *, lag_entries: int = LAG_EN
 
 def diagnose(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> tuple[Diagnosis, ...]:
     """Return all diagnoses: first those about the cluster, then those about each member."""
-    diagnoses = [*_about_leader(cluster, evidence, analysis), *_about_quorum(cluster, evidence, analysis)]
-    diagnoses += _about_possible_returns(cluster, analysis)
-    diagnoses += _about_dead_peers(cluster, analysis)
+    diagnoses = about_lost_data(evidence)
+    diagnoses += _about_leader(cluster, evidence, analysis)
+    diagnoses += _about_quorum(cluster, evidence, analysis)
+    diagnoses += _about_possible_returns(cluster, evidence, analysis)
+    diagnoses += _about_dead_peers(cluster, evidence, analysis)
     diagnoses += _about_versions(cluster, evidence)
     for member in evidence.members:
         diagnoses += _about_member(cluster, evidence, member, analysis)
     return tuple(diagnoses)
-
-
-def _exec_command(cluster: ClusterRef, evidence: Evidence, member: str, command: str) -> str:
-    container = evidence.stateful_set.container
-    return f"kubectl exec -it {member} -n {cluster.namespace} -c {container} -- {command}"
-
-
-def _logs_command(cluster: ClusterRef, evidence: Evidence, member: str) -> str:
-    return f"kubectl logs {member} -n {cluster.namespace} -c {evidence.stateful_set.container} --tail=200"
-
-
-def _cli_name(evidence: Evidence) -> str:
-    """Return the name of the CLI in the server's container: ``vault``, or ``bao`` for OpenBao."""
-    return "vault" if evidence.stateful_set.container == "vault" else "bao"
 
 
 def _refused_token_finding(evidence: Evidence) -> _Finding:
@@ -120,15 +119,22 @@ def _about_leader(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
         finding = _leader_finding(cluster, evidence, question)
         if finding is not None:
             name, severity, summary, remedy = finding
+            if question.kind is Uncertainty.NO_LEADER and _is_explained(evidence, analysis):
+                remedy = ""  # An outage shows one remedy, and that must be the one for the cause.
             diagnoses.append(Diagnosis(name, severity, summary, (question.text,), remedy, question.member))
     return diagnoses
+
+
+def _is_explained(evidence: Evidence, analysis: Analysis) -> bool:
+    """Whether the finding about some member says what to do about the missing leader."""
+    return analysis.has(Uncertainty.MAY_RETURN) or any(map(is_stuck, evidence.members))
 
 
 def _leader_finding(cluster: ClusterRef, evidence: Evidence, question: Question) -> _Finding | None:
     """Return the finding for an open question about the leader, or None if it is reported elsewhere."""
     # Another triage would say the same. The cause is in the server's log, so that is the usual remedy.
     logs = (
-        _logs_command(cluster, evidence, question.member or evidence.members[0].name)
+        logs_command(cluster, evidence, question.member or evidence.members[0].name)
         if evidence.members
         else ""
     )
@@ -150,7 +156,12 @@ def _leader_finding(cluster: ClusterRef, evidence: Evidence, question: Question)
             return _Finding("vault-no-leader", Severity.CRITICAL, question.text, logs)
         case Uncertainty.NOT_INITIALIZED | Uncertainty.OTHER_STORAGE:
             pod = evidence.members[0].name if evidence.members else "POD"
-            remedy = _exec_command(cluster, evidence, pod, f"{_cli_name(evidence)} status")
+            remedy = cli_command(cluster, evidence, pod, "status")
+            if question.kind is Uncertainty.NOT_INITIALIZED:
+                remedy = (
+                    f"check that the members have the right volumes: kubectl get pvc -n {cluster.namespace}\n"
+                    f"if all data is lost, which gives up all writes since the last backup, {START_ANEW}"
+                )
             return _Finding(
                 f"vault-{question.kind.replace('_', '-')}", Severity.CRITICAL, question.text, remedy
             )
@@ -158,17 +169,14 @@ def _leader_finding(cluster: ClusterRef, evidence: Evidence, question: Question)
             return None  # These have diagnoses of their own, or appear in the report's `authority_reason`.
 
 
-def _about_possible_returns(cluster: ClusterRef, analysis: Analysis) -> list[Diagnosis]:
+def _about_possible_returns(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
     """Diagnose each member or peer that blocks a bootstrap because it may return with later data."""
     summary = "it may have the latest data, so the cluster cannot be bootstrapped without it"
     diagnoses = []
     for question in analysis.questions:
         if question.kind is not Uncertainty.MAY_RETURN:
             continue
-        if question.member:
-            remedy = f"kubectl describe pod {question.member} -n {cluster.namespace}"
-        else:
-            remedy = f"hasteward triage {cluster.flags}"
+        remedy = return_remedy(cluster, evidence, question)
         diagnoses.append(
             Diagnosis(
                 "vault-may-return", Severity.CRITICAL, summary, (question.text,), remedy, question.member
@@ -181,17 +189,13 @@ def _about_quorum(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
     """Diagnose a majority that is lost for good, is lost for now, or cannot spare another voter."""
     remaining = analysis.survival
     if remaining is not None and remaining.lost:
-        # `fit` are the peers with the latest log, from which the cluster can be bootstrapped.
-        survivor = remaining.fit[0]
-        ordinal = next(member.ordinal for member in evidence.members if member.name == survivor.name)
         return [
             Diagnosis(
                 "vault-majority-lost",
                 Severity.CRITICAL,
                 "the majority is lost for good: no writes until one member bootstraps the cluster",
                 (remaining.text,),
-                f"continue with {survivor.name}, which gives up what only the lost members had:"
-                f" hasteward repair {cluster.flags} -i {ordinal} --force",
+                _bootstrap_remedy(cluster, evidence, remaining),
             )
         ]
     quorum = analysis.quorum
@@ -224,7 +228,24 @@ def _about_quorum(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
     ]
 
 
-def _about_dead_peers(cluster: ClusterRef, analysis: Analysis) -> list[Diagnosis]:
+def _bootstrap_remedy(cluster: ClusterRef, evidence: Evidence, remaining: Survival) -> str:
+    """Put to the user that a peer with the latest log continues alone. Its volume needs some free space."""
+    members = {member.name: member for member in evidence.members}
+    survivor = min((members[candidate.name] for candidate in remaining.fit), key=is_full)
+    if is_full(survivor):
+        first = enlarge(cluster, evidence, survivor)
+        return f"{survivor.name} can continue alone, but its volume is full\n{first}"
+    if remaining.fit[0].is_prepared:
+        unseal = cli_command(cluster, evidence, survivor.name, "operator unseal")
+        return f"{survivor.name} has a raft/peers.json, and continues with it once it is unsealed: {unseal}"
+    saved = " (damaged files are captured first)" if remaining.illegible else ""
+    return (
+        f"continue with {survivor.name}{saved}, which gives up what only the lost members had:"
+        f" hasteward repair {cluster.flags} -i {survivor.ordinal} --force"
+    )
+
+
+def _about_dead_peers(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
     """Warn about each peer that is still in the Raft configuration although its pod is gone."""
     return [
         Diagnosis(
@@ -233,7 +254,7 @@ def _about_dead_peers(cluster: ClusterRef, analysis: Analysis) -> list[Diagnosis
             f"{'voter' if match.peer.voter else 'peer'} {match.peer.id} is in the Raft configuration, but"
             " has no pod",
             (f"the Raft configuration names {match.peer.id} at {match.peer.address}",),
-            f"hasteward repair {cluster.flags}",
+            plain_repair(cluster, evidence, analysis),
         )
         for match in analysis.dead
     ]
@@ -257,35 +278,45 @@ def _about_versions(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
 def _about_member(
     cluster: ClusterRef, evidence: Evidence, member: MemberEvidence, analysis: Analysis
 ) -> list[Diagnosis]:
-    """Diagnose one member: its server, its free disk space, and the data that restores kept on its volume."""
-    diagnoses = []
+    """Diagnose one member: its files, its server, its free disk space, and the data that restores kept."""
+    diagnoses = about_files(cluster, evidence, member, analysis)
     assessment = analysis.assessment(member.name)
-    finding = _seal_finding(cluster, evidence, member)
+    finding = _seal_finding(cluster, evidence, member, analysis)
     if finding is None and assessment is not None:
         finding = _health_finding(cluster, evidence, member, analysis, assessment)
     if finding is not None:
         name, severity, summary, remedy = finding
+        if member.deleted or isinstance(member.log, Illegible):
+            remedy = ""  # Unsealing or restarting would do harm; the finding about its files has the remedy.
         known = assessment.evidence if assessment is not None else ()
         missing = assessment.missing if assessment is not None else ()
         unknown = tuple(f"unknown: {what}" for what in missing)
         diagnoses.append(Diagnosis(name, severity, summary, known + unknown, remedy, member.name))
-    return diagnoses + _about_disk_space(cluster, evidence, member) + _about_kept_data(cluster, member)
+    return diagnoses + about_disk_space(cluster, evidence, member) + _about_kept_data(cluster, member)
 
 
-def _seal_finding(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> _Finding | None:
+def _seal_finding(
+    cluster: ClusterRef, evidence: Evidence, member: MemberEvidence, analysis: Analysis
+) -> _Finding | None:
     """Return a finding if the member's server is not initialized or is sealed, otherwise None."""
     status = status_of(member)
-    if status is None:
+    if status is None or (status.initialized and not status.sealed):
         return None
-    if not status.initialized:
-        summary = f"{member.name} is empty and has joined no cluster"
-        return _Finding(
-            "vault-not-joined", Severity.WARNING, summary, _logs_command(cluster, evidence, member.name)
-        )
-    if status.sealed:
-        remedy = _exec_command(cluster, evidence, member.name, f"{_cli_name(evidence)} operator unseal")
+    if is_full(member):
+        remedy = enlarge(cluster, evidence, member)  # It would stop again at its first write.
+    elif not status.initialized:
+        remedy = logs_command(cluster, evidence, member.name)
+        if analysis.leader:
+            remedy += "\nif its configuration has no retry_join, run operator raft join in its pod"
+    elif isinstance(member.log, Absent) and not analysis.leader:
+        remedy = ""  # An empty server is unsealed by joining a leader.
+    else:
+        remedy = cli_command(cluster, evidence, member.name, "operator unseal")
+    if status.initialized:
         return _Finding("vault-sealed", Severity.CRITICAL, f"{member.name} is sealed", remedy)
-    return None
+    state = "is not initialized" if isinstance(member.log, Illegible) else "is empty"
+    summary = f"{member.name} {state} and has joined no cluster"
+    return _Finding("vault-not-joined", Severity.WARNING, summary, remedy)
 
 
 def _health_finding(
@@ -299,44 +330,29 @@ def _health_finding(
 
     There is none for a healthy member, nor for a member whose health is unknown only because nobody leads.
     """
-    logs = _logs_command(cluster, evidence, member.name)
+    logs = logs_command(cluster, evidence, member.name)
     is_repairable = assessment.remediation in {Remediation.RESTART, Remediation.RESEED}
     match assessment.health:
         case Health.DOWN:
             describe = f"kubectl describe pod {member.name} -n {cluster.namespace}"
-            remedy = _crash_loop_remedy(cluster, member, analysis, logs) or describe
+            remedy = crash_remedy(cluster, evidence, member, analysis) if crash_loops(member) else describe
             return _Finding("vault-member-down", Severity.CRITICAL, f"{member.name} is down", remedy)
         case Health.LAGGING:
             return _Finding("vault-lagging", Severity.WARNING, f"{member.name} lags behind the leader", logs)
-        case Health.NOT_STREAMING if claims_to_lead(member) and not is_repairable:
+        case Health.NOT_STREAMING if claims_to_lead(member):
             # A server that was frozen during an election may never step down.
             summary = f"{member.name} still claims to lead, but {analysis.leader} leads"
             remedy = f"if that persists, restart it: kubectl delete pod {member.name} -n {cluster.namespace}"
             return _Finding("vault-not-following", Severity.CRITICAL, summary, remedy)
         case Health.NOT_STREAMING:
             summary = f"{member.name} runs, but does not follow the leader"
-            remedy = f"hasteward repair {cluster.flags}" if is_repairable else logs
+            remedy = plain_repair(cluster, evidence, analysis) if is_repairable else logs
             return _Finding("vault-not-following", Severity.CRITICAL, summary, remedy)
         case Health.UNDETERMINABLE if analysis.leader or status_of(member) is None:
             summary = f"the state of {member.name} is unknown"
             return _Finding("vault-member-unread", Severity.WARNING, summary, logs)
         case Health.UNDETERMINABLE | Health.HEALTHY:
             return None
-
-
-def _crash_loop_remedy(cluster: ClusterRef, member: MemberEvidence, analysis: Analysis, logs: str) -> str:
-    """Return the remedy for a server in a crash loop while another member is proven to lead; otherwise "".
-
-    The files of such a server cannot be read, so they can only be given up without a capture. `logs` is the
-    command that shows the server's log.
-    """
-    if not analysis.leader or not isinstance(member.pod, Known) or member.pod.value.restarts < _CRASH_LOOP:
-        return ""
-    return (
-        f"{logs} --previous\nif its files are damaged, give them up without a capture ({analysis.leader} has"
-        f" every acknowledged entry): hasteward repair {cluster.flags} -i {member.ordinal} --force"
-        f" --discard-branch {member.ordinal}"
-    )
 
 
 def _about_kept_data(cluster: ClusterRef, member: MemberEvidence) -> list[Diagnosis]:
@@ -351,32 +367,6 @@ def _about_kept_data(cluster: ClusterRef, member: MemberEvidence) -> list[Diagno
             member.name,
         )
         for kept in member.kept
-    ]
-
-
-def _about_disk_space(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> list[Diagnosis]:
-    """Diagnose a volume that is almost full, and suggest doubling the size of its PVC."""
-    if not isinstance(member.volume, Known):
-        return []
-    volume = member.volume.value
-    if volume.free >= volume.size * _LEAST_FREE:
-        return []
-    remedy = f"kubectl get pvc -n {cluster.namespace}"
-    if claim := evidence.stateful_set.claim:
-        wanted = {"spec": {"resources": {"requests": {"storage": f"{math.ceil(2 * volume.size / 2**30)}Gi"}}}}
-        remedy = (
-            f"enlarge it, if its storage class allows that: kubectl patch pvc {claim}-{member.name}"
-            f" -n {cluster.namespace} --type merge -p '{json.dumps(wanted, separators=(',', ':'))}'"
-        )
-    return [
-        Diagnosis(
-            "vault-disk",
-            Severity.CRITICAL if volume.free == 0 else Severity.WARNING,
-            f"the volume of {member.name} is almost full; a server that cannot write its Raft log stops",
-            (f"{size(volume.free)} of {size(volume.size)} free",),
-            remedy,
-            member.name,
-        )
     ]
 
 

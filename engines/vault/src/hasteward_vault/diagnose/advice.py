@@ -1,0 +1,105 @@
+"""Words the remedies that several findings share. A repair is advised only if it will be accepted. Pure."""
+
+from __future__ import annotations
+
+import json
+import math
+
+from hasteward import ClusterRef, Known, Remediation
+from hasteward_vault.analyse import Analysis
+from hasteward_vault.analyse.leadership import claims_to_lead, is_capturable
+from hasteward_vault.evidence import Evidence, MemberEvidence
+
+#: a volume with a smaller share of free space than this is reported as almost full
+_LEAST_FREE = 0.1
+#: a server with less free space than this cannot be expected to write anything
+_FULL_BYTES = 2**20
+#: the only way on when no member has data
+START_ANEW = "initialize one member (operator init), unseal it, and restore a backup with restore --force"
+
+
+def cli_name(evidence: Evidence) -> str:
+    """Return the name of the CLI in the server's container: ``vault``, or ``bao`` for OpenBao."""
+    return "vault" if evidence.stateful_set.container == "vault" else "bao"
+
+
+def cli_command(cluster: ClusterRef, evidence: Evidence, member: str, arguments: str) -> str:
+    """Return the command that runs the server's CLI in a member's container."""
+    container = evidence.stateful_set.container
+    return (
+        f"kubectl exec -it {member} -n {cluster.namespace} -c {container} -- {cli_name(evidence)} {arguments}"
+    )
+
+
+def logs_command(cluster: ClusterRef, evidence: Evidence, member: str) -> str:
+    """Return the command that shows the end of a server's log."""
+    return f"kubectl logs {member} -n {cluster.namespace} -c {evidence.stateful_set.container} --tail=200"
+
+
+def is_almost_full(member: MemberEvidence) -> bool:
+    """Whether the member's volume is known to have little free space."""
+    return (
+        isinstance(member.volume, Known) and member.volume.value.free < member.volume.value.size * _LEAST_FREE
+    )
+
+
+def is_full(member: MemberEvidence) -> bool:
+    """Whether the member's volume is known to have no space to speak of."""
+    return (
+        is_almost_full(member) and isinstance(member.volume, Known) and member.volume.value.free < _FULL_BYTES
+    )
+
+
+def enlarge(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> str:
+    """Advise to double the size of the member's PVC."""
+    claim = evidence.stateful_set.claim
+    if not claim or not isinstance(member.volume, Known):
+        return f"give it a larger volume: kubectl get pvc -n {cluster.namespace}"
+    gibibytes = math.ceil(2 * member.volume.value.size / 2**30)
+    wanted = {"spec": {"resources": {"requests": {"storage": f"{gibibytes}Gi"}}}}
+    return (
+        f"enlarge it, if its storage class allows that: kubectl patch pvc {claim}-{member.name}"
+        f" -n {cluster.namespace} --type merge -p '{json.dumps(wanted, separators=(',', ':'))}'"
+    )
+
+
+def _without_claim(member: str) -> str:
+    return (
+        f"the StatefulSet would not recreate the volume of {member}, so repair cannot rebuild it; copy its"
+        " data folder, empty it and delete the pod, which gives up whatever only it has"
+    )
+
+
+def plain_repair(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> str:
+    """Advise the repair of all members, and say whose data it gives up."""
+    rebuilt = [row.member for row in analysis.assessments if row.remediation is Remediation.RESEED]
+    command = f"hasteward repair {cluster.flags}"
+    if not rebuilt:
+        return command
+    if not evidence.stateful_set.claim:
+        return _without_claim(rebuilt[0])
+    return f"rebuild {' and '.join(rebuilt)}, which gives up the old data (captured first): {command}"
+
+
+def rebuild(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: MemberEvidence) -> str:
+    """Put the rebuild of one member to the user, or say what has to come first. There must be a leader."""
+    name = member.name
+    if not evidence.stateful_set.claim:
+        return _without_claim(name)
+    if claims_to_lead(member):
+        restart = f"kubectl delete pod {name} -n {cluster.namespace}"
+        return f"it claims to lead, so restart it, which gives up what it holds in memory: {restart}"
+    remaining = analysis.quorum_without(name)
+    if remaining is not None and remaining.spare < 0:
+        return f"the majority needs {name}, so repair the other members first"
+    command = f"hasteward repair {cluster.flags} -i {member.ordinal} --force"
+    leader = f"{analysis.leader} has every acknowledged entry"
+    assessment = analysis.assessment(name)
+    if assessment is not None and assessment.branch is None:
+        return f"rebuild {name}, which gives up nothing ({leader}): {command}"
+    if is_capturable(member):
+        return f"rebuild {name}, which gives up its files (captured first, and {leader}): {command}"
+    return (
+        f"rebuild {name} without a capture, which gives up its data for good ({leader}):"
+        f" {command} --discard-branch {member.ordinal}"
+    )

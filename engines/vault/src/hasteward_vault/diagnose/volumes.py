@@ -1,0 +1,166 @@
+"""The findings about a member's volume: empty, damaged, deleted, unreadable or full. Pure."""
+
+from __future__ import annotations
+
+from hasteward import Absent, ClusterRef, Diagnosis, Health, Known, Severity, Unread, size
+from hasteward_vault.analyse import Analysis, Question, status_of
+from hasteward_vault.analyse.leadership import crash_loops
+from hasteward_vault.analyse.survival import total_loss
+from hasteward_vault.diagnose.advice import (
+    START_ANEW,
+    cli_command,
+    enlarge,
+    is_almost_full,
+    is_full,
+    logs_command,
+    rebuild,
+)
+from hasteward_vault.evidence import Evidence, Illegible, MemberEvidence, NeedsHelper
+
+#: No repair gives up data that may be the latest without a capture, so these say how a person can.
+_COPY_BACK = (
+    "copy its files from /proc/*/fd in its container back to its volume; a restart without that gives up"
+    " whatever only it has"
+)
+_FIX_OR_GIVE_UP = (
+    "fix what keeps it from starting or from being read, such as the owner or mode of its files; if that is"
+    " impossible, copy its volume and delete its PVC and pod, which gives up whatever only it has"
+)
+
+
+def is_stuck(member: MemberEvidence) -> bool:
+    """Whether the member may have data, but a person has to bring that data or its server back."""
+    return bool(member.deleted) or (crash_loops(member) and not isinstance(member.log, Absent | Illegible))
+
+
+def about_files(
+    cluster: ClusterRef, evidence: Evidence, member: MemberEvidence, analysis: Analysis
+) -> list[Diagnosis]:
+    """Diagnose Raft files that were deleted under their server, give no position, or hold no data."""
+    name = member.name
+    if member.deleted:
+        summary = f"the Raft files of {name} were deleted; it loses its data when its server stops"
+        facts = (f"its server has deleted files open: {', '.join(member.deleted)}",)
+        remedy = _deleted_remedy(cluster, evidence, member, analysis)
+        return [Diagnosis("vault-files-deleted", Severity.CRITICAL, summary, facts, remedy, name)]
+    if isinstance(member.log, Illegible):
+        facts = (f"its files give no position ({member.log.reason})",)
+        remedy = (
+            rebuild(cluster, evidence, analysis, member) if analysis.leader else _if_hanging(cluster, member)
+        )
+        summary = f"the Raft files of {name} are damaged"
+        return [Diagnosis("vault-files-damaged", Severity.CRITICAL, summary, facts, remedy, name)]
+    status = status_of(member)
+    is_peer = any(match.member == name for match in analysis.peers)
+    if isinstance(member.log, Absent) and status is not None and (status.initialized or is_peer):
+        summary = f"{name} has lost its data: its volume is empty" if is_peer else f"{name} is empty"
+        remedy = ""
+        if analysis.leader and status.initialized:
+            unseal = cli_command(cluster, evidence, name, "operator unseal")
+            remedy = f"it copies the data from {analysis.leader} once it is unsealed: {unseal}"
+        return [
+            Diagnosis("vault-member-empty", Severity.CRITICAL, summary, (member.log.proof,), remedy, name)
+        ]
+    return []
+
+
+def _if_hanging(cluster: ClusterRef, member: MemberEvidence) -> str:
+    """Advise to restart a server that hangs on damaged files; "" for any other."""
+    is_running = isinstance(member.pod, Known) and member.pod.value.alive
+    if not is_running or status_of(member) is not None or not isinstance(member.log, Illegible):
+        return ""
+    restart = f"kubectl delete pod {member.name} -n {cluster.namespace}"
+    return f"its server does not answer, so restart it and leave it sealed: {restart}"
+
+
+def _deleted_remedy(
+    cluster: ClusterRef, evidence: Evidence, member: MemberEvidence, analysis: Analysis
+) -> str:
+    """Advise how to get the data onto the volume again, without stopping a server that is still needed."""
+    if not analysis.leader:
+        return _COPY_BACK
+    if member.name != analysis.leader:
+        return rebuild(cluster, evidence, analysis, member)
+    others = [row for row in analysis.assessments if row.member != member.name]
+    if any(row.health is not Health.HEALTHY for row in others) or any(
+        other.deleted for other in evidence.members if other is not member
+    ):
+        return f"do not restart {member.name}; repair the other members first"
+    if not analysis.reached_without(member.name):
+        return (
+            f"no other voter has the data, so back it up now: hasteward backup {cluster.flags}\n"
+            f"then restart {member.name}, which gives up all later writes; {START_ANEW}"
+        )
+    step_down = cli_command(cluster, evidence, member.name, "operator step-down")
+    return f"let another member lead, so that this one can be rebuilt (log in first): {step_down}"
+
+
+def crash_remedy(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence, analysis: Analysis) -> str:
+    """Advise what to do about a server that keeps crashing, if its files are not known to be damaged."""
+    logs = f"{logs_command(cluster, evidence, member.name)} --previous"
+    if analysis.survival is not None and not analysis.survival.short:
+        return logs  # The others can elect a leader, and that comes first.
+    if isinstance(member.log, NeedsHelper):
+        return f"{logs}\nread its files: hasteward triage {cluster.flags} --deep"
+    if is_full(member):
+        return enlarge(cluster, evidence, member)
+    if not analysis.leader and isinstance(member.log, Absent):
+        return logs
+    if not analysis.leader:
+        return "\n".join([logs, *_failed_read(member), _FIX_OR_GIVE_UP])
+    if isinstance(member.log, Unread):
+        cause = f"{member.log.reason}\nfix that if you can; otherwise"
+    else:
+        cause = "if that log blames its files,"
+    return f"{logs}\n{cause} {rebuild(cluster, evidence, analysis, member)}"
+
+
+def _failed_read(member: MemberEvidence) -> list[str]:
+    """Return why the files of a crashed server could not be read, as a line of a remedy, or no line."""
+    has_crashed = isinstance(member.pod, Known) and member.pod.value.crashed
+    return [member.log.reason] if has_crashed and isinstance(member.log, Unread) else []
+
+
+def return_remedy(cluster: ClusterRef, evidence: Evidence, question: Question) -> str:
+    """Advise what to do about a member or peer that may still have the latest data, while nobody leads."""
+    member = evidence.member(question.member)
+    if member is None:
+        return "start that server again; if it was a pod of this StatefulSet, scale the StatefulSet up again"
+    if isinstance(member.log, NeedsHelper):
+        return f"read its files: hasteward triage {cluster.flags} --deep"
+    if member.deleted:
+        return _COPY_BACK
+    if is_full(member):
+        return enlarge(cluster, evidence, member)
+    describe = f"kubectl describe pod {member.name} -n {cluster.namespace}"
+    return _if_hanging(cluster, member) or "\n".join([describe, *_failed_read(member), _FIX_OR_GIVE_UP])
+
+
+def about_lost_data(evidence: Evidence) -> list[Diagnosis]:
+    """Diagnose a cluster that had data, but in which no member is left that a repair could continue with."""
+    reasons = total_loss(evidence)
+    if not reasons:
+        return []
+    remedy = (
+        "save the members' files and delete their PVCs and pods, which gives up all writes since the last"
+        f" backup; {START_ANEW}"
+    )
+    summary = "no member has usable data; only a backup can bring it back"
+    return [Diagnosis("vault-no-data", Severity.CRITICAL, summary, reasons, remedy)]
+
+
+def about_disk_space(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> list[Diagnosis]:
+    """Diagnose a volume that is almost full, and suggest doubling the size of its PVC."""
+    if not isinstance(member.volume, Known) or not is_almost_full(member):
+        return []
+    volume = member.volume.value
+    return [
+        Diagnosis(
+            "vault-disk",
+            Severity.CRITICAL if volume.free == 0 else Severity.WARNING,
+            f"the volume of {member.name} is almost full; a server that cannot write its Raft log stops",
+            (f"{size(volume.free)} of {size(volume.size)} free",),
+            enlarge(cluster, evidence, member),
+            member.name,
+        )
+    ]
