@@ -31,6 +31,7 @@ DAMAGE = {
     "without global": "rm -r global PG_VERSION",
     "without base": "rm -r base PG_VERSION",
     "half copied": "rm -r global/pg_control pg_wal/0* pg_xact && touch backup_label",
+    "no logins": "rm global/pg_filenode.map",
     "unreadable": "chmod 0 global/pg_control",
 }
 
@@ -48,14 +49,14 @@ class Site:
         lab = self.lab
         lab.wait_ready(timeout=SETTLES_WITHIN)
         mark = f"row-{len(self.acknowledged)}"
-        lab.psql(
-            lab.primary, f"CREATE TABLE IF NOT EXISTS marks (m text); INSERT INTO marks VALUES ('{mark}')"
-        )  # noqa: S608  ours
+        lab.psql(lab.primary, "CREATE TABLE IF NOT EXISTS marks (m text)")
+        lab.psql(lab.primary, f"INSERT INTO marks VALUES ('{mark}')")  # noqa: S608  ours
         self.acknowledged.add(mark)
         lab.wait(lambda: all(mark in (marks or ()) for marks in _held(lab).values()), SETTLES_WITHIN)
         done = lab.exec(member, ["sh", "-c", f"cd {DATA_DIRECTORY} && {DAMAGE[state]}"])
         assert done.returncode == 0, done.stderr
-        lab.kill(member)  # instead of waiting until the server ends itself
+        if state != "no logins":
+            lab.kill(member)  # instead of waiting until the server ends itself
         deadline = time.monotonic() + 2 * SETTLES_WITHIN
         while self._is_early(member):
             assert time.monotonic() < deadline
@@ -155,3 +156,11 @@ def test_the_wal_volume_of_an_emptied_primary_is_captured_after_the_failover(tmp
         own.patient.hasteward.told("export", *CLUSTER, "-i", "1", "--raw", "-o", str(archive))
         with tarfile.open(archive) as files:
             assert any(name.startswith("./pg_wal/00000001") for name in files.getnames())
+
+
+@pytest.mark.long
+def test_a_damaged_primary_that_stays_ready_has_a_way_out(tmp_path: Path) -> None:
+    with _site(tmp_path) as own:
+        own.damage("pg-1", "no logins")
+
+        assert own.walk().commands[0].startswith("kubectl delete pod pg-1")
