@@ -224,7 +224,7 @@ def test_the_instance_managers_log_reveals_a_full_disk() -> None:
     ("trouble", "identifier"),
     [(Trouble.NO_CONTROL, "cnpg-control-file"), (Trouble.NO_CHECKPOINT, "cnpg-invalid-checkpoint")],
 )
-def test_an_unreadable_member_that_cannot_start_is_left_to_a_repair_that_reads_its_files(
+def test_an_unreadable_member_that_cannot_start_is_left_to_a_deep_triage(
     trouble: Trouble, identifier: str
 ) -> None:
     """No remediation deletes a volume that has not been read."""
@@ -239,7 +239,7 @@ def test_an_unreadable_member_that_cannot_start_is_left_to_a_repair_that_reads_i
 
     assert found.authority is Authority.UNDETERMINABLE
     (finding,) = (one for one in found.diagnoses if one.id == identifier)
-    assert finding.remedy == "hasteward repair -e cnpg -c pg -n db"
+    assert finding.remedy == "hasteward triage -e cnpg -c pg -n db --deep"
 
 
 @pytest.mark.parametrize(

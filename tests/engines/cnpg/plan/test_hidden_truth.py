@@ -390,8 +390,21 @@ def test_files_that_do_not_recover_are_not_offered_for_promotion() -> None:
     assert not planned(evidence, RepairRequest(promote=3, force=True)).treatments
 
 
-def test_a_replica_can_take_over_from_a_primary_whose_files_give_no_position() -> None:
-    evidence = shown(played(BEGINNING), (Sight(running=False, damaged=True), Sight(), Sight()))
+def test_the_last_commits_on_files_that_do_not_recover_are_given_up_only_by_force_and_captured() -> None:
+    events: list[Event] = [*BEGINNING, ("write", "pg-1", "pg-1", 1)]
+    events += [("promote", "pg-2", "pg-2", 1), ("name", "pg-2", "pg-2", 1)]
+    evidence = shown(played(events), (Sight(running=False, incomplete=True), Sight(), Sight()))
+
+    assert not planned(evidence, RepairRequest(instance=1)).treatments
+    (treatment,) = planned(evidence, RepairRequest(instance=1, force=True)).treatments
+    assert [act.member for act in treatment.acts if act.kind == CAPTURE] == ["pg-1"]
+
+
+@pytest.mark.parametrize(
+    "primary", [Sight(running=False, damaged=True), Sight(running=False, incomplete=True)]
+)
+def test_a_replica_can_take_over_from_a_primary_whose_files_give_no_position(primary: Sight) -> None:
+    evidence = shown(played(BEGINNING), (primary, Sight(), Sight()))
 
     (treatment,) = planned(evidence, RepairRequest(promote=2, force=True)).treatments
     assert {act.member for act in treatment.acts if act.kind == CAPTURE} == set(NAMES)

@@ -204,11 +204,14 @@ class Sight:
     #: Permanent gaps: its files give no position; the WAL at its forks is recycled.
     damaged: bool = False
     recycled: bool = False
+    #: its files give a position, but no server starts on them
+    incomplete: bool = False
 
     @property
     def stopped(self) -> Sight:
         """The member when it is stopped and all its files are read."""
-        return Sight(running=False, streaming=False, damaged=self.damaged, recycled=self.recycled)
+        gaps = Sight(damaged=self.damaged, recycled=self.recycled, incomplete=self.incomplete)
+        return replace(gaps, running=False, streaming=False)
 
     @property
     def open(self) -> Sight:
@@ -264,6 +267,7 @@ class Dice:
             fenced=self.seldom(),
             damaged=self.below(5) == 0,
             recycled=self.below(5) == 0,
+            incomplete=self.below(5) == 0,
         )
 
 
@@ -346,7 +350,8 @@ def member(world: World, name: str, sights: Mapping[str, Sight]) -> MemberEviden
     elif sight.claim:
         state = "in production" if log.writer else "in archive recovery"
         control = ControlFacts("7", state, log.timeline, Lsn(0), Lsn(0), 16)
-        files = Known(FileFacts(control, log.position), "files")
+        missing = ("base",) if sight.incomplete else ()
+        files = Known(FileFacts(control, log.position, missing=missing), "files")
     return MemberEvidence(
         name,
         named=sight.listed,

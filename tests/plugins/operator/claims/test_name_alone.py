@@ -69,7 +69,7 @@ def test_the_repair_that_triage_prints_saves_to_the_claim(lab: Lab, tool: Hastew
     reports = []
 
     def advises_repair() -> bool:
-        # The pod keeps restarting. A triage that meets a restart advises a deeper triage first.
+        # Until the container runs again, triage advises a deeper triage first.
         reports.append(tool("triage", "pg").stdout)
         return "next: hasteward repair" in reports[-1]
 

@@ -166,7 +166,7 @@ def decide_authority(evidence: Evidence) -> AuthorityDecision:
     """Compare every member with the primary that the Cluster names, and decide who has the latest data."""
     open_questions = [*_inventory_questions(evidence), *_switchover_questions(evidence)]
     reference = reference_of(evidence)
-    if reference is not None and isinstance(reference.position, Known):
+    if reference is not None and isinstance(reference.position, Known) and not reference.damage:
         position = reference.position.value
         results = {member.name: _compare_member(member, reference, position) for member in evidence.members}
     else:
@@ -180,16 +180,16 @@ def decide_authority(evidence: Evidence) -> AuthorityDecision:
 def _result_without_reference(member: MemberEvidence, reference: MemberEvidence | None) -> _MemberResult:
     """Return a member's standing when the WAL position of the reference (the named primary) is unknown.
 
-    Usually the standing is just UNKNOWN. But if the reference is illegible (it was read, and shows no
-    position), no comparison will ever be possible. Then any commit of the member may exist nowhere else, so
-    all of its WAL is reported as its own branch, with an unknown number of commits.
+    Usually the standing is just UNKNOWN. But if the reference is ruined, it will never serve again. Then
+    any commit of the member may exist nowhere else, so all of its WAL is reported as its own branch, with an
+    unknown number of commits.
     """
     if member.seeding:
         return _MemberResult(Standing.SEEDING)
-    is_reference_illegible = reference is not None and _is_illegible(reference)
-    if is_reference_illegible and isinstance(member.position, Absent):
+    is_reference_ruined = reference is not None and _is_ruined(reference)
+    if is_reference_ruined and isinstance(member.position, Absent):
         return _MemberResult(Standing.NOTHING)
-    if is_reference_illegible and isinstance(member.position, Known):
+    if is_reference_ruined and isinstance(member.position, Known):
         position = member.position.value
         return _MemberResult(
             Standing.UNKNOWN, branch=Branch(f"timeline {position.timeline} up to {position.end}", None)
@@ -202,6 +202,11 @@ def _is_illegible(member: MemberEvidence) -> bool:
     return isinstance(member.position, Illegible)
 
 
+def _is_ruined(member: MemberEvidence) -> bool:
+    """Return whether the member was read, and has no position, no data, or data that no server can use."""
+    return _is_illegible(member) or bool(member.damage)
+
+
 def _no_reference_question(cluster: ClusterFacts, reference: MemberEvidence | None) -> OpenQuestion:
     """Return the open question that explains why there is no primary to compare the members with."""
     named = cluster.current_primary
@@ -209,9 +214,11 @@ def _no_reference_question(cluster: ClusterFacts, reference: MemberEvidence | No
         text = "the cluster is being created and has no primary yet"
     elif reference is None:
         text = f"the Cluster names {named} as its primary, which does not exist"
+    elif reference.damage:
+        text = f"{named}, which the Cluster names as its primary, cannot start: {reference.damage}"
     else:
         text = f"the data of {named}, which the Cluster names as its primary, could not be read"
-    illegible = reference is not None and _is_illegible(reference)
+    illegible = reference is not None and _is_ruined(reference)
     return OpenQuestion(Uncertainty.NO_PRIMARY, text, named, illegible=illegible)
 
 
@@ -370,6 +377,11 @@ def _result_with_own_wal(
                 branch,
                 lacks=_describe_branch(reference_position, relation.fork, lacked),
             )
+        case _ if member.damage:
+            # It cannot be promoted, so a person must be able to give these commits up.
+            text = f"{own_commits}, but no server can recover them: {member.damage}"
+            question = OpenQuestion(Uncertainty.NOT_COMPARED, text, member.name, illegible=True)
+            return _MemberResult(Standing.UNKNOWN, question, branch)
         case Known() | Absent() | Unread():
             return _MemberResult(
                 Standing.AHEAD,

@@ -10,7 +10,7 @@ from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Trouble
 from hasteward_cnpg.facts.lineage import compare
 
 #: with these, no server can recover a member's files
-UNRECOVERABLE_DAMAGE = frozenset({Trouble.NO_CONTROL, Trouble.NO_CHECKPOINT})
+UNRECOVERABLE_DAMAGE = frozenset({Trouble.NO_CONTROL, Trouble.NO_CHECKPOINT, Trouble.INCOMPLETE})
 
 
 def why_not_promotable(decision: AuthorityDecision, member: str, captures: Collection[str]) -> str:
@@ -100,6 +100,7 @@ def rewind_point(evidence: Evidence, member: MemberEvidence, promoted: MemberEvi
         not isinstance(member_position, Known)
         or not isinstance(promoted_position, Known)
         or reference is None
+        or member.damage
     ):
         return None
     fork = compare(member_position.value, promoted_position.value).fork

@@ -7,8 +7,8 @@ state of the files is compared before and after: if it changed, nothing is saved
 
 The tar starts with a file of ours, `NOTE`, that describes it. The manifest's catalog has the same content::
 
-    {"member", "image": "" when not known, "major": text or "", "tablespaces": {OID: LOCATION}, "bytes": on disk,
-     "control": {"system_id", "state", "timeline", "checkpoint", "redo"} | null,
+    {"member", "image": "" when not known, "major": text or "", "tablespaces": {OID: LOCATION},
+     "bytes": on disk, "control": {"system_id", "state", "timeline", "checkpoint", "redo"} | null,
      "end": {"timeline", "lsn", "history": [{"timeline", "lsn"}, ...]} | null,
      "doubt": why recovery may fail, or ""}
 """

@@ -353,6 +353,8 @@ def _with_details(reader: MemberFileReader, member: MemberEvidence) -> MemberEvi
     member = _with_log(reader, replace(member, files=reader.files(member)))
     if _has_broken_control_file(member.files):
         return replace(member, troubles=member.troubles | {Trouble.NO_CONTROL})
+    if isinstance(member.files, Known) and member.files.value.missing:
+        return replace(member, troubles=member.troubles | {Trouble.INCOMPLETE})
     return replace(member, troubles=member.troubles | login_troubles(why_not(member.server)))
 
 

@@ -255,9 +255,8 @@ def _walk_wal(context: EngineContext, place: DataLocation, inspection: Directory
     output = script_output(
         context, place, WALK, place.directory, str(start.timeline), str(start.at), first_segment
     )
-    return FileFacts(
-        control, parse_end(start, output, control.segment_bytes), inspection.free, inspection.standby
-    )
+    position = parse_end(start, output, control.segment_bytes)
+    return FileFacts(control, position, inspection.free, inspection.standby, inspection.missing)
 
 
 def _count_commits(

@@ -28,6 +28,7 @@ from hasteward_cnpg.analyse.operator import blocking_fences, rewound_at_start
 from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS, only_if_named
 from hasteward_cnpg.diagnose import availability, commands, outlook
 from hasteward_cnpg.diagnose.cluster import findings
+from hasteward_cnpg.diagnose.files import no_usable_data, unreadable_files
 from hasteward_cnpg.diagnose.member import (
     conninfo_shadowed,
     log_findings,
@@ -131,15 +132,19 @@ def diagnose(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, patience: float = PATIENCE_SECONDS
 ) -> tuple[Diagnosis, ...]:
     """Return all findings about the cluster and its members, the most severe first."""
+    total_loss = no_usable_data(cluster, evidence, analysis)
+    if total_loss:  # any other finding would advise a repair
+        return (total_loss,)
     diagnoses = list(availability.findings(cluster, evidence, analysis))
     diagnoses += findings(cluster, evidence, analysis)
     diagnoses += outlook.findings(cluster, evidence, analysis)
     # the primary first: while it is down, the findings about its replicas are only consequences
     primary = reference_of(evidence)
     for member in sorted(evidence.members, key=lambda member: member is not primary):
-        diverged = _diverged_finding(cluster, evidence, analysis, member)
-        if diverged:
-            diagnoses.append(diverged)
+        unreadable = unreadable_files(cluster, evidence, member)
+        sole_finding = unreadable or _diverged_finding(cluster, evidence, analysis, member)
+        if sole_finding:
+            diagnoses.append(sole_finding)
         else:
             diagnoses += _member_findings(cluster, evidence, analysis, member, patience)
     diagnoses += _restore_leftover_findings(cluster, evidence, analysis)
@@ -426,6 +431,12 @@ def _down_finding(
     if member is not None and Trouble.NO_LOGIN in member.troubles:
         identifier = "cnpg-logins-refused"
         summary = f"the server of {name} runs, but refuses logins because its files are damaged"
+        has_successor = any(isinstance(other.server, Known) for other in evidence.members)
+        if member is reference_of(evidence) and has_successor:
+            remedy = (
+                "its pod stays ready, so the operator fails over only once that is deleted:"
+                f" {commands.delete_pod(cluster, name)}"
+            )
     elif member is not None and isinstance(member.pod, Absent):
         fenced = blocking_fences(evidence, name)
         if fenced:
@@ -437,13 +448,13 @@ def _down_finding(
 def _investigation_command(cluster: ClusterRef, evidence: Evidence, name: str) -> str:
     """Return the command that finds out more about a member that could not be read.
 
-    Files that only a helper pod can reach are read by a repair, which then decides whether to go on. A repair
-    needs a writable primary, so without one a deep triage is advised. In all other cases the command shows
-    the member's pod, or the Cluster if there is no pod.
+    Files that only a helper pod can reach are read by a deep triage: until then it is unknown whether a
+    repair would be accepted. In all other cases the command shows the member's pod, or the Cluster if there
+    is no pod.
     """
     member = evidence.member(name)
     if member is not None and isinstance(member.files, Unread) and BY_HELPER in member.files.reason:
-        return commands.repair(cluster) if accepting_writes(evidence) else commands.triage(cluster, "--deep")
+        return commands.triage(cluster, "--deep")
     if member is not None and isinstance(member.pod, Absent):
         return commands.describe(cluster)
     return commands.describe_pod(cluster, name)

@@ -10,7 +10,14 @@ from hasteward import Assessment, Authority, ClusterRef, Remediation
 from hasteward_cnpg.evidence import ClusterFacts
 from hasteward_cnpg.facts.connections import TITLES
 from hasteward_cnpg.facts.names import claim_of
-from hasteward_cnpg.resources import CONTAINER, FENCED_INSTANCES, LABEL_CLUSTER, LABEL_INSTANCE, SUPERUSER
+from hasteward_cnpg.resources import (
+    CONTAINER,
+    DATA_DIRECTORY,
+    FENCED_INSTANCES,
+    LABEL_CLUSTER,
+    LABEL_INSTANCE,
+    SUPERUSER,
+)
 from hasteward_sql.formatting import doubled
 
 #: characters without a meaning inside double quotes
@@ -69,6 +76,15 @@ def annotate(cluster: ClusterRef, change: str) -> str:
     return f"kubectl annotate {_KIND} {cluster.name} -n {cluster.namespace} {change}"
 
 
+def fence(cluster: ClusterRef, facts: ClusterFacts, member: str) -> str:
+    """Return the command that fences the member, and keeps the fences that `facts` lists."""
+    return _set_fences(cluster, sorted(facts.fenced | {member}))
+
+
+def _set_fences(cluster: ClusterRef, names: list[str]) -> str:
+    return annotate(cluster, f"--overwrite {FENCED_INSTANCES}={shlex.quote(json.dumps(names))}")
+
+
 def unfence(cluster: ClusterRef, facts: ClusterFacts, member: str) -> str:
     """Return the command that lifts the member's fence. A fence of ``*`` is lifted for all members.
 
@@ -77,7 +93,7 @@ def unfence(cluster: ClusterRef, facts: ClusterFacts, member: str) -> str:
     still_fenced = sorted(facts.fenced - {member})
     if not still_fenced or "*" in still_fenced:
         return annotate(cluster, f"{FENCED_INSTANCES}-")
-    return annotate(cluster, f"--overwrite {FENCED_INSTANCES}={shlex.quote(json.dumps(still_fenced))}")
+    return _set_fences(cluster, still_fenced)
 
 
 def cancel_switchover(cluster: ClusterRef, primary: str) -> str:
@@ -90,6 +106,11 @@ def cancel_switchover(cluster: ClusterRef, primary: str) -> str:
         {"op": "replace", "path": "/status/targetPrimary", "value": primary},
     ]
     return f"{patch(cluster, change)} --subresource=status"
+
+
+def delete_pod(cluster: ClusterRef, member: str) -> str:
+    """Return the command that deletes the member's pod, and leaves its volumes."""
+    return f"kubectl delete pod {member} -n {cluster.namespace}"
 
 
 def destroy(cluster: ClusterRef, member: str) -> str:
@@ -129,6 +150,11 @@ def end_sessions(cluster: ClusterRef, member: str, role: str, *, idle: bool) -> 
 def list_sessions(cluster: ClusterRef, member: str) -> str:
     """Return the command that shows the processes of a server that accepts no connection."""
     return _exec_command(cluster, member, "sh", "-c", TITLES)
+
+
+def make_readable(cluster: ClusterRef, member: str) -> str:
+    """Return the command that gives the server's user access to its data directory and its WAL again."""
+    return _exec_command(cluster, member, "chmod", "-R", "u+rwX", DATA_DIRECTORY, f"{DATA_DIRECTORY}/pg_wal/")
 
 
 def _exec_command(cluster: ClusterRef, member: str, *argv: str) -> str:

@@ -41,6 +41,11 @@ _TROUBLE_FINDINGS: dict[Trouble, tuple[str, Severity, str]] = {
         Severity.CRITICAL,
         "cannot start because of the permissions of its data directory",
     ),
+    Trouble.INCOMPLETE: (
+        "cnpg-files-missing",
+        Severity.CRITICAL,
+        "cannot start because files of its data directory are gone",
+    ),
     Trouble.NO_CONTROL: (
         "cnpg-control-file",
         Severity.CRITICAL,
@@ -60,7 +65,7 @@ def log_findings(cluster: ClusterRef, member: MemberEvidence, repair_command: st
             identifier,
             severity,
             f"{member.name} {summary}",
-            (f"its log or its files: {trouble.value}",),
+            (member.damage if trouble is Trouble.INCOMPLETE else f"its log or its files: {trouble.value}",),
             repair_command or _manual_remedy(cluster, member, trouble),
             member.name,
         )
@@ -69,11 +74,11 @@ def log_findings(cluster: ClusterRef, member: MemberEvidence, repair_command: st
 def _manual_remedy(cluster: ClusterRef, member: MemberEvidence, trouble: Trouble) -> str:
     """Return the next command for a problem without a known repair: normally, to show the log.
 
-    If a broken control file or checkpoint leaves the position unknown, a repair is advised. It reads files
-    that a plain triage does not, and lists the choices if they give no position.
+    If a broken control file or checkpoint leaves the position unknown, a deep triage is advised. It reads
+    files that a plain triage does not, and lists the choices if they give no position.
     """
     if trouble in {Trouble.NO_CONTROL, Trouble.NO_CHECKPOINT} and not isinstance(member.position, Known):
-        return commands.repair(cluster)
+        return commands.triage(cluster, "--deep")
     return commands.logs(cluster, member.name)
 
 

@@ -235,6 +235,8 @@ class FileFacts:
     free: tuple[int, int] | None = None
     #: whether it has ``standby.signal``
     standby: bool = False
+    #: the files and directories that a server needs and that are gone, apart from the control file
+    missing: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -270,6 +272,7 @@ class Trouble(StrEnum):
     CERTIFICATE = "certificate rejected"
     MODE = "its data directory has a mode that its server refuses"
     NO_CONTROL = "its control file is broken"
+    INCOMPLETE = "its data directory is incomplete"
     NO_LOGIN = "logins fail on its damaged files"
 
 
@@ -411,6 +414,19 @@ class MemberEvidence:
                 return Known(files.position, source)
             case Absent() | Unread():
                 return self.files
+
+    @property
+    def damage(self) -> str:
+        """Why no server can start on the member's volume, although it was read; "" if nothing shows that."""
+        match self.files:
+            case Known(files) if files.missing:
+                return f"its data directory lacks {', '.join(files.missing)}"
+            case Known(files) if files.control.state == UNREADABLE:
+                return Trouble.NO_CONTROL.value
+            case Absent() if isinstance(self.claim, Known):
+                return "its volume has no data"
+            case _:
+                return ""
 
     def against(self, other: str) -> Comparison | None:
         """Return the comparison of this member's WAL with the WAL of member `other`, or None."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import Absent, Unread
+from hasteward import Absent, Reading, Unread
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,6 +16,11 @@ class Leftovers(Absent):
     """
 
     inside: bool
+
+
+def has_nothing_to_capture(files: Reading[object]) -> bool:
+    """Return whether a data directory is proven to have neither data nor a person's files."""
+    return isinstance(files, Absent) and not (isinstance(files, Leftovers) and files.inside)
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,9 +23,10 @@ from hasteward import (
 from hasteward_cnpg.analyse.authority import decide_authority
 from hasteward_cnpg.analyse.promotion import why_not_promotable
 from hasteward_cnpg.collect import read_cluster, reread_all
-from hasteward_cnpg.collect.files import DataLocation
+from hasteward_cnpg.collect.files import DataLocation, read_files
 from hasteward_cnpg.diagnose.commands import promote
 from hasteward_cnpg.evidence import ClusterFacts
+from hasteward_cnpg.evidence.directory import has_nothing_to_capture
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.timeline import MARK
@@ -397,6 +398,11 @@ class CaptureStopped(CaptureFiles):
         """Skip the usual check for a running primary, because a promotion has stopped all servers."""
         del context, act, record
         return {}
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Save the member's files, unless it has none: a primary's volume may have been emptied."""
+        if not has_nothing_to_capture(read_files(context, self.place(context, act, record))):
+            super().do(context, act, record, memo)
 
     def place(self, context: EngineContext, act: Act, record: Record) -> DataLocation:
         """Return where the member's files are read. All servers are stopped, so no isolation is needed."""

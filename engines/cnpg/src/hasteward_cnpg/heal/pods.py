@@ -21,6 +21,7 @@ from hasteward import (
 from hasteward_cnpg.analyse import Standing, analyse
 from hasteward_cnpg.analyse.remedy import crash_loop, is_lost
 from hasteward_cnpg.collect import collect, read_cluster
+from hasteward_cnpg.evidence.directory import Leftovers
 from hasteward_cnpg.facts.objects import mapping, parse_pod
 from hasteward_cnpg.heal.base import BaseStep, claims_of, helper_of
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS
@@ -73,6 +74,8 @@ class MarkUnrecoverable(BaseStep):
         """Read the cluster again, and return whether the member's volume is provably lost or has no data."""
         evidence = collect(context, self.client.cluster)
         member = evidence.member(name)
+        if member is not None and isinstance(member.files, Leftovers):
+            return False
         lost = member is not None and is_lost(member.claim)
         return lost or analyse(evidence).standing.get(name) is Standing.NOTHING
 

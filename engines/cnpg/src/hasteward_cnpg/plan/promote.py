@@ -31,7 +31,7 @@ from hasteward import (
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.analyse.promotion import UNRECOVERABLE_DAMAGE, rewind_point
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import ClaimState, Evidence, MemberEvidence, Trouble
+from hasteward_cnpg.evidence import ClaimState, Evidence, Illegible, MemberEvidence, Trouble
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import MemberInputs, RepairInputs
@@ -142,16 +142,18 @@ class _PromotionPlanner(BasePlanner):
     def acts(self) -> tuple[Act, ...]:
         """Return all steps in order: stop every member, promote the target, have the others follow it."""
         # The files of these members cannot be read in their own container, so they get a helper pod early.
-        read_in_helper = [
-            name
-            for name in self._others
-            if not self._members[name].has_container or self._volume_planners[name].ignores_fence
-        ]
+        read_in_helper = [name for name in self._others if self._needs_helper_to_read(name)]
         return (
             *self._stop_and_capture_steps(read_in_helper),
             *self._promote_steps(read_in_helper),
             *self._replica_steps(read_in_helper),
         )
+
+    def _needs_helper_to_read(self, name: str) -> bool:
+        """Return whether the member's container is down, may crash on its files, or ignores a fence."""
+        member = self._members[name]
+        is_ruined = bool(member.damage) or isinstance(member.files, Illegible)
+        return not member.has_container or is_ruined or self._volume_planners[name].ignores_fence
 
     def _stop_and_capture_steps(self, read_in_helper: list[str]) -> list[Act]:
         """Return the steps that stop all servers, read their data again, and capture what would be lost.

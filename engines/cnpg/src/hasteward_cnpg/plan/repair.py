@@ -32,6 +32,7 @@ from hasteward_cnpg.analyse.remedy import is_lost, is_streaming
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.space import space_advice
 from hasteward_cnpg.evidence import Evidence, MemberEvidence, ServerFacts, Trouble
+from hasteward_cnpg.evidence.directory import Leftovers
 from hasteward_cnpg.facts.capacity import rounded_size
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.objects import HelperFacts
@@ -261,7 +262,8 @@ class _RepairPlanner(BasePlanner):
         is_supported = version is not None and version >= _UNRECOVERABLE_SINCE
         lost = is_lost(member.claim)
         empty = self._analysis.standing.get(target.member) is Standing.NOTHING
-        if target.remediation is not Remediation.RESEED or target.capture or not (lost or empty):
+        has_files = target.capture or isinstance(member.files, Leftovers)
+        if target.remediation is not Remediation.RESEED or has_files or not (lost or empty):
             return ""
         if not is_supported or not inputs.pod or not self._inputs.all_others_active(target.member):
             if lost:
