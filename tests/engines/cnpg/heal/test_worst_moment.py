@@ -35,7 +35,7 @@ UNTOUCHED = {FENCED_INSTANCES: '["pg-9"]'}
         ("rewind", Point("fence as diverged", "before release-helper"), "only new PVCs end that"),
         ("clone", Point("fence as diverged", "in adopt"), "only new PVCs end that"),
         ("new volumes", Point("fail over", "in replace"), "has changed: pg-3 may have commits"),
-        ("clone without space", Point("evict the primary", "in clone"), "has lost its primary"),
+        ("clone without space", Point("evict the primary", "in clone"), "until the cluster has a primary"),
         ("clone", Point("revert", "undo clone", "before adopt"), "undone: clone pg-1"),
         ("clone", Point("revert", "in adopt"), "the fence of pg-3 was lifted, and its server runs"),
         ("clone a healthy member", Point("revert, promote the target", "in adopt"), "has become the primary"),

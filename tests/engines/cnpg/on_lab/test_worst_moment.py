@@ -126,7 +126,10 @@ def broken(repair: str, folder: Path) -> Iterator[Case]:
     [
         ("rewind", Point("fail over", "in verify"), "the operator would rewind pg-1"),
         pytest.param(
-            "rewind", Point("evict the primary", "in rewind"), "has lost its primary", marks=pytest.mark.long
+            "rewind",
+            Point("evict the primary", "in rewind"),
+            "until the cluster has a primary",
+            marks=pytest.mark.long,
         ),
         pytest.param(
             "promote",

@@ -57,6 +57,7 @@ class Busy:
     def __init__(self, state: str) -> None:
         self.truth, self.world = space_kit.make(_Full()) if state == "full" else promote_kit.make(state)
         self.api = self.world.kubernetes
+        self.truth.replaces_a_dead_primary = state != "full"
         self.acknowledged = _marks(self.truth.content())
 
     @contextlib.contextmanager
@@ -73,6 +74,7 @@ class Busy:
         )
         moves: dict[str, Callable[[], bool]] = {
             "evict the primary": lambda: self.evict(self.truth.named()),
+            "crash the primary": self.crash_primary,
             "evict the target": partial(self.evict, "pg-3"),
             "fail over": partial(self.fail_over, "pg-2"),
             "late pass": self.late_pass,
@@ -122,6 +124,13 @@ class Busy:
         if there := self._has_pod(name):
             self.api.remove(PODS, "db", name)
         return there
+
+    def crash_primary(self) -> bool:
+        """Its server crashes at every start, until it gets a new pod or is replaced."""
+        if serves := self.truth.named() in self.serving():
+            self.truth.crashing.add(self.truth.named())
+            self.truth.returning.add(self.truth.named())
+        return serves
 
     def fail_over(self, name: str) -> bool:
         """Also while reconciliation is paused: the instance managers follow the Cluster's status."""

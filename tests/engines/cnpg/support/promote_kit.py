@@ -1,7 +1,7 @@
 """The cluster of `heal_kit` with a changeable primary, and an operator that can lose data like the real one.
 
-The operator rewinds a former primary as soon as its pod exists, even if it is fenced. While the primary has
-no pod and is not fenced, it promotes the next running member.
+The operator rewinds a former primary as soon as its pod exists, even if it is fenced. While the primary is
+down and not fenced, it promotes the next running member.
 """
 
 from __future__ import annotations
@@ -51,6 +51,10 @@ class Changing(Truth):
     waiting: set[str] = field(default_factory=set)
     #: whether those pods are cut off from the primary; deleting one ends the partition
     cut: bool = False
+    #: False for an operator that waits for a primary with a pod, as it does if that pod's volume is full
+    replaces_a_dead_primary: bool = False
+    #: crashing primaries that start again, and are rewound, once the operator has replaced them
+    returning: set[str] = field(default_factory=set)
     restore_command: str = "restore %f %p"
 
     def kubernetes(self) -> FakeKubernetes:
@@ -95,7 +99,8 @@ class Changing(Truth):
         self.contain_diverged(api)
         primary = self.named()
         members = [name for name in self.volumes if (PODS.title, "db", name) in api.objects]
-        if primary not in members and primary not in self._fenced(api):
+        is_down = primary not in members or (self.replaces_a_dead_primary and not self.serves(api, primary))
+        if is_down and primary not in self._fenced(api):
             serving = [name for name in members if self.serves(api, name)]
             if serving:
                 self._fail_over(api, serving[0])
@@ -110,6 +115,8 @@ class Changing(Truth):
 
     def _fail_over(self, api: FakeKubernetes, name: str) -> None:
         old, body = self.named(), api.objects[CLUSTERS.title, "db", "pg"]
+        self.crashing -= self.returning
+        self.returning.clear()
         if self.serves(api, old):
             self.waiting.add(old)
         status = body["status"] | {"currentPrimary": name, "targetPrimary": name}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hasteward import Authority, ClusterRef, Diagnosis, Known, Severity
+from hasteward import Authority, ClusterRef, Diagnosis, Health, Known, Severity
 from hasteward_cnpg.analyse import Analysis, Standing, Uncertainty
 from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.analyse.operator import operator_inactive
@@ -21,6 +21,7 @@ def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Ite
     yield from _two_primaries(cluster, analysis)
     if facts is not None:
         yield from _change_of_primary(cluster, facts, evidence, analysis)
+        yield from _pause_findings(cluster, facts, analysis)
         yield from _annotation_findings(cluster, facts)
     yield from _operator_inactive(evidence)
     for member in evidence.members:
@@ -166,16 +167,25 @@ def _is_proven_standby(target: MemberEvidence | None) -> bool:
     return target is not None and isinstance(target.position, Known) and not target.writes
 
 
+def _pause_findings(cluster: ClusterRef, facts: ClusterFacts, analysis: Analysis) -> Iterator[Diagnosis]:
+    """Yield a finding if reconciliation is paused. It is critical if a failover is due."""
+    if not facts.reconciliation_off:
+        return
+    name = facts.current_primary
+    primary = analysis.assessment(name)
+    is_stopped_on_purpose = facts.hibernated or facts.is_fenced(name)
+    severity = Severity.WARNING
+    summary = "reconciliation is paused: the operator repairs nothing"
+    if primary is not None and primary.health is Health.DOWN and not is_stopped_on_purpose:
+        severity = Severity.CRITICAL
+        summary = f"the primary {name} is down, and there is no failover while reconciliation is paused"
+    observations = (f"annotation {RECONCILIATION}: disabled",)
+    remedy = commands.annotate(cluster, f"{RECONCILIATION}-")
+    yield Diagnosis("cnpg-reconciliation-off", severity, summary, observations, remedy)
+
+
 def _annotation_findings(cluster: ClusterRef, facts: ClusterFacts) -> Iterator[Diagnosis]:
-    """Yield findings about annotations: paused reconciliation, hibernation, and an invalid list of fences."""
-    if facts.reconciliation_off:
-        yield Diagnosis(
-            "cnpg-reconciliation-off",
-            Severity.WARNING,
-            "reconciliation is paused: the operator repairs nothing",
-            (f"annotation {RECONCILIATION}: disabled",),
-            commands.annotate(cluster, f"{RECONCILIATION}-"),
-        )
+    """Yield findings about annotations: hibernation, and an invalid list of fences."""
     if facts.hibernated:
         yield Diagnosis(
             "cnpg-hibernated",

@@ -16,6 +16,7 @@ from hasteward import (
     walk,
 )
 from hasteward_cnpg.heal.client import ClusterClient
+from hasteward_cnpg.heal.failover import walk_forward
 from hasteward_cnpg.heal.isolation import FenceReplica, Pause, Remove
 from hasteward_cnpg.heal.pods import HelperPod, MarkUnrecoverable, Rejoin, Restart
 from hasteward_cnpg.heal.promote import promotion_steps
@@ -57,7 +58,10 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
     if order.only_pause and can_unpause(order.journal.record):
         unpause(context, order.journal.record, handlers)
         return
-    if order.direction is Direction.BACK and not order.force:
+    if order.direction is Direction.FORWARD:
+        walk_forward(context, client, order, handlers)
+        return
+    if not order.force:
         handlers |= {
             kind: RollbackGuard(handlers[kind], client, order.report)
             for kind in (StepKind.FENCE, StepKind.PAUSE)

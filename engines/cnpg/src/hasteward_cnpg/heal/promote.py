@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -44,6 +45,7 @@ from hasteward_cnpg.heal.cluster_stop import (
 )
 from hasteward_cnpg.heal.isolation import Pause, Remove, update_cluster
 from hasteward_cnpg.heal.pods import Rejoin
+from hasteward_cnpg.heal.primary_watch import PrimaryLost
 from hasteward_cnpg.heal.recheck import Rechecked
 from hasteward_cnpg.heal.replace import ReplaceVolumes
 from hasteward_cnpg.heal.unfence import lift_fence
@@ -57,6 +59,8 @@ from hasteward_cnpg.resources import (
 
 #: seconds between messages while waiting
 _REPORT_SECONDS = 15.0
+#: how often the new primary's pod is created, if it is deleted while it starts
+_START_ATTEMPTS = 3
 _PRIMARY_FIELDS = ("currentPrimary", "targetPrimary", "currentPrimaryTimestamp", "targetPrimaryTimestamp")
 
 
@@ -210,6 +214,13 @@ class StartPrimary:
         again, so that the other members get no pods yet.
         """
         del memo
+        for _ in range(_START_ATTEMPTS - 1):
+            with contextlib.suppress(PrimaryLost):
+                return self._start(context, act, record)
+        return self._start(context, act, record)
+
+    def _start(self, context: EngineContext, act: Act, record: Record) -> None:
+        """Start the new primary once. Raise PrimaryLost if its pod is deleted before it accepts writes."""
         pause_entry = entry_of(record, StepKind.PAUSE)
         # A resumed run may find the new primary running already.
         if self._why_not_writable(context, act, record):
@@ -223,8 +234,14 @@ class StartPrimary:
             )
         self.pause.do(context, pause_entry.act, record, pause_entry.memo)
         self._wait_until(
-            context, f"{act.member} accepts writes", lambda: self._why_not_writable(context, act, record)
+            context, f"{act.member} accepts writes", lambda: self._why_still_starting(context, act, record)
         )
+
+    def _why_still_starting(self, context: EngineContext, act: Act, record: Record) -> str:
+        """Return why the new primary does not accept writes yet. Raise PrimaryLost if its pod is gone."""
+        if self.client.pod(context, act.member) is None:
+            raise PrimaryLost(f"the pod of the new primary {act.member} was deleted")
+        return self._why_not_writable(context, act, record)
 
     def _why_no_pod(self, context: EngineContext, act: Act) -> str:
         """Return "" once the new primary has a pod with the primary label, otherwise the reason to wait.

@@ -17,15 +17,12 @@ from hasteward import (
     Record,
     Remediation,
     Reversal,
-    StepDone,
     StepHandler,
 )
 from hasteward_cnpg.analyse.authority import CONTAINED, decide_authority
-from hasteward_cnpg.collect import read_cluster, reread
+from hasteward_cnpg.collect import reread
 from hasteward_cnpg.collect.files import DataLocation
-from hasteward_cnpg.facts.objects import parse_pod
-from hasteward_cnpg.heal.base import entry_of
-from hasteward_cnpg.heal.client import POLL_SECONDS
+from hasteward_cnpg.heal.primary_watch import require_primary
 from hasteward_cnpg.heal.volumes import VolumeMaintenance
 from hasteward_cnpg.plan.acts import StepKind
 
@@ -55,7 +52,7 @@ class Rechecked:
             self._check_still_stopped_replica(context, act.member, record)
             # Steps that overwrite data need a primary to copy from. ADOPT only renames directories.
             if act.reversal is Reversal.FORWARD_ONLY and act.kind != StepKind.ADOPT:
-                self._await_primary(context, act, record)
+                require_primary(context, self.volumes.client)
             if act == first_irreversible.act:
                 self._check_no_own_commits(context, act, record)
         return self.step.do(context, act, record, memo)
@@ -77,38 +74,6 @@ class Rechecked:
             raise client.overtaken(f"the fence of {member} was lifted, and its server runs")
         if record.target.remediation is Remediation.PROMOTE:
             client.check_still_primary(context, record.preconditions["primary"])
-
-    def _await_primary(self, context: EngineContext, act: Act, record: Record) -> None:
-        """Resume reconciliation if the cluster has lost its primary, and wait until it has a primary again.
-
-        The repair's pause would otherwise keep the cluster down. The wrapped step pauses reconciliation
-        again.
-        """
-        client = self.volumes.client
-        if self._has_primary(context):
-            return
-        text = "the cluster has lost its primary: resuming reconciliation until it has one"
-        context.reporter.emit(StepDone("heal", text))
-        # Delete the helper pod first, because the member's own pod may return once the pause ends.
-        for kind in (StepKind.HELPER, StepKind.PAUSE):
-            entry = entry_of(record, kind)
-            self.volumes.isolation[kind].undo(context, entry.act, record, entry.memo)
-        deadline = context.clock.monotonic() + context.tuning.heal_seconds
-        while not self._has_primary(context):
-            if context.clock.monotonic() > deadline:
-                leftovers = f"{act.args['data']}.hasteward-*-{act.args['run']}"
-                raise client.overtaken(f"no primary has returned ({leftovers} may remain on {act.member})")
-            context.clock.sleep(POLL_SECONDS)
-        self._check_still_stopped_replica(context, act.member, record)
-
-    def _has_primary(self, context: EngineContext) -> bool:
-        """Return whether the Cluster's primary is serving, and is neither being deleted nor switched over."""
-        client = self.volumes.client
-        facts = read_cluster(context, client.cluster)
-        body = client.pod(context, facts.current_primary)
-        if facts.switching or body is None or "deletionTimestamp" in body["metadata"]:
-            return False
-        return parse_pod(body).serving or client.in_service(context, facts.current_primary)
 
     def _check_no_own_commits(self, context: EngineContext, act: Act, record: Record) -> None:
         """Raise Overtaken if the member that is about to be overwritten may have commits that the primary

@@ -1,4 +1,4 @@
-"""Keeps a rollback from handing a former primary to the operator, which would rewind it."""
+"""Keeps a rollback from handing a member to the operator if that would rewind it, or could promote it."""
 
 from __future__ import annotations
 
@@ -7,14 +7,20 @@ from dataclasses import dataclass, replace
 from hasteward import Act, Depth, EngineContext, Held, Memo, Record, StepHandler, TriageReport
 from hasteward_cnpg.analyse.rewinds import endangered_by_rewind
 from hasteward_cnpg.collect import collect, read_cluster
+from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import ClusterFacts, Evidence
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.heal.base import entry_of
 from hasteward_cnpg.heal.client import ClusterClient
 from hasteward_cnpg.heal.cluster_stop import stays_fenced
+from hasteward_cnpg.heal.failover import await_primary
 from hasteward_cnpg.heal.isolation import fenced_by, update_annotation
+from hasteward_cnpg.heal.primary_watch import why_no_primary
 from hasteward_cnpg.plan.acts import StepKind
 from hasteward_cnpg.resources import HELD_BY
+
+#: an operator that has a replica to promote needs less time than this
+_FAILOVER_SECONDS = 120.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +48,37 @@ class RollbackGuard:
         members = self._members_started_by_undo(context, act, record, memo)
         if members:
             self._check_safe_to_start(context, act, record, members)
+        if act.kind == StepKind.FENCE and record.target.remediation.overwrites:
+            self._check_cannot_be_promoted(context, act.member, memo)
         self.step.undo(context, act, record, memo)
+
+    def _check_cannot_be_promoted(self, context: EngineContext, member: str, memo: Memo) -> None:
+        """Wait for a primary before the member's fence is lifted. Raise Held if none returns.
+
+        The member was to be overwritten, so it may be stale or diverged. It must not win a failover.
+        """
+        facts = read_cluster(context, self.client.cluster)
+        is_our_fence = facts.is_fenced(member) and not fenced_by(memo.get("was"), member)
+        if not is_our_fence or member == facts.target_primary:
+            return
+        why = why_no_primary(context, self.client)
+        if why and self._operator_can_help(context, facts):
+            seconds = min(_FAILOVER_SECONDS, context.tuning.heal_seconds)
+            why = await_primary(context, self.client, member, seconds)
+        if why:
+            cluster = self.client.cluster
+            raise Held(
+                f"{member} stays fenced: {why}, and the operator could promote {member} with too few commits",
+                hint=f"{commands.describe_pod(cluster, facts.current_primary)}\n{commands.repair(cluster)}",
+                code="undo.held",
+            )
+
+    def _operator_can_help(self, context: EngineContext, facts: ClusterFacts) -> bool:
+        """Return whether the operator has the primary's pod to recreate, or an unfenced member to promote."""
+        if not self._live_pod_uid(context, facts.current_primary):
+            return True
+        replicas = set(facts.instance_names) - {facts.current_primary}
+        return any(self.client.in_service(context, name) for name in sorted(replicas))
 
     def _check_safe_to_start(
         self, context: EngineContext, act: Act, record: Record, members: list[str]
@@ -59,6 +95,8 @@ class RollbackGuard:
         if entry_of(record, StepKind.PAUSE).begun:
             update_annotation(context, self.client, HELD_BY, lambda _text: record.run)
             stays = "reconciliation stays paused, so there is no failover"
+            if record.target.remediation.overwrites and (lost := why_no_primary(context, self.client)):
+                stays += f" although {lost}"
         else:
             stays = f"{act.member} stays fenced"
         raise Held(

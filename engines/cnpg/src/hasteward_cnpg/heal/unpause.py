@@ -1,4 +1,4 @@
-"""Resumes reconciliation in a repair that has passed its point of no return."""
+"""Resumes reconciliation in a repair that is not finished."""
 
 from __future__ import annotations
 
@@ -6,6 +6,23 @@ from collections.abc import Mapping
 
 from hasteward import ActState, EngineContext, Record, StepHandler
 from hasteward_cnpg.plan.acts import StepKind
+
+
+def has_paused(record: Record) -> bool:
+    """Return whether the repair has paused reconciliation, and has not reached the step that resumes it."""
+    return any(entry.act.kind == StepKind.PAUSE and entry.begun for entry in record.entries)
+
+
+def can_fail_over(record: Record) -> bool:
+    """Return whether the operator may have the cluster for as long as it needs to restore a primary.
+
+    It may recreate the pod of a fenced member meanwhile, which rewinds a former primary. So the stopped
+    member must have been compared with the primary, and all captures must be complete. A promotion has done
+    both when it has started the new primary.
+    """
+    milestones = [entry for entry in record.entries if entry.act.kind in {StepKind.VERIFY, StepKind.START}]
+    captures = [entry for entry in record.entries if entry.act.kind == StepKind.CAPTURE]
+    return bool(milestones) and all(entry.state is ActState.DONE for entry in milestones + captures)
 
 
 def can_unpause(record: Record) -> bool:
@@ -29,6 +46,9 @@ def unpause(context: EngineContext, record: Record, handlers: Mapping[str, StepH
     before its data was changed. The journal needs no update, because a resumed repair pauses reconciliation
     again at each step on the volumes.
     """
-    for entry in reversed(record.entries):
-        if entry.begun and entry.act.kind in {StepKind.HELPER, StepKind.PAUSE}:
-            handlers[entry.act.kind].undo(context, entry.act, record, entry.memo)
+    context.check_lease()
+    # The helper pods go first, because the members' own pods may return once the pause ends.
+    for kind in (StepKind.HELPER, StepKind.PAUSE):
+        for entry in record.entries:
+            if entry.begun and entry.act.kind == kind:
+                handlers[kind].undo(context, entry.act, record, entry.memo)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import re
+import sys
 from dataclasses import dataclass
 
 from hasteward import (
@@ -41,6 +42,7 @@ from hasteward_cnpg.evidence.directory import Leftovers
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.heal.base import BaseStep, entry_of, helper_of
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS, ClusterClient, Donor
+from hasteward_cnpg.heal.primary_watch import PrimaryWatch, require_primary
 from hasteward_cnpg.plan.acts import StepKind
 from hasteward_cnpg.resources import pod_of
 from hasteward_sql.postgresql.collect.client import ask, one_line
@@ -53,6 +55,17 @@ _REJECTED = re.compile(r"FATAL: |SSL error")
 _TAIL_CHARACTERS = 4096
 #: stderr goes to stdout, where the progress is parsed; the exit status follows at the end
 _WITH_STATUS = r'"$@" 2>&1; echo "@@exit $?"'
+#: The same with a heartbeat of NUL bytes, because a tool whose primary hangs prints nothing. A beat is longer
+#: than the end of a stream that is held back as a possible trailer.
+_WITH_HEARTBEAT = r""""$@" 2>&1 &
+p=$!
+(trap exit TERM; while sleep 1; do head -c 256 /dev/zero; done) &
+b=$!
+wait "$p"; s=$?
+kill "$b"; wait "$b"
+echo "@@exit $s"
+"""
+_BEAT = "\0"
 #: the steps that keep everything else off the volumes, in their order
 _ISOLATION = (StepKind.FENCE, StepKind.PAUSE, StepKind.REMOVE, StepKind.HELPER)
 
@@ -138,18 +151,34 @@ def script_arguments(act: Act, *extra: str) -> tuple[str, ...]:
 class _OutputParser:
     """Turns the output of a tool into progress events, and keeps its last lines."""
 
-    def __init__(self, context: EngineContext) -> None:
+    def __init__(self, context: EngineContext, what: str, watch: PrimaryWatch | None) -> None:
         self._context = context
+        self._what = what
+        self._watch = watch
+        self._last_output = context.clock.monotonic()
         self.tail = ""
 
     def write(self, data: bytes | memoryview) -> None:
         """Keep the end of the tool's output, and report its latest progress, such as ``512/20480 kB``."""
-        text = bytes(data).decode("utf-8", "replace")
+        received = bytes(data).decode("utf-8", "replace")
+        text = received.replace(_BEAT, "")
+        if text:
+            self._last_output = self._context.clock.monotonic()
+        if _BEAT in received:
+            self._on_heartbeat()
         self.tail = (self.tail + text)[-_TAIL_CHARACTERS:]
         progress = _PROGRESS.findall(text)
         if progress:
             done_kib, total_kib = progress[-1]
             self._context.reporter.emit(Progress("heal", int(done_kib) * 1024, int(total_kib) * 1024))
+
+    def _on_heartbeat(self) -> None:
+        """End the tool if the primary is lost, or if only heartbeats arrive, which hide a stalled stream."""
+        if self._watch is not None:
+            self._watch.check()
+        silence = self._context.clock.monotonic() - self._last_output
+        if silence > self._context.tuning.stall_seconds:
+            raise RunFailed(f"{self._what} has printed nothing for {silence:.0f} s", code="stream.stalled")
 
     def end(self) -> tuple[int, str]:
         """Return the tool's exit status and, as its error message, its last three lines besides progress.
@@ -165,16 +194,22 @@ class _OutputParser:
 
 
 def run_tool(
-    context: EngineContext, pod: PodRef, argv: list[str], *, what: str, algorithm: Algorithm
+    context: EngineContext,
+    pod: PodRef,
+    argv: list[str],
+    *,
+    what: str,
+    algorithm: Algorithm,
+    watch: PrimaryWatch | None = None,
 ) -> tuple[int, str]:
     """Run a long command in the pod and report its progress. Return its exit status and its last lines.
 
     `what` names the command in messages. `algorithm` is the digest with which the output's transfer is
-    checked.
+    checked. With a `watch`, the command is ended by PrimaryLost as soon as the primary is down.
     """
-    output = _OutputParser(context)
-    wrapped = ["sh", "-c", _WITH_STATUS, "sh", *argv]
-    download(context, pod, wrapped, output.write, what=what, algorithm=algorithm)
+    output = _OutputParser(context, what, watch)
+    wrapped = ["sh", "-c", _WITH_STATUS if watch is None else _WITH_HEARTBEAT, "sh", *argv]
+    download(context, pod, wrapped, output.write, what=what, algorithm=algorithm, prompt=sys.maxsize)
     return output.end()
 
 
@@ -283,13 +318,14 @@ class CaptureFiles(_VolumeStep):
         After an interruption the capture starts over, because only a verified snapshot counts.
         """
         del memo
+        place = self.place(context, act, record)
         save_pgdata(
             context,
             self.volumes.client.cluster,
             self.captures,
             member=act.member,
             ordinal=record.target.ordinal,
-            place=self.place(context, act, record),
+            place=place,
         )
 
     def place(self, context: EngineContext, act: Act, record: Record) -> DataLocation:
@@ -314,7 +350,8 @@ def _clone(context: EngineContext, volumes: VolumeMaintenance, act: Act, record:
     conninfo, algorithm = volumes.verify_source(context, pod, record)
     context.check_lease()
     argv = shell.script(shell.CLONE, *script_arguments(act, conninfo))
-    status, message = run_tool(context, pod, argv, what="pg_basebackup", algorithm=algorithm)
+    watch = PrimaryWatch(context, volumes.client)
+    status, message = run_tool(context, pod, argv, what="pg_basebackup", algorithm=algorithm, watch=watch)
     if status != 0:
         raise RunFailed(
             f"cloning {act.member} failed with exit status {status}: {message or 'no message'}",
@@ -400,10 +437,11 @@ class Rewind(_VolumeStep):
                 primary = pod_of(self.volumes.client.cluster, record.preconditions["primary"])
                 write_wal_record(context, primary)
                 return
+            # pg_rewind may have run for long, and may have failed because the primary has died.
+            require_primary(context, self.volumes.client)
+            self.volumes.verify_source(context, self.volumes.isolate(context, record), record)
             text = f"{act.member} cannot be rewound ({failure}); cloning it"
             context.reporter.emit(Warned("heal.rewind_failed", text))
-            # pg_rewind may have run for long, so make sure that the volumes are still isolated.
-            self.volumes.isolate(context, record)
         context.check_lease()
         run_script(context, pod, shell.script(shell.EMPTY, *script_arguments(act)), what="deleting the data")
         _clone(context, self.volumes, act, record)
@@ -442,7 +480,8 @@ class Rewind(_VolumeStep):
         """Run pg_rewind. Return "" on success, or the reason why the member has to be cloned instead."""
         context.check_lease()
         argv = shell.script(shell.REWIND, *script_arguments(act, conninfo))
-        status, message = run_tool(context, pod, argv, what="pg_rewind", algorithm=algorithm)
+        watch = PrimaryWatch(context, self.volumes.client)
+        status, message = run_tool(context, pod, argv, what="pg_rewind", algorithm=algorithm, watch=watch)
         if status == 0:
             return ""
         if status == shell.FAILED:  # pg_rewind itself has failed
