@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
-from hasteward import Absent, Known, Provisions, Reading
+from hasteward import Absent, Known, Provisions, Reading, Unread
 
 #: why the files of a stopped member were not read by a plain triage
 BY_HELPER: Final = "--deep reads them through a helper pod"
@@ -405,6 +405,8 @@ class Recovered:
 
     position: Position | None
     view: View | None
+    #: the tables that InnoDB knows, but whose files are gone, as ``schema/table``
+    missing_tables: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -497,6 +499,15 @@ class MemberEvidence:
         `recovered` is Absent if a server was started on a copy of the files and could not open them.
         """
         return isinstance(self.files, Known) and isinstance(self.recovered, Absent)
+
+    @property
+    def read_error(self) -> str:
+        """Why the stopped member's files could not be read; "" if they were read, or that was not tried."""
+        reading = self.recovered if isinstance(self.files, Known) else self.files
+        if not isinstance(reading, Unread) or self.alive:
+            return ""
+        was_skipped = BY_HELPER in reading.reason or BY_STOP in reading.reason
+        return "" if was_skipped else reading.reason
 
 
 @dataclass(frozen=True, slots=True)

@@ -80,8 +80,11 @@ def test_a_doubtful_recovery_that_is_stuck_needs_only_a_repair(stage: Stage) -> 
         "db-2"
     ].log = "[ERROR] WSREP: It may not be safe to bootstrap the cluster from this node"
 
-    assert found(stage.triage(), UNSAFE).remedy == REPAIR
+    finding = found(stage.triage(), UNSAFE)
+    assert finding.summary.startswith("repair the cluster now")
+    assert finding.remedy == REPAIR
     stage.world.servers["db-0"].scheduled = False
+    assert found(stage.triage(), UNSAFE).summary.startswith("stop the operator's recovery")
     assert found(stage.triage(), UNSAFE).remedy.splitlines() == [SUSPEND, SCALE]
 
 

@@ -9,6 +9,10 @@ from hasteward import Json, Remediation, TriageReport
 from tests.engines.galera.support.galera_kit import Stage, U, found, grastate
 
 REPAIR = "hasteward repair -e galera -c db -n db"
+DEEP = "hasteward triage -e galera -c db -n db --deep"
+OVERWRITE = (
+    f"overwrite db-2, which gives up whatever only db-2 may have (captured first): {REPAIR} -i 2 --force"
+)
 NO_PRIMARY = "[ERROR] WSREP: failed to open gcomm backend connection: 110: failed to reach primary view"
 CORRUPT = "[ERROR] InnoDB: Plugin initialization aborted with error Data structure corruption"
 NO_ACCOUNTS = "[ERROR] Fatal error: Can't open and lock privilege tables: Table 'mysql.db' doesn't exist"
@@ -55,15 +59,34 @@ def test_a_ruined_member_is_repaired_after_its_first_restart(stage: Stage, log: 
     stage.world.stop("db-2", log=log, restarts=1, recovered=(U, 90))
     stage.world.among("db-0", "db-1")
 
-    assert found(stage.triage(deep=deep), "galera-member-down").remedy == REPAIR
+    assert found(stage.triage(deep=deep), "galera-member-down").remedy == (REPAIR if deep else OVERWRITE)
     assert stage.triage(deep=True).assessments[2].remediation is Remediation.RESEED
+
+
+@pytest.mark.parametrize(("restarts", "command"), [(1, "kubectl wait pod db-2 "), (3, OVERWRITE)])
+def test_a_member_that_fails_on_its_files_after_it_has_joined_gets_time_for_its_own_transfer(
+    stage: Stage, restarts: int, command: str
+) -> None:
+    stage.world.stop("db-2", log=f"[Note] WSREP: State transfer required:\n{CORRUPT}", restarts=restarts)
+    stage.world.among("db-0", "db-1")
+
+    assert command in found(stage.triage(), "galera-member-down").remedy
+
+
+def test_no_overwrite_is_advised_while_another_member_is_unread(stage: Stage) -> None:
+    stage.world.stop("db-2", log=CORRUPT, restarts=1)
+    stage.world.stop("db-1")
+    stage.world.among("db-0")
+
+    assert {finding.remedy for finding in stage.triage().diagnoses} == {DEEP}
 
 
 def test_any_other_error_leads_to_a_repair_after_three_restarts(stage: Stage) -> None:
     stage.world.stop("db-2", log=SAME_UUID, restarts=3)
     stage.world.among("db-0", "db-1")
 
-    assert found(stage.triage(), "galera-member-down").remedy == REPAIR
+    assert found(stage.triage(), "galera-member-down").remedy == DEEP
+    assert found(stage.triage(deep=True), "galera-member-down").remedy == REPAIR
 
 
 def test_files_that_no_server_can_open_need_no_log(stage: Stage) -> None:

@@ -118,6 +118,18 @@ def test_nothing_of_it_is_left_once_the_cluster_runs(volumes: tuple[Path, Path])
     assert sorted(files(data, config)) == ["0-galera.cnf", "grastate.dat", "ibdata1"]
 
 
+def test_a_half_deleted_member_loses_its_flag_and_its_position(volumes: tuple[Path, Path]) -> None:
+    """The image would create an empty database beside the old grastate.dat."""
+    data, config = volumes
+    (data / "ibdata1").unlink()
+    (data / "grastate.dat").write_text(grastate(U, 7, 1))
+
+    prepare(data, config, None, first=False)
+
+    found = parse_grastate((data / "grastate.dat").read_text())
+    assert (found.position, found.safe) == (None, False)
+
+
 def test_an_empty_or_missing_volume_gets_no_position(volumes: tuple[Path, Path]) -> None:
     data, config = volumes
     for one in data.iterdir():

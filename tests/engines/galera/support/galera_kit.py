@@ -108,6 +108,10 @@ class Server:
     #: None when the recovery fails
     recovered: tuple[str, int] | None = (U, 100)
     recovered_view: bool = True
+    #: tables that InnoDB knows, and whose files are gone
+    missing_tables: tuple[str, ...] = ()
+    #: the file system refuses to read some of its files
+    denied: bool = False
     #: volume size and free space, in KiB
     capacity: int = 1000
     free: int = 900
@@ -217,6 +221,8 @@ class World:
             return Result(self._status(server).encode())
         name = next(one for one in self.servers if f"-{one}-" in pod.name)
         self.folders.append(words[1] if text == shell.FILES else words[0])
+        if text == shell.RECOVER and self.servers[name].denied:
+            return Result(stderr=b"cp: cannot open '/data/ibdata1': Permission denied", exit_status=1)
         answer = self._files(self.servers[name]) if text == shell.FILES else self._recover(self.servers[name])
         return Result(answer.encode())
 
@@ -288,6 +294,7 @@ class World:
         view = "\n".join(self._view(server)) if server.recovered_view else ""
         return (
             f"@@ recover 0\nWSREP: Recovered position: {uuid}:{seqno}\n@@ view {0 if view else 1}\n{view}\n"
+            f"@@ missing 0\n{' '.join(server.missing_tables)}\n"
         )
 
     # -- the API -----------------------------------------------------------------------------------------

@@ -17,6 +17,7 @@ from hypothesis import strategies as st
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.repair import RepairRequest
 from hasteward_galera.evidence import (
+    BY_HELPER,
     ClaimFacts,
     ClusterFacts,
     Condition,
@@ -34,6 +35,8 @@ from hasteward_galera.evidence import (
     Volume,
 )
 from hasteward_galera.resources import ZERO
+
+_GIB = 1 << 30
 
 
 @dataclass
@@ -57,6 +60,9 @@ class Node:
     wiped: bool = False
     #: no server can open its files, although their content may still be recoverable
     damaged: bool = False
+    #: the state of its volume: "gut" (a table's files are deleted), "strip" (only Galera's own files are
+    #: left), "deny" (not readable) or "fill" (full)
+    volume: str = ""
     #: high enough that a member that is down counts as crash-looping
     restarts: int = 5
 
@@ -84,7 +90,10 @@ class World:
         return world
 
     def acknowledged(self, node: Node) -> set[int]:
-        return {number for number in node.data if number > 0} if not node.garbage else set()
+        if node.garbage or node.volume == "strip":
+            return set()
+        commits = [number for number in node.data if number > 0]
+        return set(commits[1:] if node.volume == "gut" else commits)
 
     def members(self, component: int) -> list[Node]:
         return [one for one in self.nodes if one.up and component >= 0 and one.component == component]
@@ -215,6 +224,8 @@ class World:
         elif kind == "wipe" and not node.up:
             node.wiped, node.data, node.clean, node.view = True, [], False, frozenset()
             node.damaged = False
+        elif kind in {"gut", "strip", "deny", "fill"} and not (node.up or node.wiped or node.garbage):
+            node.volume = kind
         elif kind == "edit" and not node.up and not node.garbage:
             node.zero, node.clean = True, False  # grastate.dat is reset; InnoDB still has the position
         elif kind == "flag" and not node.up:
@@ -271,11 +282,11 @@ def member(world: World, node: Node, sight: Sight) -> MemberEvidence:
         name=node.name,
         ordinal=int(node.name[3:]),
         pod=Known(pod, "api"),
-        claim=Known(ClaimFacts("Bound", "c"), "api"),
+        claim=Known(ClaimFacts("Bound", "c", requested="1Gi", capacity="1Gi", grows=True), "api"),
         server=server,
         files=files,
         recovered=recovered,
-        volume=Known(Volume(100, 90), "df"),
+        volume=Known(Volume(_GIB, 0 if node.volume == "fill" else _GIB // 2), "df"),
     )
 
 
@@ -296,9 +307,14 @@ def files_of(node: Node, sight: Sight) -> tuple[Reading[FileFacts], Reading[Reco
     )
     if not sight.recovered:
         return files, Unread("it failed")
+    if node.volume == "deny":
+        return files, Unread("cp: cannot open ibdata1: Permission denied")
+    if node.volume == "strip":
+        return Known(replace(files.value, schemas=()), "files"), Known(Recovered(None, None), "wsrep-recover")
     if node.damaged:
         return files, Absent("wsrep-recover printed no position")
-    found = Recovered(None if node.garbage else at, view_of(node) if sight.view else None)
+    missing = frozenset({"shop/item"} if node.volume == "gut" else ())
+    found = Recovered(None if node.garbage else at, view_of(node) if sight.view else None, missing)
     if not sight.view:
         return files, Unread("its view could not be read")
     return files, Known(found, "wsrep-recover")
@@ -337,6 +353,15 @@ def shown(world: World, sights: Sequence[Sight]) -> Evidence:
     members = tuple(member(world, one, sight) for one, sight in zip(world.nodes, sights, strict=False))
     found = SetFacts(len(world.nodes), 0, deletes_claims=False)
     return Evidence(cluster, Known(found, "api"), Known(3, "api"), members)
+
+
+def unread(world: World, evidence: Evidence) -> Evidence:
+    """Return what a triage without --deep sees: the logs of the stopped members, but not their files."""
+    members = []
+    for node, seen in zip(world.nodes, evidence.members, strict=True):
+        by_log = replace(seen, files=Unread(BY_HELPER), recovered=Unread(BY_HELPER), logs_damage=node.damaged)
+        members.append(seen if node.up else by_log)
+    return replace(evidence, members=tuple(members))
 
 
 def restarted(world: World) -> Evidence:

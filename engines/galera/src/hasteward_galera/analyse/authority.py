@@ -20,6 +20,7 @@ from hasteward_galera.analyse.components import (
     serves_without_history,
 )
 from hasteward_galera.analyse.last_stop import LastStopProof, former_history, outlived
+from hasteward_galera.analyse.missing_tables import without_incomplete
 from hasteward_galera.analyse.questions import (
     OpenQuestion,
     Uncertainty,
@@ -127,6 +128,10 @@ def _illegible_members(evidence: Evidence, decision: AuthorityDecision) -> tuple
     # A question that names no member is about servers of a component that did not answer.
     if len(members) < len(unknown) or any(component.view is None for component in decision.components):
         return ()
+    # The others cannot be compared with a leader whose last component is unknown because a read has failed.
+    leader = evidence.member(decision.leader)
+    if leader is not None and leader.read_error:
+        return ()
     has_zero_uuid = any(map(serves_without_history, members))
     if decision.components and has_zero_uuid:
         return ()
@@ -158,7 +163,7 @@ def _compare_members(evidence: Evidence) -> AuthorityDecision:
     if len(with_data) > 1:
         return _judge_split(evidence, with_data, holdings, questions)
     if not with_data:
-        return _judge_outage(evidence, holdings, questions)
+        return _judge_outage(evidence, without_incomplete(evidence, holdings), questions)
     empty_members: dict[str, Standing] = {}
     for component in empty:
         empty_members |= dict.fromkeys(component.members, Standing.EMPTY)

@@ -95,15 +95,29 @@ def _usable_data(evidence: Evidence, decision: AuthorityDecision, name: str) -> 
     if member is not None and isinstance(member.recovered, Absent) and member.damaged:
         others = (other for other in evidence.members if not other.damaged)
         if any(
-            _has_data(decision.holdings[other.name]) or other.name in decision.illegible for other in others
+            _has_data(decision.holdings[other.name]) or _may_start_anew(evidence, decision, other.name)
+            for other in others
         ):
             return NoChoice(f"no server can start on the files of {name}: {member.recovered.proof}")
     if isinstance(data, Known) and _has_data(data):
         return data.value
-    # An illegible member's files were read but give no position. It can start a new history with them.
-    if name in decision.illegible:
+    if _may_start_anew(evidence, decision, name):
         return MemberContents(DataKind.UNJOINED)
     return NoChoice(f"{name} has no usable data of a Galera cluster")
+
+
+def _may_start_anew(evidence: Evidence, decision: AuthorityDecision, name: str) -> bool:
+    """Tell whether a member whose files give no position (illegible) may start a new history with them.
+
+    It may not if its volume has no user schema, while that of another member has.
+    """
+    has_schemas = {
+        member.name: bool(member.files.value.schemas)
+        for member in evidence.members
+        if isinstance(member.files, Known)
+    }
+    is_emptied = has_schemas.get(name) is False and any(has_schemas.values())
+    return name in decision.illegible and not is_emptied
 
 
 def _has_data(data: Reading[MemberContents]) -> bool:

@@ -57,6 +57,8 @@ def questions_about(
 def why_unknown(member: MemberEvidence, reading: Reading[MemberContents]) -> str:
     """Explain why a member's data cannot be compared with the data of the others."""
     match reading:
+        case Absent(why) | Unread(why) if isinstance(member.recovered, Known):
+            return f"the files of {member.name} are not whole ({why})"
         case Absent(why) | Unread(why):
             return f"the data of {member.name} could not be read ({why})"
         case Known(data) if data.position is None:

@@ -10,6 +10,7 @@ from hasteward_galera.analyse.components import is_serving
 from hasteward_galera.diagnose.availability import about_availability
 from hasteward_galera.diagnose.cluster import about_cluster
 from hasteward_galera.diagnose.gate import about_gate
+from hasteward_galera.diagnose.hard_stop import about_unreadable
 from hasteward_galera.diagnose.member import about_member
 from hasteward_galera.diagnose.operator import about_hazard, about_operator
 from hasteward_galera.diagnose.outage import about_outage
@@ -72,6 +73,7 @@ def diagnose(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> tup
     findings = [
         *about_hazard(cluster, evidence, analysis),
         *about_gate(cluster, evidence, analysis),
+        *about_unreadable(cluster, evidence, analysis),
         *about_availability(cluster, evidence, analysis),
         *about_outage(cluster, evidence, analysis),
         *about_cluster(cluster, evidence, analysis),

@@ -55,9 +55,7 @@ def _about_splits(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
             details.append(
                 f"Galera overwrites the data of {assessment.member} when it restarts and joins the others"
             )
-        remedy = (
-            repair_command(cluster) if analysis.outage is None else next_command(cluster, evidence, analysis)
-        )
+        remedy = next_command(cluster, evidence, analysis)
         findings.append(
             Diagnosis(finding_id, Severity.CRITICAL, summary, tuple(details), remedy, question.member)
         )

@@ -7,7 +7,9 @@ import shlex
 
 from hasteward import Assessment, Authority, ClusterRef, Remediation
 from hasteward_galera.analyse import Analysis
-from hasteward_galera.resources import CONTAINER, GATE
+from hasteward_galera.analyse.members import awaits_deep_read
+from hasteward_galera.evidence import ClusterFacts, Evidence
+from hasteward_galera.resources import CONTAINER, GATE, claim_of, config_claim_of
 
 #: The operator's Deployment replaces the pod. The labels are those of its Helm chart.
 RESTART_OPERATOR = "kubectl delete pod -A -l app.kubernetes.io/name=mariadb-operator"
@@ -26,6 +28,21 @@ def repair_command(cluster: ClusterRef) -> str:
 def patch_command(cluster: ClusterRef, merge: str) -> str:
     """Return the command that applies the JSON merge patch `merge` to the MariaDB object."""
     return f"kubectl patch mariadb {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
+
+
+def suspend_command(cluster: ClusterRef) -> str:
+    """Return the command that suspends the MariaDB."""
+    return patch_command(cluster, '{"spec":{"suspend":true}}')
+
+
+def delete_volumes_command(cluster: ClusterRef, facts: ClusterFacts, member: str) -> str:
+    """Return the command that deletes a member's PVCs and its pod, which its StatefulSet then recreates."""
+    # The configuration PVC goes too: a leftover 1-bootstrap.cnf would start a second cluster.
+    claims = claim_of(member)
+    if not facts.shared_volume:
+        claims += " " + config_claim_of(member, shared=False)
+    where = f"-n {cluster.namespace}"
+    return f"kubectl delete pvc {claims} {where} --wait=false && kubectl delete pod {member} {where}"
 
 
 def gate_command(cluster: ClusterRef, *, wanted: bool) -> str:
@@ -51,9 +68,9 @@ def redirect_primary(cluster: ClusterRef, member: str) -> str:
     return f"kubectl patch service {cluster.name}-primary -n {cluster.namespace} --type merge -p '{merge}'"
 
 
-def overwrite_advice(cluster: ClusterRef, member: Assessment) -> str:
-    """Return the command that overwrites a member by force, preceded by the data that this gives up."""
-    lost = member.branch.text if member.branch is not None else "its data"
+def overwrite_advice(cluster: ClusterRef, member: Assessment, lost: str = "") -> str:
+    """Return the command that overwrites a member by force, preceded by the data that is `lost` by it."""
+    lost = lost or (member.branch.text if member.branch is not None else "its data")
     command = f"{repair_command(cluster)} -i {member.ordinal} --force"
     return f"overwrite {member.member}, which gives up {lost} (captured first): {command}"
 
@@ -73,6 +90,17 @@ def repair_command_for(cluster: ClusterRef, analysis: Analysis, member: str) -> 
     assessment = analysis.assessment(member)
     helps = assessment is not None and assessment.remediation in {Remediation.RESTART, Remediation.RESEED}
     return repair_command(cluster) if helps and analysis.authority is Authority.PROVABLE else ""
+
+
+def choices_command(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> str:
+    """Return the command that names a person's choices between the members' data.
+
+    That is a repair, unless a member's files must be read first. If that read has failed, there is no choice
+    yet, and the result is "".
+    """
+    if analysis.authority is not Authority.UNDETERMINABLE or analysis.verdict.illegible:
+        return repair_command(cluster)
+    return deep_triage_command(cluster) if any(map(awaits_deep_read, evidence.members)) else ""
 
 
 def sql_command(cluster: ClusterRef, member: str, statement: str) -> str:

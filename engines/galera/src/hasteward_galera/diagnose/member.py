@@ -28,11 +28,12 @@ from hasteward_galera.analyse import (
     server_of,
     work_of,
 )
-from hasteward_galera.analyse.components import primary_servers
+from hasteward_galera.analyse.components import is_serving, primary_servers
 from hasteward_galera.analyse.members import FOUND_NO_PRIMARY, awaits_deep_read, with_cause
 from hasteward_galera.analyse.remedy import is_ruined
 from hasteward_galera.diagnose.availability import DESYNCED, is_slow
 from hasteward_galera.diagnose.commands import (
+    choices_command,
     deep_triage_command,
     logs_command,
     overwrite_advice,
@@ -65,7 +66,7 @@ def about_member(
         return []
     findings: list[Finding] = []
     if work_of(evidence) is None and not refuses_login(member):
-        remedy = _remedy(cluster, member, assessment, analysis)
+        remedy = _remedy(cluster, evidence, member, assessment, analysis)
         findings = _about_failed_join(member, analysis, remedy)
         if not findings and not _outage_explains(evidence, member, analysis):
             findings = _about_health(cluster, member, assessment, analysis, remedy)
@@ -85,35 +86,62 @@ def _outage_explains(evidence: Evidence, member: MemberEvidence, analysis: Analy
     return cause_of(member) in {"", FOUND_NO_PRIMARY}
 
 
-def _remedy(cluster: ClusterRef, member: MemberEvidence, assessment: Assessment, analysis: Analysis) -> str:
+def _remedy(
+    cluster: ClusterRef,
+    evidence: Evidence,
+    member: MemberEvidence,
+    assessment: Assessment,
+    analysis: Analysis,
+) -> str:
     """Return the command that brings an unhealthy member back, or shows what prevents that."""
     standing = analysis.verdict.standings[member.name]
     if analysis.outage is not None:
         return ""  # the finding about the outage has the command for all members
     # The user must decide about diverged data, and about files that give no position (illegible).
     if standing is Standing.OWN or analysis.verdict.illegible:
-        return repair_command(cluster)  # it names the choices
+        return choices_command(cluster, evidence, analysis)
     if command := repair_command_for(cluster, analysis, member.name):
         return command
+    if _retries_transfer(member):
+        wait = f"kubectl wait pod {member.name} -n {cluster.namespace} --for=condition=Ready --timeout=5m"
+        return f"it asks for a state transfer by itself when it is restarted: {wait}"
     if awaits_deep_read(member):
-        # a repair reads the files itself
-        return (
-            repair_command(cluster)
-            if is_ruined(member) or _keeps_failing(member)
-            else deep_triage_command(cluster)
-        )
+        return _remedy_for_unread(cluster, evidence, member, assessment, analysis)
     # The others are not proven to have this member's data, so the advice is a forced overwrite with a
     # capture.
-    if standing in {Standing.PRESUMED, Standing.UNJOINED, Standing.UNFINISHED} and not is_full(member):
+    is_unproven = standing in {Standing.PRESUMED, Standing.UNJOINED, Standing.UNFINISHED}
+    if is_unproven and not is_full(member) and analysis.authority is not Authority.UNDETERMINABLE:
         return overwrite_advice(cluster, assessment)
     return _describe_command(cluster, member)
 
 
-def _keeps_failing(member: MemberEvidence) -> bool:
-    """Tell whether the member's server is in a crash loop, with an error that a reseed may fix."""
-    if not isinstance(member.pod, Known) or is_full(member) or member.found_nobody:
+def _retries_transfer(member: MemberEvidence) -> bool:
+    """Tell whether the member's server has exited in a state transfer, and the next attempt may succeed.
+
+    A server that fails to apply an IST, as on damaged files, drops its position and then asks for all data.
+    """
+    if not isinstance(member.pod, Known) or member.alive or is_full(member):
         return False
-    return bool(member.cause) and member.pod.value.restarts >= CRASHES
+    return member.transfer_failed and member.pod.value.restarts < CRASHES
+
+
+def _remedy_for_unread(
+    cluster: ClusterRef,
+    evidence: Evidence,
+    member: MemberEvidence,
+    assessment: Assessment,
+    analysis: Analysis,
+) -> str:
+    """Return the command for a member that is down beside a running cluster, and whose files were not read.
+
+    If no server starts on the files, they have to be overwritten whatever a read would show. They may give no
+    position, so only a forced repair is sure to be accepted, and only if no other member is in doubt.
+    """
+    is_only_doubt = all(question.member == member.name for question in analysis.verdict.questions)
+    has_donor = any(map(is_serving, evidence.members))
+    if is_ruined(member) and is_only_doubt and has_donor:
+        return overwrite_advice(cluster, assessment, f"whatever only {member.name} may have")
+    return deep_triage_command(cluster)
 
 
 def _describe_command(cluster: ClusterRef, member: MemberEvidence) -> str:

@@ -21,6 +21,7 @@ from hasteward_galera.diagnose.commands import (
     patch_command,
     repair_command,
     scale_to_zero,
+    suspend_command,
     wait_command,
 )
 from hasteward_galera.diagnose.outage import await_recovery, next_command
@@ -47,8 +48,16 @@ def about_hazard(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
     when = "it begins half a minute after the last pod was ready, or once the operator runs again"
     if facts.latched:
         when = "it has begun, and goes on when suspended: only a member that is stopped keeps its data"
-    summary = f"stop the operator's recovery before anything else, or data may be lost: {analysis.hazard}"
-    remedy = "\n".join(_fence_commands(cluster, evidence, analysis))
+    repair = repair_command(cluster)
+    # A repair that is refused, for a choice or a failed read, may not get as far as stopping the operator.
+    is_accepted = not analysis.verdict.illegible and next_command(cluster, evidence, analysis) == repair
+    if is_accepted and _repair_is_in_time(evidence, analysis):
+        action = "repair the cluster now, which stops the operator's recovery"
+        remedy = repair
+    else:
+        action = "stop the operator's recovery before anything else"
+        remedy = "\n".join(_fence_commands(cluster, evidence))
+    summary = f"{action}, or data may be lost: {analysis.hazard}"
     return [Diagnosis("galera-operator-unsafe", Severity.CRITICAL, summary, (when,), remedy)]
 
 
@@ -65,16 +74,14 @@ def _repair_is_in_time(evidence: Evidence, analysis: Analysis) -> bool:
     return analysis.outage.recovery.course is RecoveryStatus.STUCK and not pending_members(evidence)
 
 
-def _fence_commands(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[str]:
+def _fence_commands(cluster: ClusterRef, evidence: Evidence) -> list[str]:
     """Return the commands that keep the operator's recovery from overwriting a member.
 
     Before the recovery has begun (`latched`), suspending the MariaDB is enough. A running recovery ignores
     that, so the members at risk must also be stopped and kept from starting.
     """
     facts = evidence.cluster
-    commands = [] if facts.suspended else [patch_command(cluster, '{"spec":{"suspend":true}}')]
-    if _repair_is_in_time(evidence, analysis):
-        return [repair_command(cluster)]
+    commands = [] if facts.suspended else [suspend_command(cluster)]
     if not facts.latched:
         return commands
     first = flagged_member(evidence)

@@ -7,7 +7,6 @@ from hasteward import (
     ClusterRef,
     Diagnosis,
     Severity,
-    Unread,
     why_not,
 )
 from hasteward_galera.analyse import (
@@ -18,19 +17,24 @@ from hasteward_galera.analyse import (
     RecoveryStatus,
     Standing,
     cannot_accept_writes,
+    is_full,
     server_of,
     work_of,
 )
 from hasteward_galera.analyse.components import may_run
+from hasteward_galera.analyse.members import awaits_deep_read
 from hasteward_galera.diagnose.commands import (
+    choices_command,
     logs_command,
     patch_command,
     repair_command,
     sql_command,
     wait_command,
 )
+from hasteward_galera.diagnose.hard_stop import hard_stop_advice
 from hasteward_galera.diagnose.login import refuses_login
-from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence
+from hasteward_galera.diagnose.space import space_advice
+from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.resources import claim_of
 from hasteward_sql.mysql.collect.client import release
 
@@ -73,9 +77,11 @@ def about_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
 
 def next_command(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> str:
     """Return the command that brings the cluster back, or finds out what prevents that."""
+    if advice := hard_stop_advice(cluster, evidence, analysis):
+        return advice
     outage = analysis.outage
     if outage is None:
-        return repair_command(cluster)
+        return choices_command(cluster, evidence, analysis)
     if outage.recovery.course is RecoveryStatus.UNDER_WAY:
         return await_recovery(cluster, evidence)
     if outage.partitioned:
@@ -98,6 +104,9 @@ def _repair_advice(
     If a volume could not be read and a repair could not read it either, return the command to inspect it.
     """
     repair = repair_command(cluster)
+    first = evidence.member(start.member if isinstance(start, BootstrapChoice) else analysis.verdict.leader)
+    if first is not None and is_full(first):  # its server could not start
+        return space_advice(cluster, evidence, analysis, first)
     if (
         isinstance(start, BootstrapChoice)
         or analysis.authority is Authority.DIVERGED
@@ -116,13 +125,12 @@ def _repair_advice(
         )
         command = f"{repair} --promote {leader.ordinal} --force"
         return f"keep the data of {leader.member}, which gives up {lost} (captured first): {command}"
-    unread = {
-        member.name: member.files.reason for member in evidence.members if isinstance(member.files, Unread)
-    }
     # A repair can read files that only need a helper pod or a stopped server.
-    if not unread or any(BY_HELPER in reason or BY_STOP in reason for reason in unread.values()):
+    if any(map(awaits_deep_read, evidence.members)):
         return repair
-    return f"kubectl describe pvc {claim_of(next(iter(unread)))} -n {cluster.namespace}"
+    unknown = (question.member for question in analysis.verdict.questions if question.member)
+    name = next(unknown, "")
+    return f"kubectl describe pvc {claim_of(name)} -n {cluster.namespace}" if name else repair
 
 
 def _why_no_answer(member: MemberEvidence) -> str:

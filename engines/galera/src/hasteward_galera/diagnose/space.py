@@ -8,14 +8,14 @@ from hasteward_galera.analyse.components import is_serving
 from hasteward_galera.analyse.space import is_low_on_space
 from hasteward_galera.diagnose.commands import (
     deep_triage_command,
+    delete_volumes_command,
     overwrite_advice,
     patch_command,
-    repair_command,
     repair_command_for,
 )
 from hasteward_galera.evidence import BY_HELPER, ClaimFacts, Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import size_of
-from hasteward_galera.resources import claim_of, config_claim_of
+from hasteward_galera.resources import claim_of
 from hasteward_sql.formatting import doubled
 
 
@@ -68,13 +68,13 @@ def _is_unmeasured(evidence: Evidence, member: MemberEvidence) -> bool:
 def _reseed_command(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: MemberEvidence
 ) -> str:
-    """Return the repair command if the member is down and emptying its volume would do, otherwise ""."""
+    """Return the next command if the member is down and emptying its volume may do, otherwise ""."""
     if server_of(member) is not None or not analysis.verdict.components:
         return ""
-    # A plain triage has not read the files, so it plans no reseed. The repair reads them itself.
+    # Only its files show whether a repair may overwrite it.
     unread = isinstance(member.files, Unread) and BY_HELPER in member.files.reason
     if unread and any(would_fit(member, donor) for donor in _serving_peers(evidence, member)):
-        return repair_command(cluster)
+        return deep_triage_command(cluster)
     return repair_command_for(cluster, analysis, member.name)
 
 
@@ -165,12 +165,7 @@ def _pvc_deletion_advice(
     assessment = analysis.assessment(name)
     dispensable = standing.holds_nothing_else or standing is Standing.UNFINISHED
     if analysis.authority is Authority.PROVABLE and dispensable:
-        # The configuration PVC goes too: a leftover 1-bootstrap.cnf would start a second cluster.
-        claims = claim_of(name)
-        if not evidence.cluster.shared_volume:
-            claims += " " + config_claim_of(name, shared=False)
-        where = f"-n {cluster.namespace}"
-        command = f"kubectl delete pvc {claims} {where} --wait=false && kubectl delete pod {name} {where}"
+        command = delete_volumes_command(cluster, evidence.cluster, name)
         return f"replace it by one of {new_size}, because the other members have all its data: {command}"
     if assessment is None or not isinstance(member.files, Known):
         return f"find out whether it has data of its own: {deep_triage_command(cluster)}"

@@ -123,7 +123,8 @@ def parse_recovered(answers: Mapping[str, Answer]) -> Recovered | Absent:
     view = None
     if answers["view"].exit_status == 0:
         view = parse_view([line.split("\t") for line in answers["view"].text.splitlines()])
-    return Recovered(position(uuid, int(seqno)), view)
+    missing_tables = frozenset(answers["missing"].text.split()) if "missing" in answers else frozenset[str]()
+    return Recovered(position(uuid, int(seqno)), view, missing_tables)
 
 
 def parse_view(rows: list[list[str]]) -> View | None:

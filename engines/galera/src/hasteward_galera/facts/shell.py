@@ -88,9 +88,9 @@ FILES: Final = (
     _SHOW_FILE
     + r"""
 p=unknown
-if [ -f "$2/ibdata1" ] || [ -f "$2/grastate.dat" ]; then p=there
-elif [ ! -e "$2" ] && mountpoint -q "$1" 2>/dev/null; then p=empty
-elif [ -d "$2" ] && l=$(ls -A "$2" 2>/dev/null); then
+if [ ! -e "$2" ] && mountpoint -q "$1" 2>/dev/null; then p=empty
+elif [ -d "$2" ]; then
+  l=$(ls -A "$2") || exit 1
   case $l in '' | lost+found) p=empty ;; *) p=there ;; esac
 fi
 echo "@@ presence 0"; echo "$p"
@@ -129,9 +129,16 @@ layout="--innodb-page-size=$((b ? 512 << b : 16384)) ${parts:+--innodb-data-file
 #: $1 data directory (not written to), $2 scratch directory, $3 limit for the copy in KiB, $4 Galera library.
 #: Position and last view are in the system tablespace, the redo log and the schema mysql. Without the
 #: provider and binlog_format=ROW, the server refuses or skips the recovery.
+#: The position says nothing about the files of the tables, which are not copied. So the script fails if one
+#: of those is unreadable, and lists the tables of InnoDB's dictionary whose files are missing.
 RECOVER: Final = (
     r"""
 w=$2/copy
+for f in "$1"/*/ "$1"/*/*; do
+  case $f in "$1"/lost+found/*) continue ;; esac
+  [ ! -e "$f" ] || { [ -r "$f" ] && { [ ! -d "$f" ] || [ -x "$f" ]; }; } ||
+    { echo "cannot read $f: Permission denied" >&2; exit 1; }
+done
 k=$(cd "$1" && du -ck ibdata* ib_logfile* undo[0-9]* mysql 2>/dev/null | tail -n 1 | cut -f 1)
 if [ "${k:-0}" -gt "$3" ]; then echo "@@ recover 9"; echo "[ERROR] $k KiB are too much to copy"; exit 0; fi
 l=$4
@@ -150,12 +157,17 @@ o=$("$s" --no-defaults $layout --datadir="$w" --tmpdir="$2" --socket="$2/s" --pi
   --wsrep-cluster-address=gcomm:// --wsrep-recover 2>&1); r=$?
 echo "@@ recover $r"; printf '%s\n' "$o" | grep -e ERROR -e FATAL | head -n 10
 printf '%s\n' "$o" | tail -n 30
-printf '%s\n' "SELECT 'view', cluster_uuid FROM mysql.wsrep_cluster INTO OUTFILE '$w/v';" \
+printf '%s\n' "SELECT name, space FROM information_schema.INNODB_SYS_TABLES INTO OUTFILE '$w/t';" \
+  "SELECT 'view', cluster_uuid FROM mysql.wsrep_cluster INTO OUTFILE '$w/v';" \
   "SELECT 'member', node_uuid, node_name FROM mysql.wsrep_cluster_members INTO OUTFILE '$w/m';" |
   "$s" --no-defaults $layout --datadir="$w" --tmpdir="$2" --socket="$2/s" --pid-file="$2/p" \
   --innodb-force-recovery=1 --bootstrap >/dev/null 2>&1
 o=$(cat "$w/v" "$w/m" 2>&1); r=$?
 echo "@@ view $r"; printf '%s\n' "$o"
+echo "@@ missing 0"
+grep / "$w/t" 2>/dev/null | grep -v -e '/#sql' -e /FTS_ | while read -r t space; do
+  [ -e "$1/${t%%#*}.frm" ] && { [ "$space" = 0 ] || [ -e "$1/$t.ibd" ] || [ -e "$1/$t.isl" ]; } || echo "$t"
+done | head -n 1000
 rm -rf "$w" "$2/s" "$2/p"
 exit 0
 """

@@ -21,6 +21,7 @@ _REMOVE_RUN_FILES: Final = (
 # A missing file is kept as an empty one that ends with "-none".
 #: $1 data directory, "" if there is none; $2 configuration directory, "" if there is none; $3 suffix of the
 #: old files; $4 the new grastate.dat; $5 the new 1-bootstrap.cnf, "" for none. A rerun keeps the old files.
+#: On a full volume, Galera's cache of write-sets makes room: it has nothing that the tables do not have.
 PREPARE: Final = rf"""
 set -eu
 keep() {{
@@ -28,7 +29,9 @@ keep() {{
   if [ -e "$1" ]; then cp -p "$1" "$1$2.new"; mv "$1$2.new" "$1$2"; else : >"$1$2-none"; fi
 }}
 put() {{ printf '%s\n' "$2" >"$1.new"; mv "$1.new" "$1"; }}
-if [ -n "$1" ] && [ -e "$1/ibdata1" ]; then
+if [ -n "$1" ] && {{ [ -e "$1/ibdata1" ] || [ -e "$1/grastate.dat" ]; }}; then
+  (head -c 65536 /dev/zero >"$1/grastate.dat$3-probe") 2>/dev/null || rm -f "$1/galera.cache"
+  rm -f "$1/grastate.dat$3-probe"
   keep "$1/grastate.dat" "$3"; keep "$1/gvwstate.dat" "$3"
   put "$1/grastate.dat" "$4"; put "$1/grastate.dat$3-ours" "$4"; rm -f "$1/gvwstate.dat"
 fi

@@ -21,6 +21,8 @@ if [ -n "$2" ]; then mkdir -p "$2"; fi
 for f in * .[!.]* ..?*; do
   if [ ! -e "$f" ] && [ ! -L "$f" ]; then continue; fi
   if [ "$f" = lost+found ]; then continue; fi
+  # a folder without permissions can be neither emptied nor moved
+  if [ -d "$f" ] && [ ! -L "$f" ]; then chmod -R u+rwX "./$f" 2>/dev/null || :; fi
   if [ -z "$2" ]; then rm -rf "./$f"; continue; fi
   if [ "$f" = "${2%%/*}" ]; then continue; fi
   mv "./$f" "$2/"

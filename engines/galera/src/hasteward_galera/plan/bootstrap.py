@@ -356,9 +356,9 @@ class _StartPlan:
         return [*acts, Act("first", StepKind.FIRST, name, text, _REVERSIBLE)]
 
     def _clear(self) -> list[Act]:
-        """Plan to delete the damaged files of joining members, provided they are captured.
+        """Plan to delete the damaged or incomplete files of joining members, provided they are captured.
 
-        On damaged files, a container may exit before it asks for a state transfer. Nothing is deleted if the
+        On such files, a container may exit before it asks for a state transfer. Nothing is deleted if the
         target's own files failed to open too: the fault may then lie with our helper pod.
         """
         target = self.evidence.member(self.target.member)
@@ -366,13 +366,20 @@ class _StartPlan:
             return []
         acts = []
         for member in self._others:
-            if member.damaged and member.name in self._captured:
-                text = (
-                    f"delete the files of {member.name}, which are captured and on which no server starts"
-                    f" ({cause_of(member)})"
-                )
+            fault = self._fault_of_files(member)
+            if fault and member.name in self._captured:
+                text = f"delete the files of {member.name}, which are captured and {fault}"
                 acts.append(Act(f"clear-{member.name}", StepKind.CLEAR, member.name, text, _FORWARD_ONLY))
         return acts
+
+    def _fault_of_files(self, member: MemberEvidence) -> str:
+        """Return what is wrong with a stopped member's files, to end a sentence; "" if nothing is known."""
+        if member.damaged:
+            return f"on which no server starts ({cause_of(member)})"
+        data = self.analysis.verdict.holdings[member.name]
+        has_position = isinstance(data, Known) and data.value.position is not None
+        was_read = isinstance(member.recovered, Known)
+        return "incomplete or without a position" if was_read and not has_position else ""
 
 
 def _helper_manifests(cluster: ClusterRef, evidence: Evidence, run: str) -> dict[str, str]:

@@ -1,0 +1,93 @@
+"""What a person can do where no repair is allowed: a volume cannot be read, or none has data. Pure."""
+
+from __future__ import annotations
+
+import re
+
+from hasteward import Authority, ClusterRef, Diagnosis, Known, Severity
+from hasteward_galera.analyse import Analysis, Standing, Uncertainty
+from hasteward_galera.diagnose.commands import delete_volumes_command, gate_command, suspend_command
+from hasteward_galera.evidence import Evidence, MemberEvidence
+from hasteward_galera.resources import claim_of
+
+#: errors of the volume itself, as opposed to those of a helper pod or of the API server
+_VOLUME_FAULT = re.compile(r"Permission denied|Input/output error|I/O error|Structure needs cleaning")
+
+
+def about_unreadable(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
+    """Return a finding if a volume that cannot be read keeps every repair from starting."""
+    member = _first_unreadable(evidence, analysis)
+    if member is None:
+        return []
+    summary = f"the files of {member.name} cannot be read, so no repair starts, not even with --force"
+    remedy = _unreadable_advice(cluster, evidence, analysis, member)
+    details = (member.read_error,)
+    return [Diagnosis("galera-files-unreadable", Severity.CRITICAL, summary, details, remedy, member.name)]
+
+
+def hard_stop_advice(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> str:
+    """Return what a person can do if a volume cannot be read, or none has data; otherwise ""."""
+    if any(question.kind is Uncertainty.NO_DATA for question in analysis.verdict.questions):
+        return _no_data_advice(cluster, evidence)
+    member = _first_unreadable(evidence, analysis)
+    return "" if member is None else _unreadable_advice(cluster, evidence, analysis, member)
+
+
+def _no_data_advice(cluster: ClusterRef, evidence: Evidence) -> str:
+    """Return the way to a backup. It can be restored once the operator has started an empty cluster."""
+    backups = f"hasteward get backups {cluster.flags}"
+    restore = f"once the operator has started an empty cluster, restore a backup: {backups}"
+    if not evidence.cluster.held:
+        return restore
+    release = f"hasteward undo {cluster.flags} --force"
+    return f"resume the operator, which gives up what is left on the volumes: {release}\n{restore}"
+
+
+def _unreadable_advice(
+    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: MemberEvidence
+) -> str:
+    """Return the choices about an unreadable volume. To delete it is one only if another member has data."""
+    name = member.name
+    describe = f"kubectl describe pvc {claim_of(name)} -n {cluster.namespace}"
+    mend = f"fix the permissions or the file system of the volume of {name}"
+    if not _others_have_data(member, analysis):
+        return f"{mend}: {describe}"
+    return (
+        f"either {mend}, which gives up nothing: {describe}\n"
+        f"or delete that volume, which gives up whatever only {name} may have (not captured):"
+        f" {_deletion_command(cluster, evidence, analysis, name)}"
+    )
+
+
+def _first_unreadable(evidence: Evidence, analysis: Analysis) -> MemberEvidence | None:
+    """Return the first member whose data is unknown because its volume has failed a read."""
+    if analysis.authority is not Authority.UNDETERMINABLE or analysis.verdict.illegible:
+        return None
+    for member in evidence.members:
+        # A member can be the most advanced (IN) by its grastate.dat alone.
+        is_in_doubt = analysis.verdict.standings[member.name] in {Standing.UNKNOWN, Standing.IN}
+        if is_in_doubt and _VOLUME_FAULT.search(member.read_error):
+            return member
+    return None
+
+
+def _others_have_data(member: MemberEvidence, analysis: Analysis) -> bool:
+    return any(
+        name != member.name and isinstance(data, Known) and data.value.position is not None
+        for name, data in analysis.verdict.holdings.items()
+    )
+
+
+def _deletion_command(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: str) -> str:
+    """Return the command that deletes the member's volumes.
+
+    In an outage it fences the cluster first: a server on an empty volume sets ``safe_to_bootstrap``, so the
+    operator would start the cluster from it.
+    """
+    commands = []
+    if analysis.outage is not None:
+        if not evidence.cluster.suspended:
+            commands.append(suspend_command(cluster))
+        if not evidence.gated:
+            commands.append(gate_command(cluster, wanted=True))
+    return " && ".join([*commands, delete_volumes_command(cluster, evidence.cluster, member)])
