@@ -174,6 +174,9 @@ class TriageReport:
     first. The report describes the other members as if the illegible members did not exist. After
     ``--deep=stop``, core adds the members that were read while stopped, and now hang again.
 
+    `hard_stop_remedy` says what a person can do if the authority is undeterminable, and neither waiting nor
+    reading again can change that, as with an unreadable volume. A refused repair prints it.
+
     `unrepaired` is the reason why the engine triages this cluster but does not repair it. Every repair is
     then refused, with the remedy of the first diagnosis that has one.
 
@@ -202,6 +205,7 @@ class TriageReport:
     forced_relief: ForcedRelief | None = None
     failover_off: bool = False
     recovering: str = ""
+    hard_stop_remedy: str = ""
 
     def evidence_as(self, kind: type[EvidenceT]) -> EvidenceT:
         """Return `evidence`. Raises RunFailed if it is not of type `kind`, and so from another engine."""

@@ -70,7 +70,8 @@ def test_a_member_that_fails_on_its_files_after_it_has_joined_gets_time_for_its_
     stage.world.stop("db-2", log=f"[Note] WSREP: State transfer required:\n{CORRUPT}", restarts=restarts)
     stage.world.among("db-0", "db-1")
 
-    assert command in found(stage.triage(), "galera-member-down").remedy
+    (finding,) = stage.triage().diagnoses
+    assert command in finding.remedy
 
 
 def test_no_overwrite_is_advised_while_another_member_is_unread(stage: Stage) -> None:

@@ -136,7 +136,13 @@ def broken(state: str, name: str, cluster: str) -> Iterator[Patient]:
 
 @pytest.mark.parametrize("state", STATES)
 @pytest.mark.parametrize(
-    ("cluster", "name"), [("serving", "db-2"), ("serving", "db-0"), ("down", "db-0"), ("down", "db-1")]
+    ("cluster", "name"),
+    [
+        ("serving", "db-0"),
+        ("down", "db-1"),
+        pytest.param("serving", "db-2", marks=pytest.mark.long),
+        pytest.param("down", "db-0", marks=pytest.mark.long),
+    ],
 )
 def test_every_choice_leads_to_a_healthy_cluster(state: str, cluster: str, name: str) -> None:
     """db-0 is the operator's primary. In an outage, only the repair can stop the servers and read them."""
@@ -147,3 +153,12 @@ def test_every_choice_leads_to_a_healthy_cluster(state: str, cluster: str, name:
             ways[-1].run()
 
     assert bool(ways[0].decision) is (state in DECIDED[cluster]), "\n".join(ways[0].transcript)
+
+
+def test_a_repair_that_is_repeated_behind_its_fence_names_the_choices_about_an_unreadable_volume() -> None:
+    with broken("unreadable", "db-1", "down") as patient:
+        for flags in ("", "", " --promote 0 --force --yes"):
+            said = patient.hasteward.shell(f"hasteward repair {shlex.join(patient.where)}{flags}").stdout
+
+            assert "--force does not override this" in said
+            assert said.count("next: kubectl delete pvc storage-db-1 galera-db-1 ") == 1, said

@@ -83,7 +83,7 @@ def check_advice(context: EngineContext, printed_from: Evidence, read_by_repair:
         # In an outage, a deep triage before the repair would give the operator time to choose wrongly.
         reads_first = printed_from is not read_by_repair and analyse(printed_from).outage is not None
         if message and reads_first:
-            assert "kubectl " in hint or "gives up" in hint or hint.endswith("--deep"), f"{message}: {hint}"
+            assert "kubectl " in hint or "gives up" in hint or "get backups" in hint, f"{message}: {hint}"
         else:
             assert not message, f"{command}: {message}"
     return repairs

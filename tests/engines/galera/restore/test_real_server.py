@@ -229,6 +229,7 @@ def test_a_stopped_member_tells_position_and_view_from_a_copy(shop: Node, stop: 
     assert found.position.seqno in ({seqno} if stop == "kill" else {seqno, seqno + 1})
     assert files.grastate is not None
     assert (files.grastate.position == found.position) is (stop == "stop")
+    assert not found.missing_tables
     assert set(files.schemas) == {"shop", "other"}
     assert (files.view is not None and files.view.nodes == {node}) is (stop == "kill")
     assert list(scratch.iterdir()) == []
@@ -263,6 +264,7 @@ def test_a_position_is_recovered_whatever_layout_the_cluster_has_configured(
     found = parse_recovered(split_answers(said))
     assert found.position == Position(*committed)
     assert found.view is not None
+    assert not found.missing_tables
 
 
 def test_two_runs_on_one_cluster_exclude_each_other(steward: Steward) -> None:

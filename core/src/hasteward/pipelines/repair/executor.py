@@ -217,7 +217,7 @@ def add_fence_to_error(held: Held, error: BaseException) -> None:
         error.message = f"{error.message}; {what_stays}"
         if error.hint.startswith("hasteward triage "):  # the rollback has just done that
             error.hint = held.hint
-        elif "hasteward repair " not in error.hint:
+        elif "hasteward repair " not in error.hint and held.hint not in error.hint:
             error.hint = f"{error.hint}\n{held.hint}".lstrip()
 
 

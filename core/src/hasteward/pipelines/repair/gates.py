@@ -72,11 +72,14 @@ def _cluster_gate(report: TriageReport, request: RepairRequest) -> GateRefusal |
     names_member = request.instance is not None or request.promote is not None
     match report.authority:
         case Authority.UNDETERMINABLE:
+            again = (
+                f"hasteward repair {flags}" if all_recovering(report) else f"hasteward triage {flags} --deep"
+            )
             return GateRefusal(
                 GateRule.UNDETERMINABLE,
                 f"{_waiting_prefix(report)}cannot tell which member has the latest data:"
                 f" {report.authority_reason}; --force does not override this",
-                f"hasteward repair {flags}" if all_recovering(report) else f"hasteward triage {flags} --deep",
+                report.hard_stop_remedy or again,
             )
         case Authority.DIVERGED if not names_member:
             no_primary = "" if report.primaries else ", and none accepts writes"

@@ -311,7 +311,8 @@ def _with_stop(hint: str, *, harmless: bool) -> str:
 
     A repair does not need the flag if the stop is `harmless`, because it then stops the members by itself.
     """
-    if "hasteward " not in hint or hint.endswith("--deep=stop") or (harmless and "hasteward repair " in hint):
+    needs_flag = "hasteward triage " in hint or ("hasteward repair " in hint and not harmless)
+    if not needs_flag or hint.endswith("--deep=stop"):
         return hint
     return f"{hint.removesuffix(' --deep')} --deep=stop"
 

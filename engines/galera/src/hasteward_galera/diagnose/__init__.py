@@ -10,7 +10,7 @@ from hasteward_galera.analyse.components import is_serving
 from hasteward_galera.diagnose.availability import about_availability
 from hasteward_galera.diagnose.cluster import about_cluster
 from hasteward_galera.diagnose.gate import about_gate
-from hasteward_galera.diagnose.hard_stop import about_unreadable
+from hasteward_galera.diagnose.hard_stop import about_unreadable, hard_stop_advice
 from hasteward_galera.diagnose.member import about_member
 from hasteward_galera.diagnose.operator import about_hazard, about_operator
 from hasteward_galera.diagnose.outage import about_outage
@@ -46,6 +46,7 @@ def report(cluster: ClusterRef, evidence: Evidence) -> TriageReport:
         failover_off=evidence.cluster.suspended and evidence.cluster.held,
         illegible=decision.illegible,
         recovering=analysis.recovering,
+        hard_stop_remedy=hard_stop_advice(cluster, evidence, analysis),
     )
 
 
