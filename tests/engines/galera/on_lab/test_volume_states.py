@@ -93,8 +93,10 @@ def walk(lab: Lab, folder: Path, *, choice: int, allows_refusals: bool = False) 
             patience=180,
         )
         way = Way(patient, choice=choice, decides=True, allows_refusals=allows_refusals)
-        way.run()
-    print(*way.transcript, sep="\n\n")
+        try:
+            way.run()
+        finally:
+            print(*way.transcript, sep="\n\n", flush=True)  # shown if the test fails
     return way
 
 
