@@ -21,6 +21,7 @@ from hasteward_cnpg.evidence import (
     Evidence,
     FileFacts,
     Fork,
+    Incomplete,
     Lsn,
     MemberEvidence,
     PodFacts,
@@ -30,6 +31,7 @@ from hasteward_cnpg.evidence import (
     Tally,
     Trouble,
 )
+from hasteward_cnpg.evidence.directory import Inaccessible
 from hasteward_cnpg.facts.objects import describe_seeding, parse_volumes, unschedulable_seeding_pod
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER
@@ -105,6 +107,33 @@ def test_a_member_in_transition_is_neither_repaired_nor_called_broken(
     assert assessed.remediation in {Remediation.WAIT, Remediation.NONE}
     about = [one for one in found.diagnoses if one.member == "pg-2"]
     assert [(one.id, one.severity) for one in about] == [("cnpg-member-returning", Severity.WARNING)]
+
+
+@pytest.mark.parametrize(
+    "facts", [FACTS, replace(FACTS, primary_age=6.0)], ids=["calm", "after a switchover"]
+)
+@pytest.mark.parametrize(
+    "damage",
+    [
+        {"files": Absent("the volume is mounted and has no data")},
+        {"files": Incomplete("the data directory is incomplete")},
+        {"files": Inaccessible("Permission denied", ("global/pg_control: Permission denied",))},
+        {"troubles": frozenset({Trouble.NO_CONTROL})},
+        {"last_error": "open /var/lib/postgresql/data/pgdata/PG_VERSION: no such file or directory"},
+    ],
+    ids=["empty", "incomplete", "inaccessible", "no control file", "no PG_VERSION"],
+)
+def test_a_young_container_has_no_grace_on_files_that_no_server_starts_on(
+    facts: ClusterFacts, damage: dict[str, Any]
+) -> None:
+    young = Known(replace(UP, ready=False, age=9.0, unready=9.0), "pods")
+
+    found, assessed = told(seen(second(None, young, comparisons=(), **damage), facts))
+
+    assert assessed.remediation is not Remediation.WAIT
+    severities = {finding.id: finding.severity for finding in found.diagnoses if finding.member == "pg-2"}
+    assert "cnpg-member-returning" not in severities
+    assert Severity.CRITICAL in severities.values()
 
 
 def test_a_replica_waits_for_a_primary_whose_pod_is_being_replaced() -> None:

@@ -2,14 +2,26 @@
 
 A member needs a repair only if it stays unhealthy while nothing else works on it. Jobs seed volumes,
 primaries change and restart, and pods are replaced one by one; each time some member does not stream for a
-moment. No member is repaired for that, whatever its log says.
+moment. No member is repaired for that, even if its log shows a known problem. Only files on which no server
+can start end the grace, because waiting does not bring them back.
 """
 
 from __future__ import annotations
 
+import re
+
 from hasteward import Absent, Known
 from hasteward_cnpg.analyse.authority import cluster_of, follows, reference_of
-from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, PodFacts, ServerFacts, Trouble
+from hasteward_cnpg.evidence import (
+    ClusterFacts,
+    Evidence,
+    Incomplete,
+    MemberEvidence,
+    PodFacts,
+    ServerFacts,
+    Trouble,
+)
+from hasteward_cnpg.evidence.directory import Inaccessible
 
 #: time for a member to restart and stream before it counts as failed
 SETTLE_SECONDS = 30.0
@@ -22,6 +34,8 @@ _WAKE_UP_SECONDS = 120.0
 _FIRST_TIMELINE = 1
 #: waiting reasons of a pod that is starting normally
 _STARTING = frozenset({"", "ContainerCreating", "PodInitializing"})
+#: the instance manager or the server finds no data directory: ``open .../PG_VERSION: no such file``
+_NO_DATA_DIRECTORY = re.compile(r"PG_VERSION.*(?:no such file|is missing)", re.IGNORECASE)
 
 
 def recovery_reason(member: MemberEvidence, cluster: ClusterFacts | None, primary: ServerFacts | None) -> str:
@@ -30,6 +44,8 @@ def recovery_reason(member: MemberEvidence, cluster: ClusterFacts | None, primar
         return member.seeding
     if isinstance(member.pod, Known) and member.pod.value.terminating:
         return "its pod is being replaced"
+    if cannot_start(member):
+        return ""
     paused = cluster is not None and cluster.reconciliation_off
     if isinstance(member.pod, Absent) and not isinstance(member.claim, Absent) and not paused:
         uptime = primary.uptime if primary is not None else None
@@ -39,6 +55,18 @@ def recovery_reason(member: MemberEvidence, cluster: ClusterFacts | None, primar
                 " and the operator creates the pods one after the other"
             )
     return _recent_cluster_change(cluster, primary) or _recent_member_start(member)
+
+
+def cannot_start(member: MemberEvidence) -> bool:
+    """Return whether the member's files are such that no server starts on them, however long one waits."""
+    if isinstance(member.server, Known):
+        return False
+    return (
+        bool(member.damage)
+        or isinstance(member.files, Incomplete | Inaccessible)
+        or Trouble.NO_CONTROL in member.troubles
+        or _NO_DATA_DIRECTORY.search(member.last_error) is not None
+    )
 
 
 def _recent_cluster_change(cluster: ClusterFacts | None, primary: ServerFacts | None) -> str:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from hasteward import Absent, Assessment, Health, Known, Reading, Remediation, Unread
 from hasteward_cnpg.analyse.authority import CONTAINED, Standing
-from hasteward_cnpg.analyse.grace import SETTLE_SECONDS, is_source_disconnected, recovery_reason
+from hasteward_cnpg.analyse.grace import SETTLE_SECONDS, cannot_start, is_source_disconnected, recovery_reason
 from hasteward_cnpg.evidence import (
     ClaimState,
     ClusterFacts,
@@ -321,6 +321,7 @@ def _is_starting(member: MemberEvidence, patience: float) -> bool:
         and not pod.ready
         and pod.restarts == 0
         and not member.troubles
+        and not cannot_start(member)
         and (pod.unready is None or pod.unready <= patience)
     )
 

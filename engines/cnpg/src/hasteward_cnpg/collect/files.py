@@ -21,7 +21,7 @@ from hasteward import (
     Unread,
     capture,
 )
-from hasteward_cnpg.evidence import IN_USE, FileFacts, Illegible, Lsn, Position, Tally
+from hasteward_cnpg.evidence import IN_USE, FileFacts, Illegible, Incomplete, Lsn, Position, Tally
 from hasteward_cnpg.evidence.directory import Inaccessible, Leftovers
 from hasteward_cnpg.facts.files import (
     DirectoryInspection,
@@ -242,7 +242,7 @@ def _inspect_directory(context: EngineContext, place: DataLocation, source: str)
         case Presence.UNKNOWN:
             return Unread(f"{source}: it is unknown whether there is a data directory")
         case Presence.PARTIAL:
-            return Illegible(f"{source}: the data directory is incomplete")
+            return Incomplete(f"{source}: the data directory is incomplete")
         case Presence.THERE:
             return Known(_walk_wal(context, place, inspection), source)
 

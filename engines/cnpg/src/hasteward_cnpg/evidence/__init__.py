@@ -19,6 +19,11 @@ class Illegible(Unread):
     """The read succeeded, but the files do not hold the answer, so reading again does not help."""
 
 
+@dataclass(frozen=True, slots=True)
+class Incomplete(Illegible):
+    """The data directory has files, but no control file, so no server can start on it."""
+
+
 def failed(reading: Reading[object]) -> bool:
     """Return whether the read itself failed, so that a retry may yield more.
 
