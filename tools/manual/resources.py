@@ -63,7 +63,7 @@ WRITTEN = {
     "native-verify-failure": "JSON: why `verify --method native` has failed. That command writes it, and"
     " removes it when it succeeds.",
     "last-triage": "The last triage.",
-    "last-triage-result": "`healthy`, `unhealthy`, `split-brain` or `unknown`.",
+    "last-triage-result": "`healthy`, `changing`, `unhealthy`, `split-brain` or `unknown`.",
     "last-triage-reason": "Why the cluster is not healthy.",
     "interrupted-repair": "The run ID of an interrupted repair, and why its fence must stay.",
     "abandoned-scratch": "The scratch clusters that killed runs have left.",

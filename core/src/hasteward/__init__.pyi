@@ -170,6 +170,8 @@ from .domain.repair import Entry as Entry
 from .domain.repair import ActState as ActState
 
 # Members that do not start
+from .kit.kubernetes.workload import explain_members as explain_members
+from .domain.stateful_sets import FindingIds as FindingIds
 from .kit.kubernetes.workload import read_workload as read_workload
 from .domain.holdups import Workload as Workload
 from .domain.holdups import Holdup as Holdup

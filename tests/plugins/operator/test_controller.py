@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from fast_operator import BACKED_UP
 
+from hasteward import ClusterRef, EngineContext, TriageReport, hookimpl, with_changes
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
 from hasteward.domain.capability import Capability
@@ -403,6 +404,36 @@ def test_a_member_that_stays_unhealthy_is_repaired_if_the_policy_allows_it(mode:
     assert stage.events.count("Unhealthy") == 1
     assert ("Repairing" in stage.events) == bool(repairs)
     assert stage.events.count("NotRepairedYet") == repairs
+
+
+class RollingToy(ToyEngine):
+    """A toy for which each member that is down is only being replaced, while `rolls` is set."""
+
+    rolls = True
+
+    @hookimpl
+    def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
+        report = super().triage(context, cluster)
+        if not self.rolls:
+            return report
+        return with_changes(replace(report, diagnoses=()), {"box-3": "pod box-3 is starting"})
+
+
+def test_a_member_that_is_being_replaced_neither_raises_an_alert_nor_ends_one() -> None:
+    stage = Stage(backupSchedule="", triageSchedule="* * * * *")
+    engine = stage.toy.toy = RollingToy()
+    stage.begin()
+    stage.toy.harm("stopped", "box-3")
+
+    stage.wait(minutes=3)
+    assert stage.annotations["last-triage-result"] == "changing"
+    events = {event["reason"]: event["type"] for event in stage.api.list(EVENTS, "")}
+    assert (events["Changing"], "Unhealthy" in events) == ("Normal", False)
+
+    for rolls in (False, True):
+        engine.rolls = rolls
+        stage.wait(minutes=3)
+        assert stage.annotations["last-triage-result"] == "unhealthy"
 
 
 def test_a_cluster_is_not_said_to_wait_for_a_repair_while_the_operators_own_runs() -> None:

@@ -86,8 +86,7 @@ class Workload:
             return holdup
         if age >= SCHEDULING_SECONDS and (reason := unschedulable_reason(status)):
             return Holdup(HoldupKind.SCHEDULING, f"pod {name} cannot be scheduled", describe, (reason,))
-        is_gated = bool((pod.get("spec") or {}).get("schedulingGates"))
-        if age >= _REPLACE_SECONDS and not is_gated and not _has_started_a_container(status):
+        if age >= _REPLACE_SECONDS and not _is_gated(pod) and not _has_started_a_container(status):
             return Holdup(HoldupKind.OTHER, f"pod {name} stays Pending", describe)
         return None
 
@@ -149,8 +148,15 @@ class Workload:
             return f"pod {name} is being deleted" if max(ages) < _REPLACE_SECONDS else ""
         is_new = self.seconds_since(metadata.get("creationTimestamp")) < _REPLACE_SECONDS
         has_crashed = any(_has_crashed(container) for container in _containers(status))
-        is_starting = is_new and not has_crashed and ready.get("status") != "True"
+        is_starting = is_new and not has_crashed and not _is_gated(pod) and ready.get("status") != "True"
         return f"pod {name} is starting" if is_starting else ""
+
+    def is_ready(self, name: str) -> bool:
+        """Return whether the pod `name` exists, is ready and is not being deleted."""
+        pod = self.pods.get(name)
+        if pod is None or "deletionTimestamp" in pod["metadata"]:
+            return False
+        return _condition(pod.get("status") or {}, "Ready").get("status") == "True"
 
     def seconds_since(self, timestamp: object) -> float:
         """Return the age of an RFC 3339 timestamp. Without one it is infinite: grace needs proof of youth."""
@@ -193,6 +199,11 @@ def _condition(status: Mapping[str, Any], kind: str) -> _Object:
 
 def _containers(status: Mapping[str, Any]) -> list[_Object]:
     return [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
+
+
+def _is_gated(pod: _Object) -> bool:
+    """Return whether the pod is kept from starting on purpose, as by the fence of a repair."""
+    return bool((pod.get("spec") or {}).get("schedulingGates"))
 
 
 def _has_crashed(container: _Object) -> bool:

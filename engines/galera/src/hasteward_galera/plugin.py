@@ -55,6 +55,9 @@ _BASE_PERMISSIONS = (
     Right("get", "apps", "statefulsets"),
     Right("list", "", "pods"),
     Right("list", "", "persistentvolumeclaims"),
+    # to name what keeps a member from starting
+    Right("list", "apps", "statefulsets", always=False),
+    Right("list", "", "resourcequotas", always=False),
     # an exec over WebSocket needs both
     Right("get", "", "pods", "exec"),
     Right("create", "", "pods", "exec"),
@@ -143,9 +146,16 @@ class GaleraEngine(EngineSpec):
     @hookimpl
     def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
         """Read every member and assess the cluster. Changes nothing."""
+        from hasteward import explain_members
         from hasteward_galera.collect import collect, read_cluster
         from hasteward_galera.collect.events import collect_events
-        from hasteward_galera.diagnose import report
+        from hasteward_galera.diagnose.changes import (
+            GALERA_IDS,
+            REPLICATION_IDS,
+            replica_changes,
+            report_without_retired,
+            state_transfers,
+        )
         from hasteward_galera.diagnose.events import with_event_findings
 
         facts = read_cluster(context, cluster)
@@ -153,9 +163,15 @@ class GaleraEngine(EngineSpec):
             from hasteward_galera.collect.replication import collect_replication
             from hasteward_galera.diagnose.replication import replication_report
 
-            result = replication_report(cluster, collect_replication(context, cluster, facts))
+            replicas = collect_replication(context, cluster, facts)
+            result = replication_report(cluster, replicas)
+            result = explain_members(
+                context, result, cluster.name, REPLICATION_IDS, replica_changes(replicas)
+            )
         else:
-            result = report(cluster, collect(context, cluster, facts))
+            evidence = collect(context, cluster, facts)
+            result = report_without_retired(cluster, evidence)
+            result = explain_members(context, result, cluster.name, GALERA_IDS, state_transfers(evidence))
         events = collect_events(context, facts, result)
         return result if events is None else with_event_findings(result, events, galera=facts.galera)
 

@@ -265,6 +265,21 @@ def test_scaling_down_and_hibernation_leave_no_member_missing() -> None:
     assert [finding.id for finding in world.triage(ENGINE).diagnoses] == ["cnpg-hibernated"]
 
 
+@pytest.mark.parametrize(("instances", "expected"), [(2, "changing"), (3, "unhealthy")])
+def test_a_member_that_loses_its_pod_and_claim_is_no_alert_only_in_a_scale_down(
+    instances: int, expected: str
+) -> None:
+    truth, world = scaled_up(instances)
+    truth.operator = False
+    for resource in (PODS, PERSISTENT_VOLUME_CLAIMS):
+        world.kubernetes.objects[resource.title, "db", "pg-3"]["metadata"]["deletionTimestamp"] = ago(1)
+    assert state(world)[0] == expected
+
+    for resource in (PODS, PERSISTENT_VOLUME_CLAIMS):
+        world.kubernetes.remove(resource, "db", "pg-3")
+    assert state(world)[0] == expected
+
+
 def test_no_repair_treats_a_missing_member_or_ends_healthy() -> None:
     _, world = scaled_up()
     add_job(world, 20, NO_CLAIM)

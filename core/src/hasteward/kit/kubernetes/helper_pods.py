@@ -18,6 +18,7 @@ from typing import Any
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, RunFailed
 from hasteward.domain.events import PhaseStarted, Warned
+from hasteward.domain.holdups import SCHEDULING_SECONDS, container_error, unschedulable_reason
 from hasteward.kit.kubernetes.admission import Provisions, create_pod, create_pod_if_room
 from hasteward.kit.kubernetes.lease import holder_of, is_dead_here
 from hasteward.ports.context import EngineContext
@@ -30,8 +31,6 @@ NO_SIDECAR_ANNOTATIONS = {**NO_SIDECAR_LABELS, "linkerd.io/inject": "disabled"}
 _CONTAINER = "helper"
 _POLL_SECONDS = 0.5
 _DELETE_ATTEMPTS = 5
-#: how long a pod may be Unschedulable: its volume may still be provisioned, or a node may get free capacity
-_SCHEDULING_SECONDS = 60.0
 _LABELS = {"app.kubernetes.io/managed-by": "hasteward"}
 _RUN = "hasteward.prplanit.com/run"
 #: the process that created the pod: on the same machine one can check whether it is alive
@@ -50,16 +49,6 @@ while [ "$i" -lt 10 ]; do
   if grep -qs {_STREAM_PATTERNS} /proc/[0-9]*/cmdline; then i=0; else i=$((i + 1)); fi
 done
 """
-#: reasons of a waiting container that do not resolve by themselves
-_PERMANENT = frozenset(
-    {
-        "ErrImagePull",
-        "ImagePullBackOff",
-        "InvalidImageName",
-        "CreateContainerConfigError",
-        "CreateContainerError",
-    }
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -358,7 +347,7 @@ def _await_start(context: EngineContext, pod: PodRef, *, first: bool) -> PodRef 
     try:
         if not first:
             status = context.kubernetes.get(PODS, pod.namespace, pod.name).get("status") or {}
-            if _unschedulable_reason(status):
+            if unschedulable_reason(status):
                 return None
         _wait_until_running(context, pod.namespace, pod.name)
     except HastewardError as error:
@@ -476,8 +465,8 @@ def _wait_until_running(context: EngineContext, namespace: str, name: str) -> No
         if status.get("phase") == "Running":
             return
         reason = _failure_reason(status)
-        if not reason and context.clock.monotonic() - begun >= _SCHEDULING_SECONDS:
-            reason = _unschedulable_reason(status)
+        if not reason and context.clock.monotonic() - begun >= SCHEDULING_SECONDS:
+            reason = unschedulable_reason(status)
         if reason:
             raise RunFailed(f"the helper pod {name} cannot run: {reason}", code="helper.failed")
         if context.clock.monotonic() >= deadline:
@@ -490,22 +479,7 @@ def _failure_reason(status: Mapping[str, Any]) -> str:
     """Return why a pod with this status will never start, or "" if it still may."""
     if status.get("phase") in _ENDED:
         return str(status.get("message") or status.get("reason") or f"it is {status['phase']}")
-    for container in status.get("containerStatuses") or ():
-        waiting = (container.get("state") or {}).get("waiting") or {}
-        if waiting.get("reason") in _PERMANENT:
-            return f"{waiting['reason']}: {waiting.get('message') or 'no message'}"
-    return ""
-
-
-def _unschedulable_reason(status: Mapping[str, Any]) -> str:
-    """Return the scheduler's reason why no node takes the pod, or "" if the pod is not unschedulable.
-
-    A new pod can be in this state until its volume is provisioned.
-    """
-    for condition in status.get("conditions") or ():
-        if condition.get("type") == "PodScheduled" and condition.get("reason") == "Unschedulable":
-            return str(condition.get("message") or "it is unschedulable")
-    return ""
+    return container_error(status)
 
 
 def _remove(context: EngineContext, namespace: str, name: str) -> None:

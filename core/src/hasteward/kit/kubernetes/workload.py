@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from hasteward.domain.holdups import Workload
 from hasteward.domain.reading import Known
+from hasteward.domain.report import Health, TriageReport
+from hasteward.domain.stateful_sets import FindingIds, with_stateful_set
 from hasteward.kit.kubernetes.quota import QUOTAS
 from hasteward.kit.reading import attempt
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, Json, Resource
+
+_STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
 
 
 def read_workload(context: EngineContext, namespace: str, *, labels: str = "") -> Workload | None:
@@ -28,3 +34,27 @@ def read_workload(context: EngineContext, namespace: str, *, labels: str = "") -
         return None
     known_quotas = quotas.value if isinstance(quotas, Known) else None
     return Workload(namespace, pods.value, claims.value, known_quotas, context.clock.now())
+
+
+def explain_members(
+    context: EngineContext,
+    report: TriageReport,
+    stateful_set: str,
+    ids: FindingIds,
+    changes: Mapping[str, str] | None = None,
+) -> TriageReport:
+    """Add to a report what holds up the pods of a StatefulSet, and mark those that are only being replaced.
+
+    `changes` describes members of which the engine knows that they are being made. The report stays as it is
+    if all members are healthy, if the database's operator is ending an outage, or if a read fails.
+    """
+    if report.recovering or all(member.health is Health.HEALTHY for member in report.assessments):
+        return report
+    namespace = report.cluster.namespace
+    sets = attempt("the list of StatefulSets", lambda: context.kubernetes.list(_STATEFUL_SETS, namespace))
+    bodies = sets.value if isinstance(sets, Known) else []
+    body = next((body for body in bodies if body["metadata"]["name"] == stateful_set), None)
+    workload = None if body is None else read_workload(context, namespace)
+    if body is None or workload is None:
+        return report
+    return with_stateful_set(report, body, workload, ids, changes or {})

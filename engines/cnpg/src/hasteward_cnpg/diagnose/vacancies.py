@@ -45,7 +45,10 @@ def with_vacancies(report: TriageReport, evidence: Evidence, analysis: Analysis)
     findings = [_absence_finding(report, member, changes) for member in assessments]
     report = with_findings(replace(report, assessments=(*report.assessments, *assessments)), findings)
     for vacancy in evidence.vacancies:
-        report = _with_holdup(report, evidence, vacancy)
+        if vacancy.is_leaving:
+            report = _with_removal(report, vacancy)
+        else:
+            report = _with_holdup(report, evidence, vacancy)
     return with_changes(report, changes)
 
 
@@ -64,7 +67,7 @@ def _changes(evidence: Evidence, analysis: Analysis) -> dict[str, str]:
         has_grace = member is None or (name in analysis.recovering and not member.failed_join)
         if vacancy.holdup:
             changes.pop(name, None)
-        elif vacancy.change and has_grace:
+        elif vacancy.is_leaving or (vacancy.change and has_grace):
             changes[name] = vacancy.change
         elif vacancy.waits_for and has_grace and _is_coming(vacancy.waits_for, changes, evidence, analysis):
             changes[name] = f"{name} will be created after {vacancy.waits_for}"
@@ -108,6 +111,14 @@ def _absence_finding(report: TriageReport, member: Assessment, changes: dict[str
         return Diagnosis("cnpg-member-returning", Severity.INFO, summary, (member.reason,), triage, name)
     # The findings about the member that it waits for have the remedy.
     return Diagnosis(_MISSING, Severity.WARNING, f"{name} is missing: {member.reason}", (), "", name)
+
+
+def _with_removal(report: TriageReport, vacancy: Vacancy) -> TriageReport:
+    """Replace the findings about a member that a scale-down removes with one that says so."""
+    name = vacancy.member
+    triage = commands.triage(report.cluster)
+    finding = Diagnosis("cnpg-member-leaving", Severity.INFO, vacancy.change, (), triage, name)
+    return with_findings(report, [finding], instead_of=[(other.id, name) for other in report.diagnoses])
 
 
 def _with_holdup(report: TriageReport, evidence: Evidence, vacancy: Vacancy) -> TriageReport:

@@ -11,7 +11,7 @@ from hasteward import Holdup
 class Vacancy:
     """A member without a started server. It may lack its pod and its PVCs too.
 
-    At most one of the other fields is set: a `holdup` keeps the member from starting, `change` says how it is
+    At most one of three fields is set: a `holdup` keeps the member from starting, `change` says how it is
     being made or replaced, or it `waits_for` another member that the operator needs first.
     """
 
@@ -21,6 +21,8 @@ class Vacancy:
     waits_for: str = ""
     #: the operator does nothing for it, and nothing shows why; it may only be slow to react
     is_unexplained: bool = False
+    #: a scale-down is removing it with its PVCs, so whatever else it lacks does not matter
+    is_leaving: bool = False
 
 
 @dataclass(frozen=True, slots=True)

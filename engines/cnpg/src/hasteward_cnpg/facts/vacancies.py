@@ -85,6 +85,8 @@ class Roster:
 
     def _existing_member(self, name: str) -> Vacancy:
         """Examine a member that has a pod or a PVC."""
+        if self._is_leaving(name):
+            return Vacancy(name, change=f"{name} is being removed by a scale-down", is_leaving=True)
         pod = self._workload.pods.get(name)
         if pod is None:
             return self._new_member(name) if self._unfilled_claims(name) else self._member_without_pod(name)
@@ -93,6 +95,21 @@ class Roster:
         if is_bootstrapping(pod) and self._unfilled_claims(name):
             return Vacancy(name, change=f"{name} is being seeded")
         return Vacancy(name, change=self._workload.replacement(name))
+
+    def _is_leaving(self, name: str) -> bool:
+        """Return whether the Cluster has too many members, and this replica's pod and PVC are going away."""
+        if len(self._members) <= self._facts.instances or self._is_primary(name):
+            return False
+        claim = self._workload.claims.get(name)
+        pod = self._workload.pods.get(name)
+        loses_claim = claim is None or "deletionTimestamp" in claim["metadata"]
+        loses_pod = pod is None or (
+            "deletionTimestamp" in pod["metadata"] and self._workload.replacement(name)
+        )
+        return loses_claim and bool(loses_pod)
+
+    def _is_primary(self, name: str) -> bool:
+        return name in {self._facts.current_primary, self._facts.target_primary}
 
     def _member_without_pod(self, name: str) -> Vacancy:
         """Examine a member that has data. Other findings cover a paused or silent operator."""
@@ -168,9 +185,8 @@ class Roster:
         evidence = (f"phase: {self._facts.phase or 'none'} ({_phase_reason(self._body) or 'no reason'})",)
         unfilled = [] if is_seeded else self._unfilled_claims(member)
         announced = _CREATING_REPLICA.fullmatch(_phase_reason(self._body))
-        is_primary = member in {self._facts.current_primary, self._facts.target_primary}
         commands = [f"kubectl get events -n {self._namespace} --field-selector type=Warning"]
-        if unfilled and not is_primary:
+        if unfilled and not self._is_primary(member):
             text = f"PVC {unfilled[0]} was never filled, and no pod is filling it"
             job = announced[1] if announced else f"{member}-join"
             commands.append(f"kubectl delete job {job} -n {self._namespace} --ignore-not-found")

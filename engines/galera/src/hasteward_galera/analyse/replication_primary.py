@@ -37,6 +37,13 @@ def operator_work(facts: ClusterFacts) -> str:
     return "is creating the cluster" if is_new else ""
 
 
+def planned_work(facts: ClusterFacts) -> str:
+    """Describe the operator's work unless a fault may have caused it, as with a failover or a rebuild."""
+    work = operator_work(facts)
+    after_faults = [text for name, text, _ in _WORK if name in {"PrimarySwitched", "ReplicaRecovered"}]
+    return "" if work in after_faults else work
+
+
 def named_primary(cluster: ClusterRef, facts: ClusterFacts) -> str:
     """Return the primary according to the operator. Raise Refused if there is none, or it is changing."""
     if not facts.replication:

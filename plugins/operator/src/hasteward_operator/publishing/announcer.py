@@ -351,10 +351,13 @@ class Announcer:
         else:
             state, reason = state_and_reason(finished.data)
             healths = Counter(member.health for member in finished.data.members)
+        previous_state, previous_reason = self._last_triage(managed)
+        # A new pod may fail like the old one, so an alert ends only when the cluster is healthy.
+        if state is TriageState.CHANGING and previous_state == TriageState.UNHEALTHY:
+            state = TriageState.UNHEALTHY
         self._metrics.reconciled(cluster.engine, succeeded=finished.error is None)
         self._metrics.triaged(cluster, state, healthy=healths[Health.HEALTHY], total=healths.total(), at=now)
         reason = reason[:_MAX_TRIAGE_REASON]
-        previous_state, previous_reason = self._last_triage(managed)
         if (previous_state, previous_reason) != (state, reason):
             self._health_changed.add(cluster)
         self._triage_results[cluster] = str(state), reason
