@@ -15,6 +15,7 @@ from hasteward import (
     HealRequest,
     Overtaken,
     Record,
+    Refused,
     StepDone,
     StepHandler,
     Warned,
@@ -94,11 +95,12 @@ def _why_primary_is_lost(
 ) -> str:
     """Return why there is no primary after a step has failed with `error`; "" if the step had another cause.
 
-    A repair that has stopped the primary itself has not lost it.
+    A refusal names its own cause, and a repair that has stopped the primary itself has not lost it.
     """
     if isinstance(error, PrimaryLost):
         return error.message
-    if not has_paused(record) or not (record.target.remediation.overwrites or can_fail_over(record)):
+    needs_primary = record.target.remediation.overwrites or can_fail_over(record)
+    if isinstance(error, Refused) or not needs_primary or not has_paused(record):
         return ""
     try:
         return why_no_primary(context, client, must_answer=True)
