@@ -166,6 +166,7 @@ from .domain.repair import MANIFEST as MANIFEST
 from .ports.context import Direction as Direction
 from .ports.context import Captures as Captures
 from .kit.repair.steps import Memo as Memo
+from .kit.repair.watched_captures import watched_captures as watched_captures
 from .domain.repair import Entry as Entry
 from .domain.repair import ActState as ActState
 
