@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
     from hasteward import (
+        Captures,
         Check,
         ClusterRef,
         DrillOptions,
@@ -154,6 +155,13 @@ class VaultEngine(EngineSpec):
         from hasteward_vault.dump import dump
 
         return dump(context, cluster, sink, options)
+
+    @hookimpl
+    def capture(self, context: EngineContext, cluster: ClusterRef, captures: Captures, instance: int) -> None:
+        """Save the files of a member that does not lead."""
+        from hasteward_vault.capture import capture_member
+
+        capture_member(context, cluster, captures, instance)
 
     @hookimpl
     def drill(

@@ -126,11 +126,21 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 def test_a_survivor_goes_on_beside_an_empty_and_a_half_copied_member_and_both_return(site: Site) -> None:
     damaged, wiped, _survivor = site.members()
     site.harm({damaged: "half copied", wiped: "empty"})
+    assert "Captured 3 of 3 members" in site.tool("capture", *WHERE).stdout
 
     way = site.walk()
 
     assert (way.stop, len(way.decision)) == ("", 1)
     assert site.captured(damaged)["vault.db"] == 16384
+
+
+def test_capture_saves_the_leader_and_the_files_of_its_standbys(site: Site) -> None:
+    leader, standby, _other = site.members()
+
+    done = site.tool("capture", *WHERE)
+
+    assert (done.returncode, f"{leader}: a dump" in done.stdout) == (0, True), done.stdout + done.stderr
+    assert {"vault.db", "raft/raft.db"} <= set(site.captured(standby))
 
 
 @pytest.mark.long

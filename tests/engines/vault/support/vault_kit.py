@@ -103,6 +103,8 @@ class Server:
     #: its files were deleted, and it still has them open
     deleted: bool = False
     hangs: bool = False
+    #: during how many more captures it writes to its files
+    writes: int = 0
 
 
 @dataclass
@@ -281,6 +283,9 @@ class World:
         return {"vault.db": store(peers, server.term, 1), "raft/raft.db": log(server.term, server.index)}
 
     def _capture(self, server: Server, _words: list[str], _stdin: bytes) -> Result:
+        if server.writes:
+            server.writes -= 1
+            return Result(b"part", shell.WRITTEN_MEANWHILE.encode(), 75)
         if None in self.files(server).values():
             return Result(b"", b"tar: Permission denied", 2)
         return Result(f"vault.db of {server.name}".encode() + bytes(1024))

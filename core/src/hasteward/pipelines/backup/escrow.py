@@ -25,8 +25,8 @@ from hasteward.plugins import Engine
 from hasteward.ports.context import DumpProof, DumpSink, EngineContext
 from hasteward.ports.repository import LockPurpose, Repository
 
-#: the codes with which a dump says that the requested member does not answer
-_MEMBER_SILENT = frozenset({"dump.member_unread", "dump.member_down"})
+#: the codes with which a dump says that the requested member does not answer, or cannot dump its own data
+_MEMBER_SILENT = frozenset({"dump.member_unread", "dump.member_down", "dump.not_active"})
 
 
 def can_capture_instead(engine: Engine, error: HastewardError) -> bool:

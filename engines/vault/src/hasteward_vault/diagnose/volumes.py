@@ -142,8 +142,8 @@ def about_lost_data(evidence: Evidence) -> list[Diagnosis]:
     if not reasons:
         return []
     remedy = (
-        "save the members' files and delete their PVCs and pods, which gives up all writes since the last"
-        f" backup; {START_ANEW}"
+        "save the members' files with the command capture and delete their PVCs and pods, which gives up"
+        f" all writes since the last backup; {START_ANEW}"
     )
     summary = "no member has usable data; only a backup can bring it back"
     return [Diagnosis("vault-no-data", Severity.CRITICAL, summary, reasons, remedy)]

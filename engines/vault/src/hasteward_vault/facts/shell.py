@@ -183,6 +183,7 @@ w operator raft snapshot restore $1 /dev/stdin
 """
 )
 
+WRITTEN_MEANWHILE = "the server wrote to its files during the capture"
 #: $1 the data folder of an idle server. Writes all of it as a tar, for damaged files may have any name.
 #: Every write changes the beginning of its file, so an unchanged beginning proves that nothing was written
 #: meanwhile. Some tars refuse to write an empty archive, which is two blocks of zeros.
@@ -195,9 +196,11 @@ done
 if [ $# = 0 ]; then exec head -c 1024 /dev/zero; fi
 mark() { for f in vault.db raft/raft.db; do if [ -f "$f" ]; then head -c 131072 "$f" | cksum; fi; done; }
 m=$(mark)
-tar -cf - -- "$@" || exit
-if [ "$(mark)" != "$m" ]; then echo 'the server wrote to its files during the capture' >&2; exit 75; fi
-"""
+tar -cf - -- "$@"
+s=$?
+if [ "$(mark)" != "$m" ]; then echo 'WRITTEN_MEANWHILE' >&2; exit 75; fi
+exit $s
+""".replace("WRITTEN_MEANWHILE", WRITTEN_MEANWHILE)
 
 #: $1 the file, $2 the first block of 4096 bytes, $3 how many
 BLOCKS = r"""

@@ -5,38 +5,32 @@ repeated.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import partial
 
 from hasteward import (
     PERSISTENT_VOLUME_CLAIMS,
     PODS,
     Act,
-    Algorithm,
     Captures,
     ClusterRef,
-    DumpProof,
-    DumpSink,
     EngineContext,
     HealRequest,
-    Known,
     Memo,
     Overtaken,
     Record,
     Refused,
     Remediation,
     RunFailed,
-    SectionWriter,
     StepHandler,
-    Unproven,
     capture,
     walk,
 )
-from hasteward_vault.analyse import Analysis, status_of
-from hasteward_vault.collect.pods import at_files
+from hasteward_vault.analyse import Analysis
+from hasteward_vault.capture import save_files
 from hasteward_vault.collect.scripts import script
 from hasteward_vault.collect.token import access
 from hasteward_vault.evidence import Evidence, Status
-from hasteward_vault.facts.objects import ordinal_of
-from hasteward_vault.facts.shell import CAPTURE, REMOVE_PEER
+from hasteward_vault.facts.shell import REMOVE_PEER
 from hasteward_vault.heal.base import (
     POLL_SECONDS,
     AwaitMember,
@@ -48,10 +42,7 @@ from hasteward_vault.heal.base import (
 )
 from hasteward_vault.heal.bootstrap import AwaitFollower, AwaitLeader, RestartSurvivor, WritePeersFile
 from hasteward_vault.plan import StepKind, check_majority
-from hasteward_vault.resources import CAPTURE_FILE, CAPTURE_FORMAT, pod_of
-
-_END_MARKER = bytes(512)
-_CAPTURE_TRIES = 3
+from hasteward_vault.resources import pod_of
 
 
 def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
@@ -91,7 +82,7 @@ class _Capture(ClusterStep):
         return {}
 
     def _require_idle(self, context: EngineContext, act: Act, record: Record) -> Evidence:
-        """Read the member to capture. Raises Refused if it leads or follows, because its files may change.
+        """Read the cluster. Raises Refused if the member leads or follows, because its files may change.
 
         The cluster must have a leader, except before a bootstrap; without a leader, every member is idle.
         """
@@ -105,43 +96,12 @@ class _Capture(ClusterStep):
         return evidence
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Save the member's files as a capture, checking before and after that the member is idle.
-
-        A crashing server writes to its files at each start, so a capture that meets a start is repeated.
-        """
+        """Save the member's files as a capture, checking before and after that the member is idle."""
         del memo
-        for tries_left in reversed(range(_CAPTURE_TRIES)):
-            evidence = self._require_idle(context, act, record)
-            try:
-                self._save(context, act, record, evidence)
-            except (RunFailed, Unproven):
-                restarts = _restarts(self.read(context).evidence, act.member)
-                if not tries_left or restarts == _restarts(evidence, act.member):
-                    raise
-            else:
-                return
-
-    def _save(self, context: EngineContext, act: Act, record: Record, evidence: Evidence) -> None:
-        status = status_of(evidence.member(act.member))
-        version = status.version if status is not None else ""
-
-        def produce(sink: DumpSink) -> DumpProof:
-            """Stream a tar of the files into `sink`, then check that the member is still idle."""
-            writer = SectionWriter(context, sink, Algorithm.SHA256)
-            argv = script(CAPTURE, act.args["data"])
-            with at_files(
-                context, self.cluster, evidence.stateful_set, act.member, in_helper=status is None
-            ) as pod:
-                writer.stream("raft-data", "", pod, argv, end_marker=_END_MARKER)
-            self._require_idle(context, act, record)
-            return DumpProof(act.member, version, writer.sections, {"data": act.args["data"]})
-
-        self.captures.save(ordinal_of(act.member), CAPTURE_FILE, CAPTURE_FORMAT, produce)
-
-
-def _restarts(evidence: Evidence, name: str) -> int | None:
-    member = evidence.member(name)
-    return member.pod.value.restarts if member is not None and isinstance(member.pod, Known) else None
+        require_idle = partial(self._require_idle, context, act, record)
+        evidence = require_idle()
+        member = next(member for member in evidence.members if member.name == act.member)
+        save_files(context, self.cluster, self.captures, evidence.stateful_set, member, check=require_idle)
 
 
 class _RemovePeer(ClusterStep):
