@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from hasteward import Absent, Assessment, Health, Known, Reading, Remediation, Unread
 from hasteward_cnpg.analyse.authority import CONTAINED, Standing
 from hasteward_cnpg.analyse.grace import SETTLE_SECONDS, cannot_start, is_source_disconnected, recovery_reason
+from hasteward_cnpg.analyse.promotion import UNRECOVERABLE_DAMAGE
 from hasteward_cnpg.evidence import (
     ClaimState,
     ClusterFacts,
@@ -42,6 +43,7 @@ _SHADOWED = "primary_conninfo in its postgresql.auto.conf overrides the operator
 _IF_NAMED = "so it is only reseeded if you name it with -i"
 _ONLY_A_CLONE_HELPS = {
     Trouble.NO_CONTROL: f"{Trouble.NO_CONTROL}, so its server cannot start",
+    Trouble.INCOMPLETE: f"{Trouble.INCOMPLETE}, so its server cannot start",
     Trouble.NO_CHECKPOINT: "its server finds no valid checkpoint and cannot start",
     Trouble.NOT_A_CHILD: "its timeline is not part of the primary's history",
     Trouble.NO_LOGIN: Trouble.NO_LOGIN.value,
@@ -236,7 +238,7 @@ def _remedy_if_diverged(member: MemberEvidence, standing: Standing, primary: Ser
         )
     # pg_rewind needs the member's WAL past the fork. That is readable if its commits there were counted.
     readable = any(isinstance(comparison.mine, Known) for comparison in member.comparisons)
-    if readable and not member.troubles & {Trouble.NO_CHECKPOINT, Trouble.NO_CONTROL}:
+    if readable and not member.troubles & UNRECOVERABLE_DAMAGE:
         return Remedy(
             Remediation.REWIND, f"its WAL diverged from the primary's with {commits}, and is readable"
         )

@@ -37,8 +37,8 @@ from hasteward_cnpg.collect import reread
 from hasteward_cnpg.collect.files import DataLocation, read_checksum
 from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import Evidence, Lsn
-from hasteward_cnpg.evidence.directory import Leftovers
+from hasteward_cnpg.evidence import Lsn
+from hasteward_cnpg.evidence.directory import has_nothing_to_capture
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.heal.base import BaseStep, entry_of, helper_of
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS, ClusterClient, Donor
@@ -237,12 +237,6 @@ class _VolumeStep(StepHandler):
         return {}
 
 
-def _has_files_inside(evidence: Evidence, name: str) -> bool:
-    """Return whether the member's data directory has no data, but files that have to be captured."""
-    member = evidence.member(name)
-    return member is not None and isinstance(member.files, Leftovers) and member.files.inside
-
-
 class VerifyData(_VolumeStep):
     """Compares the member with the primary again, now that nothing writes to its files."""
 
@@ -280,7 +274,8 @@ class VerifyData(_VolumeStep):
         was_empty = act.args["empty"] == "yes"
         # A server outlives its deleted files by a minute, and meanwhile a plan cannot read them.
         was_unread = not record.preconditions.get("position") and not record.target.capture
-        if standing is Standing.NOTHING and was_unread and not _has_files_inside(evidence, act.member):
+        stopped = evidence.member(act.member)
+        if was_unread and stopped is not None and has_nothing_to_capture(stopped.files):
             return
         if not may_be_overwritten(standing, agreed=agreed, empty=was_empty, captured_blind=captured_blind):
             raise self._overwrite_refusal(act.member, standing, decision)
