@@ -9,11 +9,11 @@ import pytest
 from hasteward import Held, RepairRequest, RunFailed, Severity
 from hasteward.ports.kubernetes import PodRef
 from hasteward.testing.kubernetes import FakeKubernetes, Result
-from hasteward_cnpg.resources import FENCED_INSTANCES
+from hasteward_cnpg.resources import FENCED_INSTANCES, RECONCILIATION
 
 from tests.engines.cnpg.heal.test_worst_moment import ENGINE, REWIND, UNTOUCHED, killed
 from tests.engines.cnpg.support.busy_kit import Busy
-from tests.engines.cnpg.support.heal_kit import STUCK
+from tests.engines.cnpg.support.heal_kit import DIVERGED, PAST_THE_FORK_WITH_COMMITS, STUCK
 
 FENCED = {FENCED_INSTANCES: '["pg-3", "pg-9"]'}
 BROKEN = Result(b"error: server closed the connection unexpectedly\n", exit_status=1)
@@ -166,6 +166,31 @@ def test_heartbeats_do_not_hide_a_tool_that_hangs() -> None:
 
     with pytest.raises(RunFailed, match="pg_basebackup has printed nothing for 301 s"):
         busy.world.repair(ENGINE, RepairRequest())
+
+
+def test_the_capture_of_a_former_primary_is_completed_before_the_failover() -> None:
+    busy = Busy("diverged")
+    once(busy, "state", lambda: busy.evict("pg-1"))
+
+    with pytest.raises(RunFailed, match="the primary was lost during the repair"):
+        busy.world.repair(ENGINE, REWIND)
+
+    warnings = [code for code in busy.world.reporter.warnings() if code.startswith("heal.")]
+    assert warnings == ["heal.failover_off", "heal.primary_lost"]
+    assert (busy.truth.named(), busy.truth.saved()) == ("pg-2", DIVERGED.commits)
+    assert RECONCILIATION not in busy.truth.annotations(busy.api)
+
+
+def test_the_capture_of_a_standby_gives_way_to_the_failover() -> None:
+    busy = Busy("stuck")
+    busy.truth.volumes["pg-3"]["pgdata"] = PAST_THE_FORK_WITH_COMMITS
+    once(busy, "state", lambda: busy.evict("pg-1"))
+
+    with pytest.raises(RunFailed, match="the primary pg-1 is down"):
+        busy.world.repair(ENGINE, REWIND)
+
+    assert (busy.truth.named(), busy.truth.saved()) == ("pg-2", frozenset())
+    assert busy.truth.volumes["pg-3"] == {"pgdata": PAST_THE_FORK_WITH_COMMITS}
 
 
 def test_where_the_pause_protects_commits_undo_and_triage_say_that_failover_is_off() -> None:

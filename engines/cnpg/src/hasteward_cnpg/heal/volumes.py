@@ -28,6 +28,7 @@ from hasteward import (
     capture,
     download,
     short,
+    watched_captures,
 )
 from hasteward_cnpg.analyse import Standing
 from hasteward_cnpg.analyse.authority import CONTAINED, AuthorityDecision, decide_authority
@@ -41,6 +42,7 @@ from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.evidence.directory import has_nothing_to_capture
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.heal.base import BaseStep, entry_of, helper_of
+from hasteward_cnpg.heal.capture_watch import CaptureWatch
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS, ClusterClient, Donor
 from hasteward_cnpg.heal.primary_watch import PrimaryWatch, require_primary
 from hasteward_cnpg.plan.acts import StepKind
@@ -314,10 +316,14 @@ class CaptureFiles(_VolumeStep):
         """
         del memo
         place = self.place(context, act, record)
+        captures = self.captures
+        if record.target.remediation.overwrites:  # a promotion has stopped the primary
+            watch = CaptureWatch(PrimaryWatch(context, self.volumes.client), act.member, place)
+            captures = watched_captures(captures, watch.check)
         save_pgdata(
             context,
             self.volumes.client.cluster,
-            self.captures,
+            captures,
             member=act.member,
             ordinal=record.target.ordinal,
             place=place,
