@@ -126,11 +126,12 @@ class Busy:
         return there
 
     def crash_primary(self) -> bool:
-        """Its server crashes at every start, until it gets a new pod or is replaced."""
-        if serves := self.truth.named() in self.serving():
-            self.truth.crashing.add(self.truth.named())
-            self.truth.returning.add(self.truth.named())
-        return serves
+        """Its server crashes at every start, until the operator has promoted a member that serves."""
+        primary = self.truth.named()
+        if able := primary in self.serving() and bool(self.serving() - {primary, "pg-3"}):
+            self.truth.crashing.add(primary)
+            self.truth.returning.add(primary)
+        return able
 
     def fail_over(self, name: str) -> bool:
         """Also while reconciliation is paused: the instance managers follow the Cluster's status."""
