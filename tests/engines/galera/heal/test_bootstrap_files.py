@@ -130,6 +130,19 @@ def test_a_half_deleted_member_loses_its_flag_and_its_position(volumes: tuple[Pa
     assert (found.position, found.safe) == (None, False)
 
 
+@pytest.mark.parametrize(("blocks", "stays"), [("unlimited", True), ("8", False)])
+def test_on_a_full_volume_the_cache_makes_room(volumes: tuple[Path, Path], blocks: str, stays: bool) -> None:
+    """A limit on the size of files stands in for the full volume."""
+    data, config = volumes
+    (data / "galera.cache").write_text("write-sets")
+
+    argv = prepare_argv(str(data), str(config), RUN, None, first=False)
+    run(["sh", "-c", f'ulimit -c 0; ulimit -f {blocks}; exec "$@"', "sh", *argv])
+
+    assert (data / "galera.cache").exists() is stays
+    assert not list(data.glob("*probe"))
+
+
 def test_an_empty_or_missing_volume_gets_no_position(volumes: tuple[Path, Path]) -> None:
     data, config = volumes
     for one in data.iterdir():

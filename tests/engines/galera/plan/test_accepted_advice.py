@@ -17,7 +17,7 @@ from hasteward.pipelines.repair.decision import GateRefusal
 from hasteward.pipelines.repair.feasibility import with_feasible_choices
 from hasteward.pipelines.repair.gates import decide
 from hasteward.ports.context import Depth, EngineContext
-from hasteward_galera.analyse import analyse
+from hasteward_galera.analyse import analyse, is_full
 from hasteward_galera.diagnose import report
 from hasteward_galera.evidence import Condition, Evidence
 from hasteward_galera.plan import repair_plan
@@ -72,6 +72,11 @@ def check_advice(context: EngineContext, printed_from: Evidence, read_by_repair:
     assert commands or advised.healthy, "nothing says what to do"
     if context.depth is Depth.DEEP:
         assert not [command for command in commands if command.startswith("hasteward triage")], "a loop"
+    promotions = [request_of(command).promote for command in commands if " --promote " in command]
+    if promotions and advised.illegible and advised.newest:
+        offered = {f"db-{ordinal}" for ordinal in promotions}
+        usable = {name for name in advised.newest if not is_full(printed_from.member(name))}
+        assert offered & usable or advised.newest[0] not in usable, "the best whole member is no choice"
     repairs = 0
     for (_, above), (label, command) in pairwise(lines):
         if label != "next" or not command.startswith("hasteward repair"):

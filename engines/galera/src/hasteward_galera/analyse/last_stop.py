@@ -9,6 +9,7 @@ This only decides whether mariadb-operator is left alone. A repair that starts t
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
 from enum import StrEnum
 
@@ -100,14 +101,17 @@ def may_lack_data(evidence: Evidence, chosen: MemberEvidence) -> bool:
     return any(_went_on_without(chosen.name, chosen_stop, stop) for stop in other_stops if stop is not None)
 
 
-def member_ahead_of(evidence: Evidence, member: MemberEvidence) -> str:
-    """Return a member that is known to have all data of this member and more; "" if none is known."""
+def member_ahead_of(evidence: Evidence, member: MemberEvidence, incomplete: Collection[str] = ()) -> str:
+    """Return a member that is known to have all data of this member and more; "" if none is known.
+
+    The `incomplete` members have lost files, so they do not have all that their position says.
+    """
     stop = stop_of(evidence, member)
     if stop is None or stop.position is None:
         return ""
     for other in evidence.members:
         other_stop = stop_of(evidence, other)
-        if other.damaged or other_stop is None or other_stop.position is None:
+        if other.damaged or other.name in incomplete or other_stop is None or other_stop.position is None:
             continue
         is_further = other_stop.uuid == stop.uuid and other_stop.position > stop.position
         if is_further and _were_together(other.name, other_stop, stop):

@@ -104,9 +104,18 @@ def assess(
         remediation=remedy.remediation,
         reason=f"{remedy.reason}; {cause}" if remedy.reason and cause else remedy.reason,
         branch=_data_at_risk(member, decision, standing, former_uuid),
-        behind=member_ahead_of(evidence, member),
+        behind=member_ahead_of(evidence, member, _incomplete_members(evidence, decision)),
         blank=is_blank,
     )
+
+
+def _incomplete_members(evidence: Evidence, decision: AuthorityDecision) -> list[str]:
+    """Return the members whose data is unknown although InnoDB opens it, because files are missing."""
+    return [
+        member.name
+        for member in evidence.members
+        if isinstance(member.recovered, Known) and isinstance(decision.holdings[member.name], Unread)
+    ]
 
 
 def awaits_deep_read(member: MemberEvidence) -> bool:
