@@ -48,7 +48,7 @@ def explain(
     changes: dict[str, str] | None = None,
     **spec: object,
 ) -> TriageReport:
-    template = {"spec": {"containers": []}}
+    template: Json = {"spec": {"containers": []}}
     spec = {"replicas": 3, "template": template, "volumeClaimTemplates": [claim("data")], **spec}
     by_name = {pod["metadata"]["name"]: pod for pod in pods}
     workload = Workload("db", by_name, {"data-db-1": claim("data-db-1")}, quotas, NOW)

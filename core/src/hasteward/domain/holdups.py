@@ -114,8 +114,10 @@ class Workload:
 
         Both are specs; `claims` is by name. `pod` is None if the pod exists.
         """
+        if not self.quotas:
+            return None
         needed = [spec for name, spec in claims.items() if name not in self.claims]
-        too_small = quotas_without_room(self.quotas or (), pod=pod, claims=needed, counts={})
+        too_small = quotas_without_room(self.quotas, pod=pod, claims=needed, counts={})
         if not too_small:
             return None
         text = ", and ".join(quota.text for quota in too_small)

@@ -46,6 +46,9 @@ if TYPE_CHECKING:
 _RIGHTS = (
     Right("list", "apps", "statefulsets"),
     Right("list", "", "pods"),
+    # to name what keeps a member from starting
+    Right("list", "", "persistentvolumeclaims", always=False),
+    Right("list", "", "resourcequotas", always=False),
     # exec over WebSocket needs both
     Right("get", "", "pods", "exec"),
     Right("create", "", "pods", "exec"),
@@ -122,10 +125,15 @@ class VaultEngine(EngineSpec):
     @hookimpl
     def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
         """Read and assess every member. Changes nothing."""
+        from hasteward import FindingIds, explain_members
         from hasteward_vault.collect import collect
         from hasteward_vault.diagnose import report
 
-        return report(cluster, collect(context, cluster, deep=context.depth >= Depth.DEEP))
+        evidence = collect(context, cluster, deep=context.depth >= Depth.DEEP)
+        ids = FindingIds(
+            missing="vault-member-missing", starting="vault-member-starting", down="vault-member-down"
+        )
+        return explain_members(context, report(cluster, evidence), evidence.stateful_set.name, ids)
 
     @hookimpl
     def plan(
