@@ -7,7 +7,16 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.quota import Shortage, parse_quantity, parse_shortages, pod_usage, side_and_resource
+from hasteward.domain.quota import (
+    Shortage,
+    parse_quantity,
+    parse_shortages,
+    pod_usage,
+    quotas_without_room,
+    side_and_resource,
+)
+
+from tests.support.workloads import quota
 
 REFUSAL = (
     "exceeded quota: q, requested: cpu=1,memory=1Ki, used: cpu=2,memory=2Ki, limited: cpu=2500m,memory=2Ki"
@@ -76,3 +85,14 @@ def test_a_refusal_names_its_shortages_unless_it_was_cut_off() -> None:
 @pytest.mark.parametrize(("freed", "ends"), [("499m", False), ("500m", True), ("2", True), ("2001m", False)])
 def test_a_shortage_ends_if_enough_is_freed_that_the_quota_has_counted(freed: str, ends: bool) -> None:
     assert parse_shortages(REFUSAL)[0].ends_without([{"containers": [limited(freed)]}]) is ends
+
+
+def test_claims_count_by_storage_class_and_a_scoped_quota_is_ignored() -> None:
+    key = "fast.storageclass.storage.k8s.io/requests.storage"
+    claim = {"storageClassName": "fast", "resources": {"requests": {"storage": "1Gi"}}}
+    scoped = quota("persistentvolumeclaims", 2)
+    scoped["spec"]["scopes"] = ["BestEffort"]
+
+    (too_small,) = quotas_without_room([quota(key, "2Gi"), scoped], pod=None, claims=[claim], counts={})
+
+    assert too_small.text == f"ResourceQuota {key} is too small ({key}: 1Gi needed, 2Gi of 2Gi used)"
