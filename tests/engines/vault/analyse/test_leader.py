@@ -196,3 +196,10 @@ def test_an_empty_member_joins_by_itself_and_has_nothing_to_lose() -> None:
     found = analyse(seen(LEADER, server(1), server(2, initialized=False))).assessments[2]
 
     assert (found.health, found.remediation, found.branch) == (Health.DOWN, Remediation.WAIT, None)
+
+
+@pytest.mark.parametrize(("restarts", "remediation"), [(2, Remediation.WAIT), (3, Remediation.NONE)])
+def test_nobody_waits_for_a_server_that_keeps_crashing(restarts: int, remediation: Remediation) -> None:
+    crashed = member(2, pod=pod(running=False, restarts=restarts))
+
+    assert analyse(seen(LEADER, server(1), crashed)).assessments[2].remediation is remediation

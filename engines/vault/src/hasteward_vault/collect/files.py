@@ -36,7 +36,12 @@ _CACHED_BLOCKS = 32  # blocks: two pages of the largest size
 
 
 def with_files(
-    context: EngineContext, cluster: ClusterRef, evidence: Evidence, *, has_leader: bool, deep: bool
+    context: EngineContext,
+    cluster: ClusterRef,
+    evidence: Evidence,
+    *,
+    has_leader: bool = False,
+    deep: bool = False,
 ) -> Evidence:
     """Add what the members' files and PVCs show: who still has data, and whose data is the latest.
 
