@@ -18,3 +18,7 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [delete]
+  # After a bootstrap, the primary Service. Without this, clients wait up to 30 seconds longer, for the first probe.
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [get, patch]

@@ -9,6 +9,7 @@ from hasteward import ClusterRef, PodRef, Resource
 MARIADBS: Final = Resource("k8s.mariadb.com", "v1alpha1", "mariadbs")
 STATEFUL_SETS: Final = Resource("apps", "v1", "statefulsets")
 JOBS: Final = Resource("batch", "v1", "jobs")
+SERVICES: Final = Resource("", "v1", "services")
 STORAGE_CLASSES: Final = Resource("storage.k8s.io", "v1", "storageclasses")
 
 #: the server's container; the status may list the container ``agent`` first
@@ -24,6 +25,8 @@ USER: Final = 999
 SHARED_CONFIG: Final = "galera"
 #: the annotation of a MariaDB that a run of ours has suspended, with the run's id
 SUSPENDED_BY: Final = "hasteward.prplanit.com/suspended-by"
+#: the label by which the primary Service selects its pod
+POD_NAME_LABEL: Final = "statefulset.kubernetes.io/pod-name"
 #: the scheduling gate that keeps the members' pods from starting
 GATE: Final = "hasteward.prplanit.com/fence"
 #: the annotation of a StatefulSet with that gate, with the `updateStrategy` that it gets back

@@ -213,9 +213,11 @@ def test_a_failing_job_does_not_hold_up_the_start() -> None:
 
 
 @pytest.mark.parametrize(("primary", "advised"), [("db-0", False), ("db-1", False), ("db-2", True)])
-def test_clients_need_not_wait_for_a_full_transfer_to_the_primary(primary: str, advised: bool) -> None:
+def test_without_the_right_to_move_clients_the_run_prints_the_command(primary: str, advised: bool) -> None:
     truth, world = job_keeps_failing()
     truth.api.objects[MARIADB]["status"]["currentPrimary"] = primary
+    truth.api.denied, truth.servers[primary].unprobed = {("patch", "services")}, True
+    world.clock.after(90, lambda: setattr(truth.servers[primary], "unprobed", False))
 
     world.repair(ENGINE, PROMOTE)
 

@@ -42,6 +42,12 @@ def replace_pods(site: Site) -> None:
     lab.wait(lambda: all("gcomm: connecting to group" in log_of(site, pod) for pod in MEMBERS), 60)
 
 
+def primary_endpoints(site: Site) -> list[str]:
+    """The pods that clients of the primary Service reach."""
+    body = site.lab.client.call("GET", "/api/v1/namespaces/db/endpoints/db-primary")
+    return [row["targetRef"]["name"] for subset in body["subsets"] for row in subset.get("addresses", ())]
+
+
 def log_of(site: Site, pod: str) -> str:
     try:
         return site.lab.chaos.log(pod)
@@ -80,8 +86,16 @@ def test_a_recovery_without_evidence_is_fenced_and_the_cluster_is_started(tmp_pa
         repair = site.tool.start("repair", *site.where)
         site.lab.wait(lambda: site.lab.cluster_object()["spec"].get("suspend"), 60)
         site.lab.operator_up()
+        site.lab.wait(lambda: primary_endpoints(site) or repair.poll() is not None, 300)
+        first_endpoints, was_suspended = (
+            primary_endpoints(site),
+            site.lab.cluster_object()["spec"].get("suspend"),
+        )
         output, progress = repair.communicate()
 
         assert repair.returncode == 0, progress + output
         assert progress.count("reading the files of") == len(MEMBERS), progress
         assert site.committed() == EVERY_COMMIT
+        assert (first_endpoints, was_suspended, site.lab.primary) == (["db-1"], True, "db-1"), progress
+        published = [row for row in site.lab.get("services") if row["spec"].get("publishNotReadyAddresses")]
+        assert [row["metadata"]["name"] for row in published] == ["db-internal"]

@@ -88,7 +88,8 @@ def test_the_member_with_all_data_starts_and_everything_before_that_can_be_undon
             "remove the scheduling gate: db-1 starts the cluster, and the others join it;"
             " GaleraReady is False meanwhile, so that no probe ends a long transfer"
         ),
-        "wait until db-1 is Synced in a Primary component",
+        "wait until db-1 accepts writes in a Primary component",
+        "if the primary is not ready, point Service db-primary at db-1 without waiting for its probes",
         "remove 1-bootstrap.cnf from db-1, so that it only joins after its next restart",
         "keep members in service while they send their data (availableWhenDonor)",
         "wait until db-0 is Synced in the same component as db-1",
@@ -96,6 +97,7 @@ def test_the_member_with_all_data_starts_and_everything_before_that_can_be_undon
         "set availableWhenDonor back",
         "remove the copies of the files that were changed",
         "set GaleraReady to True once the pods are ready, or the resumed operator would stop all members",
+        "let Service db-primary follow the probes again",
         "resume the MariaDB",
     ]
     reversals = [step.reversal for step in stage.approval.plans[-1].steps]

@@ -29,13 +29,14 @@ from hasteward.testing.clock import VirtualClock
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_galera.facts import volumes
 from hasteward_galera.plugin import GaleraEngine
-from hasteward_galera.resources import MARIADBS, STATEFUL_SETS
+from hasteward_galera.resources import MARIADBS, POD_NAME_LABEL, SERVICES, STATEFUL_SETS
 
 from tests.engines.galera.support.galera_kit import CLUSTER, OTHER, U, World, gvwstate, node
 
 Key = tuple[str, str, str]
 _MARIADB: Key = (MARIADBS.title, "db", "db")
 _SET: Key = (STATEFUL_SETS.title, "db", "db")
+SERVICE: Key = (SERVICES.title, "db", "db-primary")
 SHOP = frozenset({"tea", "cup"})
 
 
@@ -81,8 +82,22 @@ class Truth(World):
         spec = self.api.objects[_MARIADB]["spec"]
         spec["galera"]["primary"] = {"podIndex": int(self.primary[-1]), "autoFailover": self.fails_over}
         self.api.objects[_SET] |= {"apiVersion": "apps/v1", "kind": "StatefulSet"}
+        self.api.add(SERVICES, {"metadata": {"name": SERVICE[2], "namespace": "db"}, "spec": {}})
+        self._select(self.primary)
         self.tick()
         return self.api
+
+    def endpoint(self) -> str:
+        """The member that clients of the primary Service reach, or ""."""
+        spec = self.api.objects[SERVICE]["spec"]
+        server = self.servers[spec["selector"][POD_NAME_LABEL]]
+        is_published = spec.get("publishNotReadyAddresses") or not server.unprobed
+        return server.name if server.name in self.main and is_published else ""
+
+    def _select(self, member: str) -> None:
+        """Point the primary Service at a member. As the operator does, leave its other fields alone."""
+        if service := self.api.objects.get(SERVICE):
+            self._put(SERVICES, service | {"spec": service["spec"] | {"selector": {POD_NAME_LABEL: member}}})
 
     def has_pod(self, name: str) -> bool:
         """Whether it has a pod that is not kept from starting."""
@@ -144,6 +159,7 @@ class Truth(World):
             rows["Ready"] |= {"status": "True", "reason": "StatefulSetReady", "message": "Running"}
             status["currentPrimaryPodIndex"] = spec["galera"]["primary"]["podIndex"]
             status["currentPrimary"] = f"db-{status['currentPrimaryPodIndex']}"
+            self._select(status["currentPrimary"])
             if _SET not in self.api.objects:
                 self.ran.append("the operator made a new StatefulSet")
                 self.api.add(STATEFUL_SETS, self._stateful_set())

@@ -12,7 +12,6 @@ from hasteward import (
     PERSISTENT_VOLUME_CLAIMS,
     Act,
     Captures,
-    ClusterRef,
     Depth,
     EngineContext,
     HastewardError,
@@ -38,10 +37,9 @@ from hasteward_galera.analyse import (
 )
 from hasteward_galera.analyse.components import is_serving
 from hasteward_galera.capture import StoppedMember, save_datadir
-from hasteward_galera.collect import collect, read_cluster
+from hasteward_galera.collect import collect
 from hasteward_galera.collect.fenced_readings import forget_readings
-from hasteward_galera.diagnose.commands import redirect_primary
-from hasteward_galera.evidence import Evidence, Position
+from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.helpers import config_folder, data_folder, helper_on, writable_mounts
 from hasteward_galera.facts.objects import name_of, parse_pod
@@ -52,9 +50,10 @@ from hasteward_galera.heal.fence import AwaitIdleOperator, Fence, SetGate, StopA
 from hasteward_galera.heal.gate import Gate
 from hasteward_galera.heal.isolation import ClusterStep
 from hasteward_galera.heal.joining import Rejoin
-from hasteward_galera.heal.members import read_now, why_not_joined
+from hasteward_galera.heal.members import read_now, recorded_position, why_not_started
 from hasteward_galera.heal.operator_pass import let_pass_end
 from hasteward_galera.heal.polling import POLL_SECONDS, poll_until_done
+from hasteward_galera.heal.primary_service import RouteClients
 from hasteward_galera.heal.query_rejection import Reject
 from hasteward_galera.heal.transfer_protection import KeepDonors
 from hasteward_galera.heal.volume_steps import run_script
@@ -90,6 +89,7 @@ def start_handlers(client: ClusterClient, captures: Captures) -> dict[StepKind, 
         StepKind.START: Start(client),
         StepKind.DONORS: KeepDonors(client),
         StepKind.LEAD: AwaitBootstrap(client),
+        StepKind.ROUTE: RouteClients(client),
         StepKind.REJOIN: JoinFirst(client),
         StepKind.SETTLE: RemoveBootstrapFiles(client),
         StepKind.TIDY: TidyAll(client),
@@ -217,13 +217,6 @@ def _positions_memo(decision: AuthorityDecision, start: BootstrapChoice) -> Memo
     return {name: f"{position.uuid}:{position.seqno}" for name, position in by_member.items()}
 
 
-def _recorded_position(record: Record, member: str) -> Position | None:
-    """Return the member's final position from the journal, or None if it has to receive all data."""
-    memo = next(entry.memo for entry in record.entries if entry.act.kind == StepKind.POSITIONS)
-    uuid, _, seqno = memo.get(member, "").partition(":")
-    return Position(uuid, int(seqno)) if uuid else None
-
-
 @dataclass(frozen=True, slots=True)
 class CaptureStopped(OfflineStep):
     """Saves the files of a stopped member as a proven snapshot."""
@@ -236,7 +229,7 @@ class CaptureStopped(OfflineStep):
         Fence(self.client).secure(context, record)
         # The position only labels the capture. It has a prefix in the journal if the member must not join
         # with it.
-        position = _recorded_position(record, act.member) or _recorded_position(
+        position = recorded_position(record, act.member) or recorded_position(
             record, _CAPTURED_PREFIX + act.member
         )
         evidence = read_now(context, self.client.cluster)
@@ -264,7 +257,7 @@ class PrepareFiles(OfflineStep):
         Fence(self.client).secure(context, record)
         with self.open(context, act.member, write=True) as (pod, data, config):
             context.check_lease()
-            position = _recorded_position(record, act.member)
+            position = recorded_position(record, act.member)
             is_first = act.kind == StepKind.FIRST
             argv = prepare_argv(data, config, record.run, position, first=is_first)
             run_script(context, pod, argv, what=f"preparing {act.member}")
@@ -323,13 +316,6 @@ class Start(ClusterStep):
         self.client.scale(context, int(act.args["replicas"]))
 
 
-def _why_not_bootstrapped(evidence: Evidence, record: Record) -> str:
-    """Return why the bootstrap member does not serve yet, or "" if it does."""
-    name = record.target.member
-    # It has nobody to join, so any Primary component that contains the member itself will do.
-    return why_not_joined(evidence, name, (name,))
-
-
 def _why_down(context: EngineContext, client: ClusterClient) -> str:
     """Return a message if the cluster has no Primary component now, or "" if it has one."""
     analysis = analyse(read_now(context, client.cluster))
@@ -340,41 +326,24 @@ class AwaitBootstrap(ClusterStep):
     """Waits until the bootstrap member serves."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Wait until the bootstrap member is Synced in a Primary component.
+        """Wait until the bootstrap member accepts writes in a Primary component.
 
         On a timeout the original run fails. A resumed run only warns, so that a new start can be planned.
         """
         del memo
         why = poll_until_done(
             context,
-            lambda: _why_not_bootstrapped(read_now(context, self.client.cluster), record),
+            lambda: why_not_started(read_now(context, self.client.cluster), act.member),
             context.tuning.heal_seconds,
             what=f"{act.member} does not serve yet",
         )
         if not why:
-            _advise_on_primary_service(context, self.client.cluster, record)
             return
         text = f"{act.member} has not started the cluster after {context.tuning.heal_seconds:.0f} s: {why}"
         if record.run == context.run.id:
             logs = f"kubectl logs {act.member} -n {self.client.cluster.namespace} -c mariadb --tail=200"
             raise RunFailed(text, hint=logs, code="heal.not_leading")
         context.reporter.emit(Warned("heal.not_leading", f"{text}; this bootstrap is abandoned"))
-
-
-def _advise_on_primary_service(context: EngineContext, cluster: ClusterRef, record: Record) -> None:
-    """Tell the user how to redirect the primary Service, if its member needs a full transfer first.
-
-    The suspended operator does not move the Service by itself.
-    """
-    first = record.target.member
-    primary = read_cluster(context, cluster).primary
-    if primary in {"", first} or _recorded_position(record, primary) is not None:
-        return
-    text = (
-        f"Service {cluster.name}-primary leads to {primary}, which has to receive all data first;"
-        f" to use {first} until the repair ends, run: {redirect_primary(cluster, first)}"
-    )
-    context.reporter.emit(Warned("heal.primary_joins", text))
 
 
 class JoinFirst(Rejoin):

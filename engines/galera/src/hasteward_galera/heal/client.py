@@ -276,6 +276,18 @@ class ClusterClient:
 
         self._patch_with_retries(context, change)
 
+    def record_primary(self, context: EngineContext, member: str) -> None:
+        """Name the member as the primary in the spec and in the status, in place of the suspended operator.
+
+        Once resumed, the operator points the primary Service at the member in the status before it reads the
+        spec. With the spec alone, clients would go to the former primary for a moment.
+        """
+        ordinal = int(member.rpartition("-")[2])
+        spec = {"galera": {"primary": {"podIndex": ordinal}}}
+        status = {"currentPrimary": member, "currentPrimaryPodIndex": ordinal}
+        self._patch_with_retries(context, lambda _body: {"spec": spec})
+        self._patch_with_retries(context, lambda _body: {"status": status}, _STATUS)
+
     # -- the StatefulSet ---------------------------------------------------------------------------------
 
     def stateful_set(self, context: EngineContext) -> Json | None:

@@ -20,8 +20,10 @@ from hasteward import (
 from hasteward_galera.analyse import components, has_no_socket, possible_writers, server_of, waits_for_space
 from hasteward_galera.analyse.members import with_cause
 from hasteward_galera.collect import collect
-from hasteward_galera.evidence import Evidence, MemberEvidence
+from hasteward_galera.diagnose.availability import DESYNCED
+from hasteward_galera.evidence import Evidence, MemberEvidence, Position
 from hasteward_galera.facts.formatting import listed
+from hasteward_galera.plan.kinds import StepKind
 
 
 def read_now(context: EngineContext, cluster: ClusterRef) -> Evidence:
@@ -32,6 +34,13 @@ def read_now(context: EngineContext, cluster: ClusterRef) -> Evidence:
 def others_of(record: Record) -> tuple[str, ...]:
     """Return the members to join, as the plan recorded them: the donors, or the bootstrap member."""
     return tuple(name for name in record.preconditions["others"].split(",") if name)
+
+
+def recorded_position(record: Record, member: str) -> Position | None:
+    """Return the member's final position from the journal, or None if it has to receive all data."""
+    memo = next(entry.memo for entry in record.entries if entry.act.kind == StepKind.POSITIONS)
+    uuid, _, seqno = memo.get(member, "").partition(":")
+    return Position(uuid, int(seqno)) if uuid else None
 
 
 def serving_donors(evidence: Evidence, record: Record) -> tuple[str, ...]:
@@ -72,6 +81,18 @@ def why_not_joined(evidence: Evidence, name: str, others: Collection[str]) -> st
     if server.stalled:
         return "it applies no write-sets"
     return "" if server.synced else f"it is {server.state}"
+
+
+def why_not_started(evidence: Evidence, name: str) -> str:
+    """Return why the bootstrap member does not accept writes yet, or "" if it does.
+
+    It may be a donor from its first second, and is then not Synced until the longest transfer has ended.
+    """
+    server = server_of(evidence.member(name))
+    if server is not None and server.primary and server.ready and server.state == DESYNCED:
+        return ""
+    # It has nobody to join, so any Primary component that contains the member itself will do.
+    return why_not_joined(evidence, name, (name,))
 
 
 def _why_silent(member: MemberEvidence) -> str:

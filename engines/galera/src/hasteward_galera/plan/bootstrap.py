@@ -276,14 +276,19 @@ class _StartPlan:
         acts.append(
             Act("start", StepKind.START, name, text, _FORWARD_ONLY, {"replicas": str(facts.replicas)})
         )
-        text = f"wait until {name} is Synced in a Primary component"
+        text = f"wait until {name} accepts writes in a Primary component"
         acts.append(Act("lead", StepKind.LEAD, name, text, _READ_ONLY))
+        service = f"Service {self.cluster.name}-primary"
+        text = f"if the primary is not ready, point {service} at {name} without waiting for its probes"
+        acts.append(Act("route", StepKind.ROUTE, name, text, _REVERSIBLE))
         # with the file, a restart of that member would fail, and the others would wait for it
         text = f"remove 1-bootstrap.cnf from {name}, so that it only joins after its next restart"
         acts.append(Act("settle", StepKind.SETTLE, name, text, _FORWARD_ONLY))
         acts += self._rejoin()
         text = "remove the copies of the files that were changed"
         acts += [Act("tidy", StepKind.TIDY, name, text, _FORWARD_ONLY), _galera_ready_step(name)]
+        text = f"let {service} follow the probes again"
+        acts.append(Act("release-route", StepKind.RELEASE, name, text, _READ_ONLY, {"of": "route"}))
         if not facts.suspended:
             acts.append(
                 Act("resume", StepKind.RELEASE, name, "resume the MariaDB", _FORWARD_ONLY, {"of": "suspend"})

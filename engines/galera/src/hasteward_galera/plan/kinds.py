@@ -50,5 +50,7 @@ class StepKind(StrEnum):
     DONORS = "donors"
     #: wait until the bootstrap member serves
     LEAD = "lead"
+    #: send the clients of the primary Service to the bootstrap member
+    ROUTE = "route"
     #: remove the bootstrap file
     SETTLE = "settle"

@@ -79,10 +79,11 @@ class Prober:
         self._record_event("Warning", "Unhealthy", f"{kind} probe failed: {why}")
 
     async def _wait_for_startup(self) -> bool:
-        """Repeat the startup probe until it passes; return False if its time runs out first."""
+        """After its initial delay, repeat the startup probe until it passes; False if its time runs out."""
         probe = self._spec.get("startupProbe")
         if not probe:
             return True
+        await asyncio.sleep(float(probe.get("initialDelaySeconds", 0)) * self._scale)
         budget = self._period(probe) * int(probe.get("failureThreshold", 3))
         deadline = time.monotonic() + budget
         # Record only the last failure: a starting lab probes ten times as often as a kubelet.

@@ -1,0 +1,108 @@
+"""The step that lets clients write as soon as the bootstrap member serves.
+
+Two things would keep them waiting. A pod's first probe comes 20 to 30 s after its server has started, and
+until then no Service has the pod as an endpoint. And the suspended operator leaves the primary Service on the
+former primary, which may have to receive all data first.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+
+from hasteward import (
+    Act,
+    ApiForbidden,
+    ApiNotFound,
+    EngineContext,
+    Json,
+    Known,
+    Memo,
+    Record,
+    Warned,
+)
+from hasteward_galera.analyse import components
+from hasteward_galera.diagnose.commands import redirect_primary
+from hasteward_galera.evidence import Evidence
+from hasteward_galera.facts.objects import mapping
+from hasteward_galera.heal.client import galera_spec
+from hasteward_galera.heal.isolation import ClusterStep
+from hasteward_galera.heal.members import read_now, recorded_position, why_not_started
+from hasteward_galera.resources import POD_NAME_LABEL, SERVICES
+
+#: the field of a Service that makes pods endpoints before their probes succeed; the operator never sets it
+_PUBLISH = "publishNotReadyAddresses"
+
+
+class RouteClients(ClusterStep):
+    """Makes the bootstrap member the primary, and the endpoint of the primary Service before it is ready.
+
+    It stays the primary, as after a failover by the operator. Going back would leave open connections on this
+    member and send new ones to another, so that two members would take writes.
+    """
+
+    @property
+    def _service(self) -> str:
+        return f"{self.client.cluster.name}-primary"
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Record the Service's `publishNotReadyAddresses`. The memo is empty if it cannot be changed."""
+        del act, record
+        namespace = self.client.cluster.namespace
+        if not context.kubernetes.may("patch", SERVICES, namespace):
+            return {}
+        try:
+            service = context.kubernetes.get(SERVICES, namespace, self._service)
+        except (ApiForbidden, ApiNotFound):
+            return {}
+        return {"was": json.dumps(mapping(service.get("spec")).get(_PUBLISH))}
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Send the clients to the member, if it serves and they cannot reach another one.
+
+        If that is not allowed, and the primary needs a full transfer, only tell the user how to do it.
+        """
+        evidence = read_now(context, self.client.cluster)
+        # A resumed run can find anything here, and clients must not be sent to one side of a split.
+        if why_not_started(evidence, act.member) or len(components(evidence)) > 1:
+            return
+        primary = evidence.cluster.primary
+        must_switch = primary != act.member
+        if must_switch and _is_ready(evidence, primary):
+            return  # the clients have a member already
+        if memo and (not must_switch or self._may_switch(context, evidence)):
+            self.client.record_primary(context, act.member)
+            self._patch_spec(context, {"selector": {POD_NAME_LABEL: act.member}, _PUBLISH: True})
+        elif primary and must_switch and recorded_position(record, primary) is None:
+            self._advise(context, primary, act.member)
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Let the readiness probe decide again whether the primary is an endpoint of its Service."""
+        del act, record
+        if memo:
+            with contextlib.suppress(ApiNotFound):
+                self._patch_spec(context, {_PUBLISH: json.loads(memo["was"])})
+
+    def _may_switch(self, context: EngineContext, evidence: Evidence) -> bool:
+        """Tell whether the operator would fail over too, if it were not suspended."""
+        settings = mapping(galera_spec(self.client.mariadb(context)).get("primary"))
+        return evidence.cluster.switches and settings.get("autoFailover") is not False
+
+    def _advise(self, context: EngineContext, primary: str, first: str) -> None:
+        """Tell the user how to redirect the Service while its member receives all data."""
+        command = redirect_primary(self.client.cluster, first)
+        text = (
+            f"Service {self._service} leads to {primary}, which has to receive all data first;"
+            f" to use {first} until the repair ends, run: {command}"
+        )
+        context.reporter.emit(Warned("heal.primary_joins", text))
+
+    def _patch_spec(self, context: EngineContext, spec: Json) -> None:
+        context.check_lease()
+        context.kubernetes.patch(SERVICES, self.client.cluster.namespace, self._service, {"spec": spec})
+
+
+def _is_ready(evidence: Evidence, name: str) -> bool:
+    """Tell whether the member's pod is ready, and so an endpoint of the Services that select it."""
+    member = evidence.member(name)
+    return member is not None and isinstance(member.pod, Known) and member.pod.value.ready
