@@ -11,7 +11,7 @@ from way_out import Way
 from hasteward_lab.walker import Patient, advice_in
 
 #: three members, each read, rebuilt and unsealed
-_MOST_COMMANDS = 9
+_MOST_COMMANDS = 12
 
 
 class _Stopped(Exception):
