@@ -18,7 +18,7 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [delete]
-  # After a bootstrap, the primary Service. Without this, clients wait up to 30 seconds longer, for the first probe.
+  # Points the primary Service at a serving member while the operator is suspended. Without this, clients wait longer.
   - apiGroups: [""]
     resources: [services]
     verbs: [get, patch]

@@ -5,9 +5,21 @@ Each step checks the current state before it destroys anything, and can be repea
 
 from __future__ import annotations
 
-from hasteward import Captures, ClusterRef, Direction, EngineContext, HealRequest, StepHandler, walk
+from hasteward import (
+    Captures,
+    ClusterRef,
+    Direction,
+    EngineContext,
+    HastewardError,
+    HealRequest,
+    Overtaken,
+    StepHandler,
+    walk,
+    watched_captures,
+)
 from hasteward_galera.heal.bootstrap import start_handlers
 from hasteward_galera.heal.client import ClusterClient
+from hasteward_galera.heal.failover import PrimaryWatch, warn_if_suspended
 from hasteward_galera.heal.isolation import Orphan, Stop, Suspend, SwitchPrimary, Unlatch
 from hasteward_galera.heal.joining import Rejoin, Restart, Tidy
 from hasteward_galera.heal.rollback import GuardedStep, Rollback
@@ -39,14 +51,20 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
     if is_cluster_wide:
         by_kind = start_handlers(client, order.captures)
     else:
-        by_kind = handlers(client, order.captures)
+        watch = PrimaryWatch(context, client, record)
+        by_kind = handlers(client, watched_captures(order.captures, watch.poll))
     if order.only_pause and not is_cluster_wide and can_unpause(context, client, record):
         unpause(context, record, by_kind)
         return
     if order.direction is Direction.BACK:
         rollback = Rollback(client, order)
         by_kind = {kind: GuardedStep(handler, rollback) for kind, handler in by_kind.items()}
-    walk(context, order, {kind.value: handler for kind, handler in by_kind.items()})
+    try:
+        walk(context, order, {kind.value: handler for kind, handler in by_kind.items()})
+    except (HastewardError, KeyboardInterrupt) as error:
+        if order.direction is Direction.FORWARD and not isinstance(error, Overtaken):
+            warn_if_suspended(context, client, order.journal.record)
+        raise
 
 
 def handlers(client: ClusterClient, captures: Captures) -> dict[StepKind, StepHandler]:

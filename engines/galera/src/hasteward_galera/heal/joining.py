@@ -13,6 +13,7 @@ from hasteward_galera.collect.login import require_password
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.volumes import DONOR_FILE, FORGET_DONOR, TIDY, script
 from hasteward_galera.heal.client import ClusterClient
+from hasteward_galera.heal.failover import PrimaryWatch
 from hasteward_galera.heal.fence import begun_entries
 from hasteward_galera.heal.isolation import ClusterStep
 from hasteward_galera.heal.members import others_of, read_now, why_not_joined
@@ -54,7 +55,7 @@ class Rejoin(ClusterStep):
         """
         del memo
         watcher = _JoinWatcher(
-            context, self.client, act.member, record, last_served=context.clock.monotonic()
+            context, self.client, act.member, record, PrimaryWatch(context, self.client, record), last_served=context.clock.monotonic()
         )
         previous: _TransferProgress | None = None
         while True:
@@ -83,6 +84,7 @@ class _JoinWatcher:
     client: ClusterClient
     member: str
     record: Record
+    primary_watch: PrimaryWatch
     #: the monotonic time of the last poll that did not find the cluster down
     last_served: float
     #: from the last successful poll
@@ -106,6 +108,7 @@ class _JoinWatcher:
             context.reporter.emit(Warned("heal.not_synced", text))
             return ""
         self._restart_after_failed_transfer(evidence)
+        self.primary_watch.check(evidence)
         why = why_not_joined(evidence, self.member, others_of(self.record))
         if why and _ran_out_of_space(evidence, self.member):
             way = f"for how to enlarge the volume: hasteward triage {self.client.cluster.flags}"

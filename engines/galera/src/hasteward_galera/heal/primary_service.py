@@ -25,7 +25,7 @@ from hasteward_galera.analyse import components
 from hasteward_galera.diagnose.commands import redirect_primary
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.objects import mapping
-from hasteward_galera.heal.client import galera_spec
+from hasteward_galera.heal.client import ClusterClient, galera_spec
 from hasteward_galera.heal.isolation import ClusterStep
 from hasteward_galera.heal.members import read_now, recorded_position, why_not_started
 from hasteward_galera.resources import POD_NAME_LABEL, SERVICES
@@ -68,11 +68,11 @@ class RouteClients(ClusterStep):
             return
         primary = evidence.cluster.primary
         must_switch = primary != act.member
-        if must_switch and _is_ready(evidence, primary):
+        if must_switch and is_ready(evidence, primary):
             return  # the clients have a member already
-        if memo and (not must_switch or self._may_switch(context, evidence)):
+        if memo and (not must_switch or may_switch(context, self.client, evidence)):
             self.client.record_primary(context, act.member)
-            self._patch_spec(context, {"selector": {POD_NAME_LABEL: act.member}, _PUBLISH: True})
+            patch_service(context, self.client, {"selector": {POD_NAME_LABEL: act.member}, _PUBLISH: True})
         elif primary and must_switch and recorded_position(record, primary) is None:
             self._advise(context, primary, act.member)
 
@@ -81,12 +81,7 @@ class RouteClients(ClusterStep):
         del act, record
         if memo:
             with contextlib.suppress(ApiNotFound):
-                self._patch_spec(context, {_PUBLISH: json.loads(memo["was"])})
-
-    def _may_switch(self, context: EngineContext, evidence: Evidence) -> bool:
-        """Tell whether the operator would fail over too, if it were not suspended."""
-        settings = mapping(galera_spec(self.client.mariadb(context)).get("primary"))
-        return evidence.cluster.switches and settings.get("autoFailover") is not False
+                patch_service(context, self.client, {_PUBLISH: json.loads(memo["was"])})
 
     def _advise(self, context: EngineContext, primary: str, first: str) -> None:
         """Tell the user how to redirect the Service while its member receives all data."""
@@ -97,12 +92,21 @@ class RouteClients(ClusterStep):
         )
         context.reporter.emit(Warned("heal.primary_joins", text))
 
-    def _patch_spec(self, context: EngineContext, spec: Json) -> None:
-        context.check_lease()
-        context.kubernetes.patch(SERVICES, self.client.cluster.namespace, self._service, {"spec": spec})
+
+def may_switch(context: EngineContext, client: ClusterClient, evidence: Evidence) -> bool:
+    """Tell whether the operator would fail over too, if it were not suspended."""
+    settings = mapping(galera_spec(client.mariadb(context)).get("primary"))
+    return evidence.cluster.switches and settings.get("autoFailover") is not False
 
 
-def _is_ready(evidence: Evidence, name: str) -> bool:
+def patch_service(context: EngineContext, client: ClusterClient, spec: Json) -> None:
+    """Merge `spec` into that of the primary Service."""
+    cluster = client.cluster
+    context.check_lease()
+    context.kubernetes.patch(SERVICES, cluster.namespace, f"{cluster.name}-primary", {"spec": spec})
+
+
+def is_ready(evidence: Evidence, name: str) -> bool:
     """Tell whether the member's pod is ready, and so an endpoint of the Services that select it."""
     member = evidence.member(name)
     return member is not None and isinstance(member.pod, Known) and member.pod.value.ready

@@ -1,0 +1,99 @@
+"""Keeps clients served if the primary dies while the repair of a member has suspended the operator."""
+
+from __future__ import annotations
+
+import contextlib
+from dataclasses import dataclass
+
+from hasteward import ApiForbidden, EngineContext, HastewardError, Record, Unread, Warned
+from hasteward_galera.analyse import server_of
+from hasteward_galera.collect import read_cluster
+from hasteward_galera.diagnose.commands import redirect_primary
+from hasteward_galera.evidence import Evidence
+from hasteward_galera.heal.client import ClusterClient
+from hasteward_galera.heal.fence import begun_entries
+from hasteward_galera.heal.members import others_of, read_now
+from hasteward_galera.heal.primary_service import is_ready, may_switch, patch_service
+from hasteward_galera.plan.kinds import StepKind
+from hasteward_galera.resources import POD_NAME_LABEL
+
+#: seconds between two checks during a capture
+_CHECK_SECONDS = 10.0
+
+
+@dataclass(slots=True)
+class PrimaryWatch:
+    """Fails over in place of the operator, during the repair of one member that `record` describes.
+
+    The operator cannot be resumed for that: it would start the member before its files are captured, or let
+    the probes end its state transfer.
+    """
+
+    context: EngineContext
+    client: ClusterClient
+    record: Record
+    next_check: float = float("-inf")
+    has_warned: bool = False
+
+    def poll(self) -> None:
+        """Read the cluster and `check` it. It may be called often; few calls reach the cluster."""
+        clock = self.context.clock
+        if clock.monotonic() < self.next_check:
+            return
+        with contextlib.suppress(HastewardError):  # one failed request must not end the work of hours
+            self.check(read_now(self.context, self.client.cluster))
+        self.next_check = clock.monotonic() + _CHECK_SECONDS
+
+    def check(self, evidence: Evidence) -> None:
+        """If the primary is down, send its clients to a ready member, or warn once that this is forbidden."""
+        successor = "" if self.has_warned else self._successor(evidence)
+        if not successor:
+            return
+        context = self.context
+        lost = f"the primary {evidence.cluster.primary} is down"
+        try:
+            patch_service(context, self.client, {"selector": {POD_NAME_LABEL: successor}})
+        except ApiForbidden:
+            self.has_warned = True
+            text = (
+                f"failover is off although {lost}: the operator is suspended, and this run may not patch"
+                f" Services; to use {successor} now, run: {redirect_primary(self.client.cluster, successor)}"
+            )
+            context.reporter.emit(Warned("heal.failover_off", text))
+            return
+        self.client.record_primary(context, successor)
+        context.reporter.emit(Warned("heal.primary_lost", f"{lost}: {successor} is the primary now"))
+
+    def _successor(self, evidence: Evidence) -> str:
+        """Return the member that the operator would make the primary but for our suspension; "" if none."""
+        facts = evidence.cluster
+        primary = evidence.member(facts.primary)
+        if primary is None or isinstance(primary.pod, Unread) or is_ready(evidence, primary.name):
+            return ""
+        # The repair of a whole cluster, which has no latch step, chooses the primary by itself.
+        is_of_one_member = any(entry.act.kind == StepKind.LATCH for entry in self.record.entries)
+        if not (is_of_one_member and facts.suspended and facts.held):
+            return ""
+        if not may_switch(self.context, self.client, evidence):
+            return ""
+        # The best donor comes first in the plan, and a transfer may take it out of service.
+        for name in reversed(others_of(self.record)):
+            server = server_of(evidence.member(name))
+            has_the_data = server is not None and server.uuid == self.record.preconditions["history"]
+            if has_the_data and is_ready(evidence, name):
+                return name
+        return ""
+
+
+def warn_if_suspended(context: EngineContext, client: ClusterClient, record: Record) -> None:
+    """Warn that failover is off, as a run ends with the MariaDB suspended and no rollback follows."""
+    if not record.point_of_no_return or not begun_entries(record, StepKind.SUSPEND):
+        return
+    with contextlib.suppress(HastewardError):
+        if not read_cluster(context, client.cluster).suspended:
+            return
+    text = (
+        f"failover is off: the MariaDB stays suspended until the repair of {record.target.member} is"
+        f" finished; continue with: hasteward repair {client.cluster.flags}"
+    )
+    context.reporter.emit(Warned("heal.failover_off", text))
