@@ -80,6 +80,8 @@ class LastStop:
     joined: bool = False
     #: the seqno at which the component of `view` was formed, if known
     view_since: int | None = None
+    #: False if the files are encrypted or too large for a helper pod to recover a position; None if unknown
+    recoverable: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)

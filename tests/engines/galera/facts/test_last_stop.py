@@ -3,12 +3,20 @@
 from __future__ import annotations
 
 import base64
+import subprocess
+from pathlib import Path
 
 import pytest
 
 from hasteward import split_answers
 from hasteward_galera.evidence import LastStop, Position, View
-from hasteward_galera.facts.last_stop import parse_last_stop, parse_members_page, with_waiting_files
+from hasteward_galera.facts.last_stop import (
+    WAITING_FILES,
+    parse_last_stop,
+    parse_members_page,
+    with_waiting_files,
+)
+from hasteward_galera.facts.volumes import script
 
 from tests.engines.galera.support.galera_kit import OTHER, ZERO, U, grastate, members_page, node, start_log
 
@@ -88,3 +96,26 @@ def test_the_last_view_tells_when_its_component_was_formed(
     output += f"@@ view 0\n{base64.encodebytes(view).decode()}"
 
     assert with_waiting_files(LastStop(U, AT_353), split_answers(output)).view_since == view_since
+
+
+@pytest.mark.parametrize(
+    ("option", "limit", "recoverable"),
+    [
+        ("encrypt=3\n# innodb_encrypt_log=ON", 1024, True),
+        ("loose-innodb-encrypt-log", 1024, False),
+        ("", 16, False),
+    ],
+)
+def test_a_waiting_member_tells_whether_its_position_can_be_recovered(
+    tmp_path: Path, option: str, limit: int, recoverable: bool
+) -> None:
+    data, options = tmp_path / "data", tmp_path / "options"
+    data.mkdir()
+    options.mkdir()
+    (data / "grastate.dat").write_text(grastate())
+    (data / "ibdata1").write_bytes(b"x" * 65536)
+    (options / "my.cnf").write_text(option)
+
+    output = subprocess.check_output(script(WAITING_FILES, str(data), str(limit), str(options)), text=True)
+
+    assert with_waiting_files(LastStop(U, None), split_answers(output)).recoverable is recoverable

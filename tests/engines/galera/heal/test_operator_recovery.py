@@ -58,6 +58,25 @@ def without_logs() -> Recovering:
     return truth
 
 
+def before_the_recovery() -> Recovering:
+    """The operator has noticed that no pod is ready, and waits 30 s before it begins."""
+    truth = all_pods_deleted()
+    truth.latch, truth.recovery, truth.conditions = "True", {}, {"Ready": ("False", "StatefulSetNotReady")}
+    truth.pass_left = 0
+    return truth
+
+
+def test_a_recovery_that_has_not_begun_is_not_waited_for() -> None:
+    truth = before_the_recovery()
+    assert not Stage(truth).triage().recovering
+    world = world_of(truth)
+
+    result = world.repair(ENGINE, RepairRequest())
+
+    assert world.approval.plans[0].steps[0].text == "suspend the MariaDB"
+    assert (result.well, truth.rows, truth.sources) == (True, ALL_ROWS, {"db-0": "IST", "db-2": "IST"})
+
+
 def test_a_correct_recovery_is_only_watched() -> None:
     truth = all_pods_deleted()
     world = world_of(truth)
@@ -164,8 +183,8 @@ def test_diverged_members_are_fenced_while_a_person_chooses() -> None:
 
 
 def test_a_flag_that_was_set_after_the_servers_started_is_seen() -> None:
-    truth = all_pods_deleted()
-    truth.latch, truth.recovery, truth.conditions = "True", {}, {"Ready": ("False", "StatefulSetNotReady")}
+    truth = before_the_recovery()
+    truth.servers["db-2"].obstacle = "too large"
     assert Stage(truth).triage().recovering
 
     truth.servers["db-0"].grastate = grastate(safe=1)

@@ -108,6 +108,8 @@ class Server:
     #: None when the recovery fails
     recovered: tuple[str, int] | None = (U, 100)
     recovered_view: bool = True
+    #: why a helper pod could not recover its position, as its own container tells
+    obstacle: str = ""
     #: tables that InnoDB knows, and whose files are gone
     missing_tables: tuple[str, ...] = ()
     #: the file system refuses to read some of its files
@@ -209,7 +211,8 @@ class World:
         if text == WAITING_FILES:
             server = self.servers[pod.name]
             page = base64.encodebytes(members_page(server.uuid, server.view, server.view_names)).decode()
-            return Result(f"@@ grastate 0\n{server.grastate}\n@@ members 0\n{page}".encode())
+            files = f"@@ grastate 0\n{server.grastate}\n@@ members 0\n{page}"
+            return Result(f"{files}@@ obstacles 0\n{server.obstacle}\n".encode())
         if EVENTS_QUERY in words:
             return Result(self._events(self.servers[pod.name]).encode())
         if text == shell.STATUS:

@@ -91,7 +91,8 @@ def recovery_of(evidence: Evidence, decision: AuthorityDecision) -> Recovery:
     if facts.suspended:
         return Recovery(RecoveryStatus.IDLE)
     if not facts.latched:
-        return Recovery(RecoveryStatus.UNDER_WAY if _begins_soon(evidence, decision) else RecoveryStatus.IDLE)
+        is_awaited = _begins_soon(evidence, decision) and not _repair_is_faster(evidence)
+        return Recovery(RecoveryStatus.UNDER_WAY if is_awaited else RecoveryStatus.IDLE)
     return _assess_running_recovery(evidence, decision)
 
 
@@ -129,6 +130,16 @@ def _begins_soon(evidence: Evidence, decision: AuthorityDecision) -> bool:
     if not facts.recovery_enabled or pending_members(evidence):
         return False
     return flagged_member(evidence) is not None and not _why_unsafe(evidence, decision)
+
+
+def _repair_is_faster(evidence: Evidence) -> bool:
+    """Tell whether a repair should start the cluster, instead of waiting for a recovery that has not begun.
+
+    The operator first waits 30 s, and its start loses the UUID, so that all others need a full transfer. But
+    it needs no positions, whereas a repair that cannot recover them would leave the cluster stopped.
+    """
+    answers = {member.last_stop.recoverable for member in evidence.members if member.last_stop is not None}
+    return True in answers and False not in answers
 
 
 def pending_members(evidence: Evidence) -> list[str]:

@@ -19,12 +19,14 @@ from hasteward import (
 from hasteward_galera.analyse.components import components, server_of
 from hasteward_galera.analyse.last_stop import LastStopProof, flagged_member, stopped_last
 from hasteward_galera.evidence import Evidence, LastStop, MemberEvidence
+from hasteward_galera.facts.helpers import RECOVERY_KIB
 from hasteward_galera.facts.last_stop import WAITING_FILES, parse_last_stop, with_waiting_files
 from hasteward_galera.facts.volumes import script
 from hasteward_galera.resources import DATA, pod_of
 
 #: A server that waits logs a few lines each second at most.
 _LOG_LINES = 2000
+_OPTION_FILES = "/etc/mysql"
 
 
 def with_last_stops(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
@@ -93,7 +95,8 @@ def _read_waiting_files(
         is_running = isinstance(member.pod, Known) and member.pod.value.running
         if member.last_stop is not None and member.only_waits and is_running and not member.view_only:
             stops[member.name] = member.last_stop
-    questions = [Question(pod_of(cluster, name), script(WAITING_FILES, DATA)) for name in stops]
+    argv = script(WAITING_FILES, DATA, str(RECOVERY_KIB), _OPTION_FILES)
+    questions = [Question(pod_of(cluster, name), argv) for name in stops]
     for name, answer in zip(stops, capture_each(short(context), questions), strict=True):
         # The container may have ended meanwhile. Then its log is all the evidence that there is.
         if isinstance(answer, Captured):

@@ -23,13 +23,18 @@ from hasteward import Answer
 from hasteward_galera.evidence import LastStop, Position, View
 from hasteward_galera.facts.galera import parse_grastate, position
 
-#: $1 data directory. The few rows of each table are all on the root page of its index, the fourth page.
+#: $1 data directory; $2 limit in KiB for the files from which a position is recovered; $3 directory of the
+#: option files. The few rows of each table are all on the root page of its index, the fourth page.
 WAITING_FILES: Final = r"""
 echo "@@ grastate 0"; cat "$1/grastate.dat" 2>/dev/null; echo
 echo "@@ members 0"
 dd if="$1/mysql/wsrep_cluster_members.ibd" bs=16384 skip=3 count=1 2>/dev/null | base64
 echo "@@ view 0"
 dd if="$1/mysql/wsrep_cluster.ibd" bs=16384 skip=3 count=1 2>/dev/null | base64
+k=$(cd "$1" && du -ck ibdata* ib_logfile* undo[0-9]* mysql 2>/dev/null | tail -n 1 | cut -f 1)
+echo "@@ obstacles 0"
+[ "${k:-0}" -le "$2" ] || echo "too large"
+grep -Rqsi '^[^#]*innodb.encrypt' "$3" /proc/1/cmdline && echo "encrypted"
 exit 0
 """
 
@@ -105,6 +110,8 @@ def with_waiting_files(stop: LastStop, answers: Mapping[str, Answer]) -> LastSto
     # The operator reads the file, in which a person may have set the flag since the server started.
     grastate = parse_grastate(answers["grastate"].text)
     view = parse_members_page(base64.b64decode(answers["members"].text))
+    if "obstacles" in answers:
+        stop = replace(stop, recoverable=not answers["obstacles"].text.strip())
     # Only a clean shutdown is sure to have written the page.
     if stop.position is None or view is None or view.uuid != stop.uuid:
         return replace(stop, safe=grastate.safe)
