@@ -10,7 +10,9 @@ import pytest
 
 from hasteward.domain.reading import Absent, Known, Unread, why_not
 from hasteward.ports.kubernetes import PodRef
+from hasteward_cnpg.collect import collect
 from hasteward_cnpg.collect.files import DataLocation, read_checksum, read_files, read_tally
+from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import UNREADABLE, Fork, Illegible, Lsn, Position
 from hasteward_cnpg.evidence.directory import Inaccessible, Leftovers
 from hasteward_cnpg.facts.files import (
@@ -26,7 +28,15 @@ from hasteward_cnpg.facts.files import (
     segments_with,
 )
 
-from tests.engines.cnpg.support.cnpg_kit import AS_USER, LocalKubernetes, Server, context_for, run
+from tests.engines.cnpg.support.cnpg_kit import (
+    AS_USER,
+    CLUSTER,
+    LocalKubernetes,
+    Server,
+    context_for,
+    objects_for,
+    run,
+)
 
 SEGMENT = 16 * 1024 * 1024
 OWN = DataLocation(PodRef("db", "pg-1", "postgres"), "")
@@ -226,7 +236,9 @@ def test_listed_files_are_illegible_unless_they_are_known_to_hold_no_data(
 
 
 @pytest.mark.servers
-@pytest.mark.parametrize("path", ["global/pg_control", "global", "pg_wal", f"pg_wal/{1:08X}{1:016X}", "."])
+@pytest.mark.parametrize(
+    "path", ["global/pg_control", "global", "base/1", "pg_wal", f"pg_wal/{1:08X}{1:016X}", "."]
+)
 def test_a_file_that_may_not_be_read_is_neither_gone_nor_the_end_of_the_wal(
     crashed: tuple[LocalKubernetes, str, str], path: str
 ) -> None:
@@ -240,6 +252,20 @@ def test_a_file_that_may_not_be_read_is_neither_gone_nor_the_end_of_the_wal(
     locked.chmod(0o700)
     assert isinstance(found, Inaccessible), found
     assert str(locked) in found.errors[0]
+
+
+@pytest.mark.servers
+def test_a_server_that_may_not_read_its_own_files_is_told_how_to(
+    crashed: tuple[LocalKubernetes, str, str],
+) -> None:
+    server = crashed[0].servers["pg-1"].start()
+    api = LocalKubernetes({"pg-1": server}, objects_for(["pg-1"], "pg-1"))
+    (server.data / "global" / "pg_filenode.map").chmod(0)
+
+    (finding,) = report(CLUSTER, collect(context_for(api), CLUSTER)).diagnoses
+
+    assert "global/pg_filenode.map" in finding.evidence[0]
+    assert "-- chmod -R u+rwX" in finding.remedy
 
 
 @pytest.mark.servers

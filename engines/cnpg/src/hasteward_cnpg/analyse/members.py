@@ -147,7 +147,7 @@ def _is_running_but_unreadable(member: MemberEvidence, patience: float) -> bool:
     """
     if not failed(member.position) or not isinstance(member.pod, Known):
         return False
-    if isinstance(member.position, Inaccessible):  # no server uses these files
+    if isinstance(member.position, Inaccessible):  # a stop would not change that
         return False
     pod = member.pod.value
     starting = pod.fresh and not member.troubles and (pod.unready is None or pod.unready <= patience)

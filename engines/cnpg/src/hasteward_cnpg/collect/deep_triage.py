@@ -46,12 +46,13 @@ from hasteward_cnpg.evidence import (
     Trouble,
     failed,
 )
+from hasteward_cnpg.evidence.directory import Inaccessible
 from hasteward_cnpg.evidence.sessions import Connections
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.evidence.wal import WalFacts
 from hasteward_cnpg.facts.connections import TITLES, out_of_connections, parse_process_titles
 from hasteward_cnpg.facts.lineage import Relation
-from hasteward_cnpg.facts.logs import failed_write, last_error, login_troubles, troubles
+from hasteward_cnpg.facts.logs import denied_file, failed_write, last_error, login_troubles, troubles
 from hasteward_cnpg.facts.objects import helper_facts, mapping, parse_volumes
 from hasteward_cnpg.facts.wal import parse_wal
 from hasteward_cnpg.resources import BOOTSTRAP_CONTAINER, CONTAINER, DATA_DIRECTORY, pod_of
@@ -350,7 +351,11 @@ def _with_details(reader: MemberFileReader, member: MemberEvidence) -> MemberEvi
     connections = read_connections(reader.context, pod_of(reader.cluster, member.name), member)
     if connections is not None:
         return replace(member, connections=connections)
-    member = _with_log(reader, replace(member, files=reader.files(member)))
+    denied = denied_file(why_not(member.server))
+    files = (
+        Inaccessible(f"the files of {member.name}: {denied}", (denied,)) if denied else reader.files(member)
+    )
+    member = _with_log(reader, replace(member, files=files))
     if _has_broken_control_file(member.files):
         return replace(member, troubles=member.troubles | {Trouble.NO_CONTROL})
     if isinstance(member.files, Known) and member.files.value.missing:

@@ -94,7 +94,9 @@ fi
 echo "@@errors"
 {
   for f in "$d/global/pg_control" "$d"/pg_wal/*.history; do [ ! -e "$f" ] || cat "$f" >/dev/null; done
-  for f in "$d/pg_wal" "$d"/pg_wal/0*; do [ ! -e "$f" ] || [ -r "$f" ] || echo "$f: Permission denied"; done
+  for f in "$d"/PG_VERSION "$d"/pg_wal "$d"/pg_wal/0* "$d"/global/* "$d"/base "$d"/base/* "$d"/pg_xact; do
+    [ ! -e "$f" ] || [ -r "$f" ] || echo "$f: Permission denied"
+  done
   ls "$d/" "$d/pg_wal/" >/dev/null
   [ "$p$b$m" = there ] || find -L "$d" "$v/pg_wal" -name lost+found -prune -o -type l \
     -o \( ! -readable -o -type d ! -executable \) -prune -printf '%p: Permission denied\n'

@@ -62,6 +62,8 @@ _LOGIN_DAMAGE = re.compile(
     r'|index "pg_\w+" (?:contains|is not a btree)|"base/\d+" is not a valid data directory'
     r"|.* The database subdirectory .* is missing)"
 )
+#: a login fails because the server may not read one of its own files
+_LOGIN_DENIED = re.compile(r'FATAL: +(could not [a-z ]+ "[^"]*": Permission denied)')
 
 
 class _Weight(IntEnum):
@@ -189,6 +191,12 @@ def login_troubles(error: str) -> frozenset[Trouble]:
     that is just being dropped.
     """
     return frozenset({Trouble.NO_LOGIN} if _LOGIN_DAMAGE.search(error) else ())
+
+
+def denied_file(error: str) -> str:
+    """Return the message about a file that the server may not read, from the `error` of a login; or ""."""
+    match = _LOGIN_DENIED.search(error)
+    return match[1] if match else ""
 
 
 def _json_entries(lines: Iterable[str]) -> Iterator[Mapping[str, Any]]:
