@@ -39,6 +39,8 @@ def test_a_primary_that_the_operator_does_not_replace_has_a_way_out(state: str) 
         assert way.decision, way.transcript
         if STATES[state].has_commits and state not in UNREADABLE:
             assert "pg-1" in site.truth.captured
+        elif state in {"removed", "emptied"}:
+            assert all("only pg-1 had, whose files are gone" in text for text in way.decision.values())
 
 
 @pytest.mark.parametrize("state", ["without base", "without global", "only a WAL volume"])

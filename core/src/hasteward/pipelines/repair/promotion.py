@@ -77,7 +77,11 @@ def decide_blind_promotion(report: TriageReport, member: Assessment) -> RepairDe
         return is_newest or other.blank
 
     at_risk = [other for other in report.assessments if other is not member and not loses_nothing(other)]
-    lost = "; ".join(describe_data_at_risk(report, other) for other in at_risk)
+    losses = [describe_data_at_risk(report, other) for other in at_risk if not other.blank]
+    if losses:
+        losses.append("captured first")
+    emptied = [other.member for other in at_risk if other.blank]
+    losses += [f"any commits that only {name} had, whose files are gone" for name in emptied]
     target = Target(
         member=member.member,
         ordinal=target_ordinal(member),
@@ -85,7 +89,7 @@ def decide_blind_promotion(report: TriageReport, member: Assessment) -> RepairDe
         reason=f"its data was chosen with --promote {member.ordinal}",
         # whether the promoted member's own files are saved first
         capture=has_branch(member) or not position_is_known,
-        gives_up=f"{lost}; captured first" if lost else "",
+        gives_up="; ".join(losses),
         # the other members whose files are saved first
         captures=tuple(other.member for other in at_risk + _extra_captures(report, member, at_risk)),
     )

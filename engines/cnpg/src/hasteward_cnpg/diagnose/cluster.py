@@ -45,10 +45,14 @@ def _authority_findings(cluster: ClusterRef, evidence: Evidence, analysis: Analy
         case Authority.PROVABLE | Authority.UNDETERMINABLE | Authority.MAJORITY_LOST:
             pass
     for name in analysis.illegible:
+        member = evidence.member(name)
+        summary = f"the files of {name} do not tell whether it has commits that the others lack"
+        if member is not None and member.damage:
+            summary = f"the others may lack the last commits of {name}, which cannot start: {member.damage}"
         yield Diagnosis(
             "cnpg-position-unknown",
             Severity.CRITICAL,
-            f"the files of {name} do not tell whether it has commits that the others lack",
+            summary,
             tuple(question.text for question in analysis.questions if question.member == name),
             commands.repair(cluster),
             name,
