@@ -35,9 +35,9 @@ def _with_choices(engine: Engine, context: EngineContext, report: TriageReport) 
     refusal = with_feasible_choices(engine, context, report, refusal)
     if not refusal.choices:
         return report
-    finding = Diagnosis(
-        CHOICE_FINDING, Severity.CRITICAL, "only you can decide whose data stays", (), refusal.hint
-    )
+    summary = "only you can decide whose data stays"
+    note = "if you want evidence first, the command `capture` saves every member and changes nothing"
+    finding = Diagnosis(CHOICE_FINDING, Severity.CRITICAL, summary, (note,), refusal.hint)
     return replace(report, diagnoses=(*map(_without_repair_command, report.diagnoses), finding))
 
 

@@ -20,7 +20,7 @@ from hasteward.ports.repository import Repository
 class SavedBranch:
     """The data that a member had. `snapshot` is "" if this run could not look into the repository.
 
-    `is_damaged` means that the snapshot holds files that gave no position, so no server will start on them.
+    `is_damaged` means that the snapshot holds files on which no server can start.
     """
 
     member: str
@@ -45,7 +45,8 @@ def saved_branches(
     if not members or not compares_rows(engine, context.options):
         return []
     saved = _saved_since(repository, result.settled_job or context.run.job)
-    illegible = result.before.illegible if result.before else ()
+    assessments = result.before.assessments if result.before else ()
+    damaged = {assessment.member for assessment in assessments if assessment.damaged}
     branches = []
     for member, ordinal in members.items():
         if saved is None:
@@ -54,7 +55,7 @@ def saved_branches(
         wanted = dump_and_capture_filters(engine, engine.layout(context.options), cluster, ordinal)
         entry = newest_proven(saved, *wanted)
         if entry is not None:
-            is_damaged = member in illegible and is_capture(engine, entry)
+            is_damaged = member in damaged and is_capture(engine, entry)
             branches.append(SavedBranch(member, ordinal, entry.snapshot.id, is_damaged))
     return branches
 

@@ -130,7 +130,16 @@ def _assess(member: Member, primary: Member, fenced: Collection[str]) -> Assessm
         why = "its files give no position"
         details = {"lacks": len(primary_lines)}
         return Assessment(
-            member.name, role, Health.DOWN, (), (why,), details, ordinal, Remediation.RESEED, why
+            member.name,
+            role,
+            Health.DOWN,
+            (),
+            (why,),
+            details,
+            ordinal,
+            Remediation.RESEED,
+            why,
+            damaged=True,
         )
     own_lines = Counter(lines) - Counter(primary_lines)
     missing_count = (Counter(primary_lines) - Counter(lines)).total()

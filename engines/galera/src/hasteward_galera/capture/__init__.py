@@ -26,6 +26,7 @@ from hasteward import (
     RunFailed,
     SectionWriter,
     capture,
+    watched_captures,
 )
 from hasteward_galera.facts.volumes import SIZE, TAR, script
 from hasteward_galera.resources import CAPTURE_FILE, CAPTURE_FORMAT
@@ -47,26 +48,15 @@ class StoppedMember:
     position: str = ""
 
 
-class _CheckingSink:
-    """A sink that calls `check` every few seconds, so that a long capture ends early if a server starts."""
+class _PeriodicCheck:
+    """Calls `check` every few seconds, so that a long capture ends early if a server starts."""
 
-    def __init__(self, context: EngineContext, sink: DumpSink, check: Callable[[], None]) -> None:
-        """Wrap `sink`. `check` raises if a server may have started on the files that are being captured."""
+    def __init__(self, context: EngineContext, check: Callable[[], None]) -> None:
         self._clock = context.clock
-        self._sink = sink
         self._check = check
         self._checked_at = self._clock.monotonic()
 
-    @property
-    def position(self) -> int:
-        return self._sink.position
-
-    def write(self, data: bytes | memoryview) -> None:
-        """Write the data, and check every few seconds that no server has started on the captured files.
-
-        A check that cannot be made is skipped.
-        """
-        self._sink.write(data)
+    def __call__(self) -> None:
         if self._clock.monotonic() - self._checked_at > _CHECK_SECONDS:
             with contextlib.suppress(DependencyError):  # a failed request must not waste hours of work
                 self._check()
@@ -91,7 +81,7 @@ def save_datadir(
     def produce(sink: DumpSink) -> DumpProof:
         """Stream the data directory to `sink` as a tar, and check that no server has started meanwhile."""
         context.reporter.emit(Progress("dump", 0, about=size))
-        writer = SectionWriter(context, _CheckingSink(context, sink, check), answer.algorithm)
+        writer = SectionWriter(context, sink, answer.algorithm)
         writer.stream("files", "", member.pod, script(TAR, member.data), end_marker=_END_MARKER)
         check()
         catalog = {
@@ -102,4 +92,5 @@ def save_datadir(
         }
         return DumpProof(member.name, member.image.rpartition(":")[2], writer.sections, catalog)
 
-    return captures.save(member.ordinal, CAPTURE_FILE, CAPTURE_FORMAT, produce)
+    watched = watched_captures(captures, _PeriodicCheck(context, check))
+    return watched.save(member.ordinal, CAPTURE_FILE, CAPTURE_FORMAT, produce)
