@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Any
 
 import pytest
 
@@ -77,8 +78,18 @@ def test_clients_reach_the_first_member_before_its_probe_and_stay_there(primary:
     assert service_spec(truth) == {"selector": {POD_NAME_LABEL: "db-1"}}
 
 
-def test_a_primary_that_may_not_fail_over_is_kept() -> None:
-    truth = SlowProbes(primary="db-0", fails_over=False)
+def test_an_update_that_the_operator_reports_does_not_keep_the_clients_waiting() -> None:
+    """The real operator may report one while the pods are replaced, and keeps that while it is suspended."""
+    truth = SlowProbes(primary="db-0", conditions={"Updated": ("False", "Updating")})
+
+    outage(truth).repair(ENGINE, RepairRequest())
+
+    assert truth.reached == ("db-1",)
+
+
+@pytest.mark.parametrize("settings", [{"fails_over": False}, {"spec": {"maxScaleRef": {"name": "proxy"}}}])
+def test_a_primary_that_may_not_fail_over_is_kept(settings: dict[str, Any]) -> None:
+    truth = SlowProbes(primary="db-0", **settings)
 
     assert outage(truth).repair(ENGINE, RepairRequest()).well
 

@@ -74,7 +74,7 @@ class PrimaryWatch:
         is_of_one_member = any(entry.act.kind == StepKind.LATCH for entry in self.record.entries)
         if not (is_of_one_member and facts.suspended and facts.held):
             return ""
-        if not may_switch(self.context, self.client, evidence):
+        if not may_switch(self.context, self.client):
             return ""
         # The best donor comes first in the plan, and a transfer may take it out of service.
         for name in reversed(others_of(self.record)):

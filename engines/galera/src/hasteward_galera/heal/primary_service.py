@@ -70,7 +70,7 @@ class RouteClients(ClusterStep):
         must_switch = primary != act.member
         if must_switch and is_ready(evidence, primary):
             return  # the clients have a member already
-        if memo and (not must_switch or may_switch(context, self.client, evidence)):
+        if memo and (not must_switch or may_switch(context, self.client)):
             self.client.record_primary(context, act.member)
             patch_service(context, self.client, {"selector": {POD_NAME_LABEL: act.member}, _PUBLISH: True})
         elif primary and must_switch and recorded_position(record, primary) is None:
@@ -93,10 +93,14 @@ class RouteClients(ClusterStep):
         context.reporter.emit(Warned("heal.primary_joins", text))
 
 
-def may_switch(context: EngineContext, client: ClusterClient, evidence: Evidence) -> bool:
-    """Tell whether the operator would fail over too, if it were not suspended."""
-    settings = mapping(galera_spec(client.mariadb(context)).get("primary"))
-    return evidence.cluster.switches and settings.get("autoFailover") is not False
+def may_switch(context: EngineContext, client: ClusterClient) -> bool:
+    """Tell whether the user allows a failover, and has not left the choice of a primary to MaxScale.
+
+    An update is no obstacle: the suspended operator reports one for as long as it is suspended.
+    """
+    mariadb = client.mariadb(context)
+    settings = mapping(galera_spec(mariadb).get("primary"))
+    return settings.get("autoFailover") is not False and not mariadb["spec"].get("maxScaleRef")
 
 
 def patch_service(context: EngineContext, client: ClusterClient, spec: Json) -> None:
