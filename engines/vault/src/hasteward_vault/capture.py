@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from hasteward import (
+    Absent,
     Algorithm,
     Captures,
     ClusterRef,
@@ -25,7 +26,7 @@ from hasteward_vault.analyse import status_of
 from hasteward_vault.collect import collect
 from hasteward_vault.collect.pods import at_files
 from hasteward_vault.collect.scripts import script
-from hasteward_vault.evidence import MemberEvidence, SetFacts
+from hasteward_vault.evidence import Illegible, MemberEvidence, SetFacts
 from hasteward_vault.facts.shell import CAPTURE, WRITTEN_MEANWHILE
 from hasteward_vault.resources import CAPTURE_FILE, CAPTURE_FORMAT
 
@@ -67,11 +68,13 @@ def save_files(
     """
     status = status_of(member)
     version = status.version if status is not None else ""
+    is_joining = status is not None and status.sealed and isinstance(member.log, Absent | Illegible)
+    argv = script(CAPTURE, stateful_set.data, "joining" if is_joining else "")
 
     def produce(sink: DumpSink) -> DumpProof:
         writer = SectionWriter(context, sink, Algorithm.SHA256)
         with at_files(context, cluster, stateful_set, member.name, in_helper=status is None) as pod:
-            writer.stream("raft-data", "", pod, script(CAPTURE, stateful_set.data), end_marker=_END_MARKER)
+            writer.stream("raft-data", "", pod, argv, end_marker=_END_MARKER)
         check()
         return DumpProof(member.name, version, writer.sections, {"data": stateful_set.data})
 

@@ -282,7 +282,10 @@ class World:
         peers = dict.fromkeys(self.voters, True) | dict.fromkeys(self.others, False)
         return {"vault.db": store(peers, server.term, 1), "raft/raft.db": log(server.term, server.index)}
 
-    def _capture(self, server: Server, _words: list[str], _stdin: bytes) -> Result:
+    def _capture(self, server: Server, words: list[str], _stdin: bytes) -> Result:
+        asks_to_join = server.running and self.files(server).get("vault.db") == BLANK["vault.db"]
+        if asks_to_join and not server.hangs and not words[1]:
+            return Result(b"part", shell.WRITTEN_MEANWHILE.encode(), 75)
         if server.writes:
             server.writes -= 1
             return Result(b"part", shell.WRITTEN_MEANWHILE.encode(), 75)

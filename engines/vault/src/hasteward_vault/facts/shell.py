@@ -187,18 +187,22 @@ WRITTEN_MEANWHILE = "the server wrote to its files during the capture"
 #: $1 the data folder of an idle server. Writes all of it as a tar, for damaged files may have any name.
 #: Every write changes the beginning of its file, so an unchanged beginning proves that nothing was written
 #: meanwhile. Some tars refuse to write an empty archive, which is two blocks of zeros.
+#: $2 is not empty for a sealed server without usable data, which writes to vault.db at each attempt to join.
 CAPTURE = r"""
 cd "$1" && ls -A >/dev/null || exit 1
+joining=$2
 set --
 for f in * .[!.]* ..?*; do
   if [ "$f" != lost+found ] && { [ -e "$f" ] || [ -L "$f" ]; }; then set -- "$@" "$f"; fi
 done
 if [ $# = 0 ]; then exec head -c 1024 /dev/zero; fi
-mark() { for f in vault.db raft/raft.db; do if [ -f "$f" ]; then head -c 131072 "$f" | cksum; fi; done; }
-m=$(mark)
+mark() { if [ -f "$1" ]; then head -c 131072 "$1" | cksum; fi; }
+written() { echo 'WRITTEN_MEANWHILE' >&2; exit 75; }
+store=$(mark vault.db) log=$(mark raft/raft.db)
 tar -cf - -- "$@"
 s=$?
-if [ "$(mark)" != "$m" ]; then echo 'WRITTEN_MEANWHILE' >&2; exit 75; fi
+if [ "$(mark raft/raft.db)" != "$log" ]; then written; fi
+if [ "$(mark vault.db)" != "$store" ] && { [ -z "$joining" ] || [ $s != 0 ]; }; then written; fi
 exit $s
 """.replace("WRITTEN_MEANWHILE", WRITTEN_MEANWHILE)
 
