@@ -12,6 +12,7 @@ from hasteward.app.run import run as run
 from hasteward_commands.accept.request import AcceptRequest as AcceptRequest
 from hasteward_commands.backup.request import BackupRequest as BackupRequest
 from hasteward_commands.backups.request import BackupsRequest as BackupsRequest
+from hasteward_commands.capture.request import CaptureRequest as CaptureRequest
 from hasteward_commands.changes.request import ChangesRequest as ChangesRequest
 from hasteward_commands.check.request import CheckRequest as CheckRequest
 from hasteward_commands.copy.request import CopyRequest as CopyRequest
