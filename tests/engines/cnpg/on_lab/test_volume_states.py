@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import tarfile
 import time
 from collections.abc import Iterator
@@ -63,8 +64,13 @@ class Site:
             time.sleep(2)
 
     def _is_early(self, member: str) -> bool:
-        output = self.patient.hasteward("triage", *CLUSTER).stdout
-        return f"{member} " not in output or "cnpg-member-returning" in output or "critical" not in output
+        output = self.patient.hasteward("triage", *CLUSTER, "--output", "json").stdout
+        findings = json.loads(output)["data"]["diagnoses"]
+        if any(finding["id"] == "cnpg-member-returning" for finding in findings):
+            return True
+        return not any(
+            finding["member"] == member and finding["severity"] == "critical" for finding in findings
+        )
 
     def walk(self, choice: int = 0) -> Way:
         way = way_out(self.patient, choice=choice)
