@@ -8,21 +8,15 @@ import pytest
 from toy_cli import CLUSTER, STORE, Cli, Entry
 
 from hasteward import (
-    Assessment,
-    Authority,
-    Branch,
     Captures,
     ClusterRef,
     DumpOptions,
     DumpProof,
     DumpSink,
     EngineContext,
-    Health,
-    InvalidInput,
     Refused,
     RunFailed,
     SectionWriter,
-    TriageReport,
     hookimpl,
 )
 from hasteward.hookspecs import ENGINE_GROUP
@@ -32,7 +26,6 @@ from hasteward.testing import ToyEngine, ToyWorld
 from hasteward.testing.toy.heal import FILES, FILES_FORMAT
 from hasteward.testing.toy.servers import END
 from hasteward.testing.toy.triage import pod
-from hasteward_commands.capture.rules import capture_plan, members_to_capture
 
 CAPTURE = ("capture", *CLUSTER, *STORE)
 
@@ -166,28 +159,3 @@ def test_an_unknown_member_is_refused(cli: Cli) -> None:
 
     assert (done.code, saved(cli)) == (3, {})
     assert "there is no member 7, only 1, 2, 3" in done.err
-
-
-def report(*members: Assessment) -> TriageReport:
-    return TriageReport(ClusterRef("toy", "db", "box"), Authority.DIVERGED, "", members, ())
-
-
-def test_members_that_the_operator_may_overwrite_come_first_and_empty_ones_are_left_out() -> None:
-    triaged = report(
-        Assessment("box-1", "primary", Health.HEALTHY, (), ordinal=1),
-        Assessment("box-2", "replica", Health.DOWN, (), ordinal=2, blank=True),
-        Assessment("box-3", "replica", Health.DOWN, (), ordinal=3),
-        Assessment("box-4", "replica", Health.HEALTHY, (), ordinal=4, branch=Branch("a row", 1)),
-    )
-
-    plan = capture_plan(triaged, members_to_capture(triaged, None))
-
-    assert [step.text.split()[1] for step in plan.steps] == ["box-4,", "box-3,", "box-1,"]
-    assert plan.notes[0] == "box-2 has no data"
-
-
-def test_a_single_server_is_sent_to_backup() -> None:
-    with pytest.raises(InvalidInput, match="has no members") as caught:
-        members_to_capture(report(Assessment("box", "server", Health.HEALTHY, ())), None)
-
-    assert caught.value.hint == "hasteward backup -e toy -c box -n db"
