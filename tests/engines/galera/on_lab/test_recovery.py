@@ -86,7 +86,7 @@ def test_a_recovery_without_evidence_is_fenced_and_the_cluster_is_started(tmp_pa
         repair = site.tool.start("repair", *site.where)
         site.lab.wait(lambda: site.lab.cluster_object()["spec"].get("suspend"), 60)
         site.lab.operator_up()
-        site.lab.wait(lambda: primary_endpoints(site) or repair.poll() is not None, 300)
+        site.lab.wait(lambda: bool(primary_endpoints(site)) or repair.poll() is not None, 300)
         first_endpoints, was_suspended = (
             primary_endpoints(site),
             site.lab.cluster_object()["spec"].get("suspend"),
