@@ -111,6 +111,16 @@ def test_one_commit_outweighs_a_higher_timeline_and_more_wal(end: int, lacks: An
     )
 
 
+def test_a_person_may_give_up_a_member_that_is_ahead_but_finds_no_checkpoint() -> None:
+    """It cannot be promoted, so as the member with the latest data it would block every repair."""
+    member = replace(compared(FORMER, 0x50, own=1), troubles=frozenset({Trouble.NO_CHECKPOINT}))
+
+    decision = decide_authority(seen(writer("pg-1", 0x50), member))
+
+    assert (decision.authority, decision.illegible) == (Authority.UNDETERMINABLE, ("pg-2",))
+    assert decision.branches == {"pg-2": ONE_COMMIT}
+
+
 def test_with_one_commit_on_each_side_nobody_is_newest_and_both_branches_are_named() -> None:
     member = compared(FORMER, 0x50, own=1, lacks=Known(Tally(1, "03:12"), "WAL"))
     text = f"pg-2 has 1 commit that pg-1 lacks ({ONE_COMMIT.text}), and lacks 1 commit that pg-1 has"

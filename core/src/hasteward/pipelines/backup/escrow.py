@@ -144,10 +144,10 @@ class Escrow:
         except HastewardError as error:
             if not can_capture_instead(self.engine, error):
                 raise
-        self.saved = None
+        earlier = self.saved
         context = replace(self.context, approve=already_approved)
         self.engine.hooks.capture(context=context, cluster=self.cluster, captures=self, instance=ordinal)
-        if self.saved is None:
+        if self.saved is None or self.saved is earlier:
             raise RunFailed(f"the engine has saved no files of {member}", code="capture.no_files")
         return self.saved
 

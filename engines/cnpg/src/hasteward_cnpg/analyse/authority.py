@@ -21,6 +21,7 @@ from hasteward_cnpg.evidence import (
     MemberEvidence,
     Position,
     Tally,
+    Trouble,
     failed,
 )
 from hasteward_cnpg.facts.capacity import counted, rounded_size
@@ -377,9 +378,9 @@ def _result_with_own_wal(
                 branch,
                 lacks=_describe_branch(reference_position, relation.fork, lacked),
             )
-        case _ if member.damage:
+        case _ if member.damage or Trouble.NO_CHECKPOINT in member.troubles:
             # It cannot be promoted, so a person must be able to give these commits up.
-            text = f"{own_commits}, but no server can recover them: {member.damage}"
+            text = f"{own_commits}, but no server can recover them: {member.damage or Trouble.NO_CHECKPOINT}"
             question = OpenQuestion(Uncertainty.NOT_COMPARED, text, member.name, illegible=True)
             return _MemberResult(Standing.UNKNOWN, question, branch)
         case Known() | Absent() | Unread():
