@@ -77,6 +77,24 @@ def test_a_recovery_that_has_not_begun_is_not_waited_for() -> None:
     assert (result.well, truth.rows, truth.sources) == (True, ALL_ROWS, {"db-0": "IST", "db-2": "IST"})
 
 
+def test_a_replacement_pod_that_comes_late_costs_no_second_read(monkeypatch: pytest.MonkeyPatch) -> None:
+    truth = before_the_recovery()
+    world = world_of(truth)
+    create_pod, attempts = truth._create_pod, []
+
+    def create_late(name: str) -> None:
+        if name == "db-2" and (PODS.title, "db", name) not in truth.api.objects:
+            attempts.append(name)
+            if len(attempts) < 3:
+                return
+        create_pod(name)
+
+    monkeypatch.setattr(truth, "_create_pod", create_late)
+
+    assert world.repair(ENGINE, RepairRequest()).well
+    assert volume_reads(truth) == 3
+
+
 def test_a_correct_recovery_is_only_watched() -> None:
     truth = all_pods_deleted()
     world = world_of(truth)

@@ -31,6 +31,8 @@ from hasteward_galera.resources import FORMER_STRATEGY, GATE, claim_of
 
 #: twice the grace period of a pod that is deleted
 _JOB_SECONDS = 60.0
+#: a StatefulSet replaces a pod within this time, unless something prevents it
+_REPLACEMENT_SECONDS = 3.0
 #: With 0, the pod would disappear before its server has ended.
 _SHORT_GRACE_SECONDS = 1
 
@@ -59,6 +61,16 @@ class Gate:
         """Delete the pods that can run a server, all at once, and wait until they are gone."""
         self.set(context)
         self._delete_all(context, self.passed, "not all servers are stopped", self._waiting_servers(context))
+        self._await_replacements(context)
+
+    def _await_replacements(self, context: EngineContext) -> None:
+        """Wait a moment for the gated pods: a volume that is read before its pod exists is read twice."""
+
+        def missing() -> str:
+            spec = mapping((self.client.stateful_set(context) or {}).get("spec"))
+            return "" if len(self.waiting(context)) >= spec.get("replicas", 0) else "not all are created"
+
+        poll_until_done(context, missing, _REPLACEMENT_SECONDS, what="the pods are not replaced")
 
     def _waiting_servers(self, context: EngineContext) -> frozenset[str]:
         """Return the pods, by UID, whose servers only wait for a Primary component or have not started.
