@@ -376,11 +376,11 @@ def test_files_do_not_count_when_a_server_was_started_while_they_were_read(stage
     assert "was started while its files were read" in report.authority_reason
 
 
-def test_a_volume_past_the_end_of_the_set_is_a_member_too(stage: Stage) -> None:
-    """A scale-down leaves its data, and the next scale-up brings it back."""
+def test_in_an_outage_a_volume_past_the_end_of_the_set_is_a_member_too(stage: Stage) -> None:
+    """A scale-down leaves its data, which may be the latest."""
     stage.world.replicas = 2
-    stage.world.among("db-0", "db-1")
-    stage.world.stop("db-2", pod=False)
+    for name in ("db-0", "db-1", "db-2"):
+        stage.world.stop(name, pod=name != "db-2")
 
     assert [one.member for one in stage.triage().assessments] == ["db-0", "db-1", "db-2"]
 

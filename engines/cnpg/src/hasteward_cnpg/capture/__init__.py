@@ -189,7 +189,7 @@ def _catalog(context: EngineContext, member: str, place: DataLocation, state: Fi
             if facts.control.state == UNREADABLE:
                 doubt = "pg_control is broken, so no server can start"
         case Unread(why) | Absent(why):
-            doubt = why
+            doubt = why.removeprefix(f"the files of {place.pod.name}: ")  # that may be a helper pod
     if doubt:
         text = f"the files of {member} are captured, but may not recover: {doubt}"
         context.reporter.emit(Warned("capture.doubt", text))

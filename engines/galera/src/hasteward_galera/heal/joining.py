@@ -55,7 +55,12 @@ class Rejoin(ClusterStep):
         """
         del memo
         watcher = _JoinWatcher(
-            context, self.client, act.member, record, PrimaryWatch(context, self.client, record), last_served=context.clock.monotonic()
+            context,
+            self.client,
+            act.member,
+            record,
+            PrimaryWatch(context, self.client, record),
+            last_served=context.clock.monotonic(),
         )
         previous: _TransferProgress | None = None
         while True:
