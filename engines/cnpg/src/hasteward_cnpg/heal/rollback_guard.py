@@ -69,7 +69,8 @@ class RollbackGuard:
             cluster = self.client.cluster
             raise Held(
                 f"{member} stays fenced: {why}, and the operator could promote {member} with too few commits",
-                hint=f"{commands.describe_pod(cluster, facts.current_primary)}\n{commands.repair(cluster)}",
+                hint=f"{commands.describe_pod(cluster, facts.current_primary)}\n"
+                f"hasteward repair {cluster.flags}",
                 code="undo.held",
             )
 
