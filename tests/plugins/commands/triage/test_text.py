@@ -168,3 +168,10 @@ def test_verbose_prints_the_other_commands_of_an_outage(cli: Any) -> None:
 
     assert PATCH not in cli(*command).out
     assert PATCH in cli(*command, "--verbose").out
+
+
+def test_the_headline_of_an_unhealthy_cluster_names_a_warning_if_nothing_is_critical() -> None:
+    stage = galera_kit.Stage()
+    stage.world.servers["db-1"].state = "Joined"
+
+    assert screen(stage.triage())[0].startswith("db/db (galera): not healthy: db-1 is Joined")

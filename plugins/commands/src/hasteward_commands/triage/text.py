@@ -53,7 +53,7 @@ def _full_report(data: TriageData, paint: Paint) -> Iterable[str]:
     """Yield all evidence and all findings. A remedy appears only below the first finding that it fixes."""
     findings = worst_first(data)
     headline = _title(data, paint)
-    if findings and findings[0].severity == Severity.CRITICAL:
+    if findings and not data.healthy and findings[0].severity != Severity.INFO:
         headline += f" {findings[0].summary};"
     yield f"{headline} {_latest_data_phrase(data)}"
     yield f"  because {merge_clauses(data.authority_reason, _member_names(data))}"
