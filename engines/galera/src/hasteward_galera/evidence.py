@@ -415,7 +415,8 @@ class Recovered:
 class Volume:
     """The file system of the data, in bytes. `data` is the size of the data directory, if it was measured.
 
-    `read_only` and `no_inodes` make writes fail although bytes are free.
+    `read_only` and `no_inodes` make writes fail although bytes are free. `emptied` is set if the data
+    directory lacks the schema mysql.
     """
 
     size: int
@@ -423,6 +424,7 @@ class Volume:
     data: int | None = None
     read_only: bool = False
     no_inodes: bool = False
+    emptied: bool = False
 
     @property
     def used(self) -> int:

@@ -207,6 +207,22 @@ def test_a_synced_member_on_whose_volume_writes_fail_is_not_healthy(
     assert (report.healthy, ids(report), report.diagnoses[0].member) == (False, [finding], "db-1")
 
 
+@pytest.mark.parametrize(
+    ("emptied", "advice"),
+    [(["db-1"], f"{REPAIR} -i 1 --force"), (["db-1", "db-2"], "restart no member")],
+)
+def test_a_synced_member_whose_files_were_deleted_is_not_healthy(
+    stage: Stage, emptied: list[str], advice: str
+) -> None:
+    for name in emptied:
+        stage.world.servers[name].faults = "emptied"
+
+    report = stage.triage()
+
+    assert (report.healthy, [one.member for one in report.diagnoses]) == (False, emptied)
+    assert advice in found(report, "galera-files-deleted").remedy
+
+
 @pytest.mark.parametrize(("others_free", "wanted"), [(GIB // 2, "reseed"), (GIB // 8, "wait")])
 def test_a_server_that_hangs_on_a_full_volume_is_down_and_its_files_are_read(
     stage: Stage, others_free: int, wanted: str

@@ -11,6 +11,7 @@ from hasteward_galera.diagnose.commands import (
     delete_volumes_command,
     overwrite_advice,
     patch_command,
+    repair_command,
     repair_command_for,
 )
 from hasteward_galera.evidence import BY_HELPER, ClaimFacts, Evidence, MemberEvidence
@@ -22,9 +23,11 @@ from hasteward_sql.formatting import doubled
 def about_volume(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: MemberEvidence
 ) -> list[Diagnosis]:
-    """Return a finding if the member's volume is read-only, full or almost full."""
+    """Return a finding if the member's volume is emptied, read-only, full or almost full."""
     name = member.name
     volume = member.volume.value if isinstance(member.volume, Known) else None
+    if _runs_on_deleted_files(member):
+        return [_about_deleted_files(cluster, evidence, member)]
     if volume is not None and volume.read_only:
         summary = f"the volume of {name} cannot be written to"
         detail = "it is read-only for the server's user"
@@ -52,6 +55,29 @@ def about_volume(
             remedy = f"measure its volume and the data first: {deep_triage_command(cluster)}"
         remedy = _reseed_command(cluster, evidence, analysis, member) or remedy
     return [Diagnosis(finding_id, severity, summary, (detail,), remedy, name)]
+
+
+def _runs_on_deleted_files(member: MemberEvidence) -> bool:
+    """Tell whether a Synced server has lost its files. It passes all probes with those that it has open."""
+    server = server_of(member)
+    return (
+        server is not None
+        and server.synced
+        and isinstance(member.volume, Known)
+        and member.volume.value.emptied
+    )
+
+
+def _about_deleted_files(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> Diagnosis:
+    """Return the finding about deleted files. It advises a rebuild only if every possible donor has files."""
+    name = member.name
+    donors = _serving_peers(evidence, member)
+    remedy = "restart no member: copy the tables that the servers still have open, or restore a backup"
+    if donors and not any(map(_runs_on_deleted_files, donors)):
+        remedy = f"rebuild {name} from the others: {repair_command(cluster)} -i {member.ordinal} --force"
+    summary = f"the files of {name} were deleted under its running server"
+    detail = "its data directory lacks the schema mysql"
+    return Diagnosis("galera-files-deleted", Severity.CRITICAL, summary, (detail,), remedy, name)
 
 
 def _is_unmeasured(evidence: Evidence, member: MemberEvidence) -> bool:

@@ -188,7 +188,7 @@ def parse_volume(answer: Answer, du: Answer | None = None, faults: Answer | None
     """Parse the size, usage and write faults of the volume that holds a data directory.
 
     `answer` is from ``df -P -k``; its last line is ``DEVICE SIZE USED AVAILABLE PERCENT MOUNT``. `du` is from
-    ``du -sk``. `faults` may contain the words "read-only" and "no-inodes". Raises ValueError if df failed.
+    ``du -sk``. `faults` may contain "read-only", "no-inodes" and "emptied". Raises ValueError if df failed.
     """
     if answer.exit_status != 0:
         raise ValueError(answer.text[-200:] or "df failed")
@@ -203,4 +203,5 @@ def parse_volume(answer: Answer, du: Answer | None = None, faults: Answer | None
         data=data_bytes,
         read_only="read-only" in fault_names,
         no_inodes="no-inodes" in fault_names,
+        emptied="emptied" in fault_names,
     )

@@ -44,6 +44,7 @@ if [ -n "$4" ] || [ "${r:-0}" != 0 ]; then echo "@@ data 0"; du -sk "$1" 2>/dev/
 o=$(df -P -k "$1" 2>&1 | tail -n 1); r=$?
 echo "@@ disk $r"; printf '%s\n' "$o"
 echo "@@ faults 0"; [ -w "$1" ] || echo read-only
+[ -x "$1" ] && [ ! -e "$1/mysql" ] && echo emptied
 df -P -i "$1" 2>/dev/null | tail -n 1 |
   { read -r _ all _ left _; [ "$all" != 0 ] && [ "$left" = 0 ] && echo no-inodes; }
 echo "@@ bootstrap 0"; [ -e "$2/1-bootstrap.cnf" ] && echo there
