@@ -123,3 +123,12 @@ def test_new_pods_do_not_excuse_an_outage() -> None:
     after = explain(report(healthy=0), *(pending(f"db-{number}", 5, {}) for number in range(3)))
 
     assert after.diagnoses == report(healthy=0).diagnoses
+
+
+def test_a_new_pod_that_waits_for_a_node_is_only_called_starting() -> None:
+    before = report(healthy=2)
+    no_node = Diagnosis("no-node", Severity.CRITICAL, "it waits for ever", (), "", "db-2")
+
+    after = explain(replace(before, diagnoses=(*before.diagnoses, no_node)), READY, pending("db-2", 1, {}))
+
+    assert findings(after) == {("db-2", "starting")}

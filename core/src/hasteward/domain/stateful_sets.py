@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -109,4 +110,6 @@ def _with_starts(report: TriageReport, changes: Mapping[str, str], ids: FindingI
         Diagnosis(ids.starting, Severity.INFO, f"{changes[name]}; no repair is needed", (), triage, name)
         for name in down
     ]
-    return with_findings(report, findings, instead_of=[(ids.down, name) for name in down])
+    # The engine's own finding about a holdup knows no grace.
+    premature = itertools.product((ids.down, *ids.by_kind.values()), down)
+    return with_findings(report, findings, instead_of=list(premature))
