@@ -76,7 +76,11 @@ def capture_member(context: EngineContext, cluster: ClusterRef, captures: Captur
     )
     with helper_pod(context, cluster.namespace, helper) as pod:
         stopped = StoppedMember(member.name, instance, pod, data_folder(facts), facts.image)
-        save_datadir(context, captures, stopped, require_untouched)
+        try:
+            save_datadir(context, captures, stopped, require_untouched)
+        except (RunFailed, Unproven):
+            require_untouched()  # tar fails if a file changes under it
+            raise
 
 
 def _require_volume(cluster: ClusterRef, member: MemberEvidence) -> None:

@@ -32,8 +32,8 @@ def capture(data: CaptureData, paint: Paint) -> Iterable[str]:
     if running := [missed for missed in data.uncaptured if missed.needs_stop]:
         names = ", ".join(missed.member for missed in running)
         yield f"{paint.warn('Not captured without a stop')}: {names}"
-        yield "  A server that answers no query is using the files. A repair stops such a member, and"
-        yield "  saves whatever only that member has before it overwrites anything."
+        yield "  A server uses the files, but answers no query. If it keeps restarting, try again in a pause."
+        yield "  A repair stops it, and saves whatever only that member has before it overwrites anything."
         yield from indented_hint(running[0].error.hint)
 
 
