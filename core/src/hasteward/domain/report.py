@@ -114,8 +114,7 @@ class Assessment:
     `blank` is set if the member is proven to have no files, so that there is nothing to capture. `behind`
     names another member that is known to have all of this member's data and more; promoting this member is
     then never suggested. `capture` asks for the member's files to be saved as part of the escrow, even if it
-    has no commits of its own. `damaged` is set if no server can start on its files, so that their rows cannot
-    be read from a capture.
+    has no commits of its own.
 
     `changing` says how the member is being made or replaced, as in scaling or a rollout, if that is all that
     keeps it from being healthy. It then raises no alert. A member that the cluster's specification asks for
@@ -136,7 +135,6 @@ class Assessment:
     behind: str = ""
     capture: bool = False
     changing: str = ""
-    damaged: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -46,8 +46,11 @@ def test_the_printed_command_shows_what_only_the_branch_had(cli: Cli) -> None:
     assert script_of(cli, output.partition("Look at it: ")[2]) == "a row that only box-3 has\n"
 
 
-def test_files_on_which_no_server_starts_are_offered_as_an_archive(cli: Cli) -> None:
+@pytest.mark.parametrize("is_resumed", [False, True])
+def test_files_on_which_no_server_starts_are_offered_as_an_archive(cli: Cli, *, is_resumed: bool) -> None:
     cli.machine.harm("illegible", "box-3")
+    if is_resumed:
+        kill_after_the_capture(cli.machine)
 
     output = cli(*REPAIR, *STORE, "-i", "3", "--force").out
 

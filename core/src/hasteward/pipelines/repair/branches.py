@@ -11,6 +11,7 @@ from hasteward.pipelines.compare.parameters import compares_rows
 from hasteward.pipelines.repair.run import RepairResult
 from hasteward.pipelines.snapshots.catalog import list_backups
 from hasteward.pipelines.snapshots.dump_choice import dump_and_capture_filters, is_capture
+from hasteward.pipelines.snapshots.manifests import read_manifest
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.repository import Repository
@@ -45,19 +46,25 @@ def saved_branches(
     if not members or not compares_rows(engine, context.options):
         return []
     saved = _saved_since(repository, result.settled_job or context.run.job)
-    assessments = result.before.assessments if result.before else ()
-    damaged = {assessment.member for assessment in assessments if assessment.damaged}
     branches = []
     for member, ordinal in members.items():
-        if saved is None:
+        if saved is None or repository is None:
             branches.append(SavedBranch(member, ordinal, snapshot=""))
             continue
         wanted = dump_and_capture_filters(engine, engine.layout(context.options), cluster, ordinal)
         entry = newest_proven(saved, *wanted)
         if entry is not None:
-            is_damaged = member in damaged and is_capture(engine, entry)
+            is_damaged = is_capture(engine, entry) and _has_doubt(repository, entry)
             branches.append(SavedBranch(member, ordinal, entry.snapshot.id, is_damaged))
     return branches
+
+
+def _has_doubt(repository: Repository, capture: SnapshotEntry) -> bool:
+    """Return whether the capture's manifest says why no server may start on its files."""
+    try:
+        return bool(read_manifest(repository, capture).catalog.get("doubt"))
+    except HastewardError:
+        return False  # the repair has succeeded, and must not fail for a hint
 
 
 def _captured_members(result: RepairResult) -> dict[str, int]:

@@ -17,7 +17,7 @@ from hasteward.ports.host import Place
 from hasteward.ports.kubernetes import CONFIG_MAPS, Json
 from hasteward.streams.proof import Algorithm
 from hasteward.testing.toy.servers import END
-from hasteward.testing.toy.triage import FENCES, collect, fences, judge, pod
+from hasteward.testing.toy.triage import FENCES, GARBLED_REASON, collect, fences, judge, pod
 
 #: file name and format of captured files
 FILES, FILES_FORMAT = "toy.tar", "physical"
@@ -120,7 +120,8 @@ class Capture(_Step):
         def produce(sink: DumpSink) -> DumpProof:
             writer = SectionWriter(context, sink, Algorithm.SHA256)
             writer.stream("files", act.member, pod(self.cluster, act.member), ["toytar"], end_marker=END)
-            return DumpProof(act.member, "1", writer.sections)
+            catalog = {"doubt": GARBLED_REASON} if record.target.reason == GARBLED_REASON else {}
+            return DumpProof(act.member, "1", writer.sections, catalog)
 
         self.order.captures.save(record.target.ordinal, FILES, FILES_FORMAT, produce)
 

@@ -27,6 +27,7 @@ from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, Json, PodRef
 FENCES = "fences"
 #: the first line of files that cannot be compared with any others
 GARBLED = b"\x00?"
+GARBLED_REASON = "its files give no position"
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,19 +128,10 @@ def _assess(member: Member, primary: Member, fenced: Collection[str]) -> Assessm
     is_running, lines = member.read.value
     _, primary_lines = primary.read.value
     if lines[:1] == (GARBLED,):
-        why = "its files give no position"
+        why = GARBLED_REASON
         details = {"lacks": len(primary_lines)}
         return Assessment(
-            member.name,
-            role,
-            Health.DOWN,
-            (),
-            (why,),
-            details,
-            ordinal,
-            Remediation.RESEED,
-            why,
-            damaged=True,
+            member.name, role, Health.DOWN, (), (why,), details, ordinal, Remediation.RESEED, why
         )
     own_lines = Counter(lines) - Counter(primary_lines)
     missing_count = (Counter(primary_lines) - Counter(lines)).total()

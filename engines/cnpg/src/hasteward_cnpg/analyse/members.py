@@ -21,7 +21,7 @@ from hasteward_cnpg.analyse.authority import (
     fork_to_compare,
     reference_of,
 )
-from hasteward_cnpg.analyse.grace import cannot_start, is_source_disconnected, recovery_reason
+from hasteward_cnpg.analyse.grace import is_source_disconnected, recovery_reason
 from hasteward_cnpg.analyse.promotion import better_candidate
 from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS, is_lost
 from hasteward_cnpg.analyse.remedy import remediation as remedy
@@ -106,7 +106,6 @@ def assess(
         # A member that the operator has fenced as diverged gets new PVCs, so its files are saved first.
         # Even WAL without a commit can hold a prepared transaction.
         capture=(is_fenced_as_diverged and has_files) or has_own_settings,
-        damaged=cannot_start(member) or has_own_settings,
     )
 
 

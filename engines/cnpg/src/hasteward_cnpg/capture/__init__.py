@@ -188,6 +188,8 @@ def _catalog(context: EngineContext, member: str, place: DataLocation, state: Fi
             end = {"timeline": facts.position.timeline, "lsn": str(facts.position.end), "history": history}
             if facts.control.state == UNREADABLE:
                 doubt = "pg_control is broken, so no server can start"
+            elif facts.missing:
+                doubt = f"the data directory lacks {', '.join(facts.missing)}"
         case Unread(why) | Absent(why):
             doubt = why.removeprefix(f"the files of {place.pod.name}: ")  # that may be a helper pod
     if doubt:

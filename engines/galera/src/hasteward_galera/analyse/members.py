@@ -106,7 +106,6 @@ def assess(
         branch=_data_at_risk(member, decision, standing, former_uuid),
         behind=member_ahead_of(evidence, member, _incomplete_members(evidence, decision)),
         blank=is_blank,
-        damaged=member.damaged,
     )
 
 

@@ -2,7 +2,8 @@
 
 The manifest's catalog has::
 
-    {"member", "image", "bytes": on disk, "position": "UUID:SEQNO", "" if unknown}
+    {"member", "image", "bytes": on disk, "position": "UUID:SEQNO", "" if unknown,
+     "doubt": why no server starts on the files, or ""}
 
 `hasteward_galera.extract` turns a capture into a dump.
 """
@@ -46,6 +47,7 @@ class StoppedMember:
     data: str
     image: str = ""
     position: str = ""
+    doubt: str = ""
 
 
 class _PeriodicCheck:
@@ -89,6 +91,7 @@ def save_datadir(
             "image": member.image,
             "bytes": size,
             "position": member.position,
+            "doubt": member.doubt,
         }
         return DumpProof(member.name, member.image.rpartition(":")[2], writer.sections, catalog)
 

@@ -241,6 +241,7 @@ class CaptureStopped(OfflineStep):
                 data=data,
                 image=evidence.cluster.image,
                 position=f"{position.uuid}:{position.seqno}" if position is not None else "",
+                doubt=act.args.get("doubt", ""),
             )
             save_datadir(context, self.captures, member, partial(Fence(self.client).check, context, record))
 

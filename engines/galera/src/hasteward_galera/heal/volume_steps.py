@@ -151,6 +151,7 @@ class CaptureMember(VolumeStep):
             data=act.args["data"],
             image=act.args["image"],
             position=position,
+            doubt=act.args.get("doubt", ""),
         )
         save_datadir(context, self.captures, member, lambda: self._require_no_pod(context, act.member))
 

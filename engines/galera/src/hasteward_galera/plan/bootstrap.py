@@ -43,6 +43,7 @@ from hasteward_galera.evidence import BY_STOP, Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.helpers import as_argument, reader_pod, writer_pod
 from hasteward_galera.plan.kinds import StepKind
+from hasteward_galera.plan.member import doubt_argument
 
 _READ_ONLY = Reversal.READ_ONLY
 _REVERSIBLE = Reversal.REVERSIBLE
@@ -266,7 +267,7 @@ class _StartPlan:
         if facts.forced_pod:
             acts.append(_unforce_step(self.evidence, name))
         acts += self._stop()
-        acts += [_capture_step(member) for member in self._captured]
+        acts += [_capture_step(self.evidence, member) for member in self._captured]
         acts += self._prepare()
         acts += self._clear()
         text = (
@@ -420,9 +421,11 @@ def stop_all(name: str) -> Act:
     return Act("stop", StepKind.STOP_ALL, name, text, _REVERSIBLE)
 
 
-def _capture_step(name: str) -> Act:
+def _capture_step(evidence: Evidence, name: str) -> Act:
     text = f"capture the files of {name} and verify them"
-    return Act(f"capture-{name}", StepKind.CAPTURE, name, text, _READ_ONLY)
+    return Act(
+        f"capture-{name}", StepKind.CAPTURE, name, text, _READ_ONLY, doubt_argument(evidence.member(name))
+    )
 
 
 def _rejoin(name: str, first: str) -> Act:

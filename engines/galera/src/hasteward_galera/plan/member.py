@@ -25,6 +25,7 @@ from hasteward import (
 )
 from hasteward_galera.analyse import Analysis, Component, Standing, fits, server_of
 from hasteward_galera.analyse.components import is_serving, members_by_load
+from hasteward_galera.analyse.members import cause_of
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.helpers import (
     RECOVERY_SCRATCH,
@@ -275,6 +276,7 @@ class _MemberPlan:
             return []
         facts = self.evidence.cluster
         args = {"data": data_folder(facts), "ordinal": str(self.member.ordinal), "image": facts.image}
+        args |= doubt_argument(self.member)
         return [
             self._act(
                 StepKind.CAPTURE,
@@ -369,3 +371,8 @@ def repair_notes(evidence: Evidence, treatments: tuple[Treatment, ...]) -> tuple
     if evidence.cluster.suspended and not evidence.cluster.held:
         lines.append("the MariaDB stays suspended, as it was before")
     return tuple(lines)
+
+
+def doubt_argument(member: MemberEvidence | None) -> dict[str, str]:
+    """Return the argument with which a capture records that no server starts on the member's files."""
+    return {"doubt": cause_of(member)} if member is not None and member.damaged else {}
