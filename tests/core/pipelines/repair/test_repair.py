@@ -112,6 +112,15 @@ def test_a_diverged_member_is_captured_after_its_fence_and_under_its_own_number(
     assert world.approval.plans[0].gives_up == ("the branch of box-3, rows of its own: 1; captured first",)
 
 
+def test_the_escrow_is_not_dumped_from_a_healthy_member_that_the_user_gives_up(
+    world: Any, cluster: Any
+) -> None:
+    """The user may know of damage that triage does not see, and on which a dump would fail."""
+    run(world, cluster, instance=3, force=True)
+
+    assert world.engine.hooks.given[0].instance == 1
+
+
 def test_a_diverged_member_that_is_down_is_captured_by_its_files(world: Any, cluster: Any) -> None:
     world.harm("diverged", "box-3")
     world.servers.stopped.add("box-3")

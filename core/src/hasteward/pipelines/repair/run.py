@@ -501,9 +501,13 @@ def _backup_source(report: TriageReport, targets: tuple[Target, ...]) -> int | N
     """Return the ordinal of the member to dump for the escrow, or None to let the engine choose.
 
     If the cluster has diverged, or may have, the dump must come from a member whose branch the user keeps.
+    If the user gives up a member that looks healthy, the dump comes from the primary. The engine might choose
+    that very member, whose dump may fail on the damage that the user wants repaired.
     """
-    if report.authority is not Authority.DIVERGED and not report.illegible:
-        return None
     given_up = {target.member for target in targets}
     kept = [name for name in report.donors if name not in given_up]
+    if report.authority is not Authority.DIVERGED and not report.illegible:
+        if given_up.isdisjoint(report.donors):
+            return None
+        kept = [name for name in kept if name in report.primaries]
     return next((member.ordinal for member in report.assessments if member.member in kept), None)
