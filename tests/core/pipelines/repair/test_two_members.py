@@ -69,6 +69,18 @@ def test_acts_that_wait_for_the_other_member_run_at_the_end(cluster: Any) -> Non
     assert "postponed: tidy up on box-2 (box-3 is not well)" in warned
 
 
+def test_a_repair_that_continues_another_run_names_that_run_and_not_itself(cluster: Any) -> None:
+    world = sick()
+    run(world, cluster, instance=2)
+    assert world.unfinished
+    world.next_run()
+
+    result = run(world, cluster)
+
+    assert result.settled == "0000000000000001"
+    assert state(world) == WELL
+
+
 @pytest.mark.always
 def test_a_call_that_fails_between_two_members_leaves_a_journal_and_names_what_ends_it(cluster: Any) -> None:
     """The first member is repaired and the second is not; `repair` continues from there."""

@@ -131,6 +131,8 @@ def repair(
         if repository is not None and not open_on_demand:
             run.escrow.require()
         return _triage_and_repair(run)
+    # This run may add treatments of its own to the journal.
+    earlier_run = journal.run
     first_job = min((record.job for record in journal.records), default="")
     # One Lease for both parts: without it, our operator would take the journal for that of a dead run.
     with run.guarded():
@@ -142,7 +144,7 @@ def repair(
     result = replace(result, finished=earlier.treated, undone=earlier.undone, settled_job=first_job)
     saved = (*run.escrow.snapshots, *result.saved)
     return replace(
-        result, settled=journal.run, snapshots=tuple(escrowed.snapshot for escrowed in saved), saved=saved
+        result, settled=earlier_run, snapshots=tuple(escrowed.snapshot for escrowed in saved), saved=saved
     )
 
 
