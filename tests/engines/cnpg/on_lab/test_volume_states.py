@@ -33,6 +33,7 @@ DAMAGE = {
     "without base": "rm -r base PG_VERSION",
     "half copied": "rm -r global/pg_control pg_wal/0* pg_xact && touch backup_label",
     "no logins": "rm global/pg_filenode.map",
+    "without a database": "rm -r base/1",
     "unreadable": "chmod 0 global/pg_control",
 }
 
@@ -56,7 +57,7 @@ class Site:
         lab.wait(lambda: all(mark in (marks or ()) for marks in _held(lab).values()), SETTLES_WITHIN)
         done = lab.exec(member, ["sh", "-c", f"cd {DATA_DIRECTORY} && {DAMAGE[state]}"])
         assert done.returncode == 0, done.stderr
-        if state != "no logins":
+        if state not in {"no logins", "without a database"}:
             lab.kill(member)  # instead of waiting until the server ends itself
         deadline = time.monotonic() + 2 * SETTLES_WITHIN
         while self._is_early(member):
@@ -116,6 +117,7 @@ def _replica(lab: Lab) -> str:
     [
         ("emptied", False, 0),
         ("without global", True, 1),
+        ("without a database", False, 0),
         pytest.param("removed", False, 0, marks=pytest.mark.long),
         pytest.param("configuration", False, 1, marks=pytest.mark.long),
         pytest.param("without base", False, 0, marks=pytest.mark.long),

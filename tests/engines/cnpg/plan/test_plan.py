@@ -88,6 +88,13 @@ def kinds(plan: RepairPlan) -> list[str]:
             REPAIR,
         ),
         (seen(FIRST, compared(FORMER, 0x50, own=1, lacks=0)), "RESEED", "ahead", "never overwritten", REPAIR),
+        (
+            seen(bound(writer("pg-1", 0x80, 0x50, lost_databases=("app",))), SECOND),
+            "RESEED",
+            "database_lost",
+            "pg-1 has lost the files of database app, so pg-2 is not overwritten",
+            TRIAGE,
+        ),
         (seen(FIRST), "PROMOTE", "unknown_member", "pg-2 is no longer a member", TRIAGE),
         (seen(FIRST, SECOND, source="main"), "PROMOTE", "replica_cluster", "replica cluster of main", TRIAGE),
         (seen(FIRST, bound(down("pg-2", RECYCLED))), "PROMOTE", "no_recovery", "WAL is recycled", REPAIR),

@@ -10,7 +10,8 @@ comment, kept``), ``shadowed`` (whether a primary_conninfo in postgresql.auto.co
 ``replay_paused``, ``replay_delay`` (text with a unit, null if none), ``uptime`` (seconds), ``connections``
 (``limit, reserved, used`` and ``holder``, the role with most of them: ``role, count, idle``),
 ``synchronous`` (``names, commit, waiting, longest`` in seconds), ``first_segments`` (the oldest WAL file of
-each timeline) and ``archiver`` (``waiting, failing, stalled`` in seconds).
+each timeline), ``archiver`` (``waiting, failing, stalled`` in seconds) and ``lost_databases`` (the names of
+those in the default tablespace that lack their PG_VERSION, null if none).
 """
 
 from __future__ import annotations
@@ -76,6 +77,9 @@ SELECT json_build_object(
    'commit', current_setting('synchronous_commit'), 'waiting', count(*),
    'longest', extract(epoch FROM max(clock_timestamp() - query_start)))
    FROM pg_stat_activity WHERE wait_event = 'SyncRep'),
+ 'lost_databases', (SELECT json_agg(datname ORDER BY datname) FROM pg_database
+   WHERE dattablespace = (SELECT oid FROM pg_tablespace WHERE spcname = 'pg_default') AND datconnlimit <> -2
+     AND (pg_stat_file('base/' || oid || '/PG_VERSION', true)).size IS NULL),
  'databases', (SELECT coalesce(json_agg(json_build_object('name', datname,
    'size', pg_database_size(oid), 'connectable', datallowconn AND datconnlimit <> -2,
    'comment', shobj_description(oid, 'pg_database'), 'kept', $kept)

@@ -26,7 +26,7 @@ from hasteward_cnpg.analyse.grace import is_source_disconnected
 from hasteward_cnpg.analyse.members import readable_when_stopped, server_of
 from hasteward_cnpg.analyse.operator import blocking_fences, rewound_at_start
 from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS, only_if_named
-from hasteward_cnpg.diagnose import availability, commands, outlook
+from hasteward_cnpg.diagnose import availability, commands, lost_databases, outlook
 from hasteward_cnpg.diagnose.cluster import findings
 from hasteward_cnpg.diagnose.files import no_usable_data, unreadable_files
 from hasteward_cnpg.diagnose.member import (
@@ -137,6 +137,7 @@ def diagnose(
         return (total_loss,)
     diagnoses = list(availability.findings(cluster, evidence, analysis))
     diagnoses += findings(cluster, evidence, analysis)
+    diagnoses += lost_databases.findings(cluster, evidence, analysis)
     diagnoses += outlook.findings(cluster, evidence, analysis)
     # the primary first: while it is down, the findings about its replicas are only consequences
     primary = reference_of(evidence)

@@ -70,6 +70,9 @@ def choose(
         if assessment.health is not Health.HEALTHY:
             skipped.append(f"{assessment.member} is {assessment.health}")
             continue
+        if server.lost_databases:
+            skipped.append(f"{assessment.member} has lost the files of a database")
+            continue
         # on a quiet cluster, hours of commits take less WAL than counts as lag
         if replay_hold := _describe_replay_hold(server):
             skipped.append(f"{assessment.member} {replay_hold}")

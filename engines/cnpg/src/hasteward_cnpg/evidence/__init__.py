@@ -174,6 +174,8 @@ class ServerFacts:
     #: recovery_min_apply_delay of a standby, with its unit; "" if it has none
     replay_delay: str = ""
     archiver: Archiver | None = None
+    #: the databases that the server lists, but whose files are gone
+    lost_databases: tuple[str, ...] = ()
 
     @property
     def position(self) -> Position | None:

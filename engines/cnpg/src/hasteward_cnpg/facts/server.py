@@ -120,6 +120,7 @@ def _parse_answer(body: Mapping[str, Any]) -> ServerFacts:
         connections=_parse_connections(body.get("connections")),
         synchronous=_parse_synchronous(body.get("synchronous"), _rows(body, "standbys")),
         archiver=_parse_archiver(body.get("archiver")),
+        lost_databases=tuple(map(str, body.get("lost_databases") or ())),
     )
 
 

@@ -26,7 +26,7 @@ from hasteward import (
     why_not,
 )
 from hasteward_cnpg.analyse import Analysis, Standing, analyse
-from hasteward_cnpg.analyse.members import readable_when_stopped
+from hasteward_cnpg.analyse.members import readable_when_stopped, server_of
 from hasteward_cnpg.analyse.operator import blocking_fences
 from hasteward_cnpg.analyse.remedy import is_lost, is_streaming
 from hasteward_cnpg.diagnose import commands
@@ -174,10 +174,21 @@ class _RepairPlanner(BasePlanner):
         if not target.remediation.overwrites:
             return Treatment(target, self._restart_steps(target, inputs), preconditions)
         self._check_comparable(target.member)
+        self._check_primary_is_whole(target.member)
         why_by_operator = self._why_by_operator(target, member, inputs)
         if why_by_operator:
             return Treatment(target, self._operator_clone_steps(target, why_by_operator), preconditions)
         return Treatment(target, self._in_place_steps(target, member, inputs), preconditions)
+
+    def _check_primary_is_whole(self, member: str) -> None:
+        """Raise Refused if the primary lacks the files of a database: `member` may have the last copy."""
+        primary = server_of(self._evidence.member(self._analysis.primary))
+        if primary is not None and primary.lost_databases:
+            raise self._refuse(
+                "database_lost",
+                f"{self._analysis.primary} has lost the files of database"
+                f" {', '.join(primary.lost_databases)}, so {member} is not overwritten with its data",
+            )
 
     def _check_comparable(self, name: str) -> None:
         """Raise Refused if the primary's history is unknown, or if the member is ahead of the primary.
