@@ -335,7 +335,7 @@ def test_a_misspelt_command_for_hooks_is_an_error(cli: Any, there: tuple[str, ..
     done = cli("backup", *there)
 
     assert (done.code, cli.toy.given) == (3, [])
-    assert "'repiar' is not one of triage, repair" in done.err
+    assert "'repiar' is not one of triage, capture, repair" in done.err
 
 
 def test_a_url_is_never_shown(cli: Any, monkeypatch: Env) -> None:

@@ -26,6 +26,6 @@ def test_the_hint_leads_to_space_and_back_to_the_repair(world: Any, cluster: Any
         )
 
     prune, again, *rest = raised.value.hint.splitlines()
-    assert (prune, "same repair again" in again) == ("hasteward prune", True)
+    assert (prune, "same command again" in again) == ("hasteward prune", True)
     assert [line.split()[0] for line in rest] == ([] if capturing else ["--no-escrow"])
     assert (world.fences, bool(world.unfinished)) == ("box-9", False)

@@ -56,7 +56,8 @@ END_MARKER = bytes(tarfile.BLOCKSIZE)
 STATE = (
     DIRECTORY
     + r"""
-[ -n "$(ls -A "$d")" ] || [ -d "$v/pg_wal" ] || { echo "there are no files in $d" >&2; exit 1; }
+[ -n "$([ ! -e "$d" ] || ls -A "$d")" ] || [ -d "$v/pg_wal" ] ||
+  { echo "there are no files in $d" >&2; exit 1; }
 w=$d/pg_wal; [ -e "$w" ] || w=$v/pg_wal
 s=gone
 for p in /proc/[0-9]*; do
