@@ -117,7 +117,7 @@ def _replica(lab: Lab) -> str:
     [
         ("emptied", False, 0),
         ("without global", True, 1),
-        ("without a database", False, 0),
+        ("without a database", True, 0),
         pytest.param("removed", False, 0, marks=pytest.mark.long),
         pytest.param("configuration", False, 1, marks=pytest.mark.long),
         pytest.param("without base", False, 0, marks=pytest.mark.long),
