@@ -91,10 +91,11 @@ def _released_class(error: HastewardError) -> type:
     """Return the class as which to send an error: its own, or the nearest base that every release knows.
 
     The receiver may be another release. Release 0.2.0 may lack `Held` and `Overtaken`, and any may lack a
-    private class. The error keeps its own code.
+    private class or an engine's class. The error keeps its own code.
     """
     for cls in type(error).__mro__:
-        if cls not in {Held, Overtaken} and not cls.__name__.startswith("_"):
+        is_of_engine = wire_name(cls).startswith("hasteward_")
+        if cls not in {Held, Overtaken} and not cls.__name__.startswith("_") and not is_of_engine:
             return cls
     return HastewardError
 
