@@ -49,11 +49,11 @@ def _unreadable_advice(
     """Return the choices about an unreadable volume. To delete it is one only if another member has data."""
     name = member.name
     describe = f"kubectl describe pvc {claim_of(name)} -n {cluster.namespace}"
-    mend = f"fix the permissions or the file system of the volume of {name}"
+    fix = f"fix the permissions or the file system of the volume of {name}"
     if not _others_have_data(member, analysis):
-        return f"{mend}: {describe}"
+        return f"{fix}: {describe}"
     return (
-        f"either {mend}, which gives up nothing: {describe}\n"
+        f"either {fix}, which gives up nothing: {describe}\n"
         f"or delete that volume, which gives up whatever only {name} may have (not captured):"
         f" {_deletion_command(cluster, evidence, analysis, name)}"
     )
