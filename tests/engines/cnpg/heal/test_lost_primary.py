@@ -201,7 +201,9 @@ def test_where_the_pause_protects_commits_undo_and_triage_say_that_failover_is_o
         busy.world.undo(ENGINE)
 
     busy.world.next_run()
-    (finding,) = [one for one in busy.world.triage(ENGINE).diagnoses if one.id == "cnpg-reconciliation-off"]
+    (finding,) = [
+        found for found in busy.world.triage(ENGINE).diagnoses if found.id == "cnpg-reconciliation-off"
+    ]
     assert (finding.severity, finding.summary) == (
         Severity.CRITICAL,
         "the primary pg-1 is down, and there is no failover while reconciliation is paused",

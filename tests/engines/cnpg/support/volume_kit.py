@@ -68,7 +68,7 @@ class Damaged(promote_kit.Changing):
         ruin = Ruin(**vars(data), damage=damage)
         self.volumes[name]["pgdata"] = ruin if damage.has_commits else replace(ruin, commits=frozenset())
 
-    def mend(self, name: str) -> None:
+    def fix_volume(self, name: str) -> None:
         values = vars(self.volumes[name]["pgdata"]).copy()
         del values["damage"]
         self.volumes[name]["pgdata"] = Data(**values)
@@ -170,14 +170,14 @@ class Site:
                 (container,) = truth._status(self.api, name)["containerStatuses"]
                 assert "running" in container["state"]
                 assert truth.damage_of(name) == STATES["not permitted"]
-                truth.mend(name)
+                truth.fix_volume(name)
             case ["describe", "pvc", name, *_]:  # and whoever runs the storage fixes it
-                truth.mend(name)
+                truth.fix_volume(name)
             case ["delete", "pods,jobs,persistentvolumeclaims", *_, labels]:
                 name = labels.rpartition("=")[2]
                 if name == truth.named():
                     truth._fail_over(
-                        self.api, next(one for one in truth.volumes if truth.serves(self.api, one))
+                        self.api, next(member for member in truth.volumes if truth.serves(self.api, member))
                     )
                 self.api.remove(PODS, "db", name)
                 truth.volumes[name] = {"pgdata": truth.cloned()}

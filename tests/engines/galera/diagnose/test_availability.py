@@ -219,7 +219,7 @@ def test_a_synced_member_whose_files_were_deleted_is_not_healthy(
 
     report = stage.triage()
 
-    assert (report.healthy, [one.member for one in report.diagnoses]) == (False, emptied)
+    assert (report.healthy, [finding.member for finding in report.diagnoses]) == (False, emptied)
     assert advice in found(report, "galera-files-deleted").remedy
 
 

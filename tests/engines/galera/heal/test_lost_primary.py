@@ -75,7 +75,9 @@ def world_of(truth: Truth, state: str) -> testing.World:
 
 
 def warning(world: testing.World, code: str) -> str:
-    return next(one.text for one in world.reporter.events if isinstance(one, Warned) and one.code == code)
+    return next(
+        event.text for event in world.reporter.events if isinstance(event, Warned) and event.code == code
+    )
 
 
 @pytest.mark.parametrize(("fails_over", "service"), [(True, "db-1"), (False, "")])

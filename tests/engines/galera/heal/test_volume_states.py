@@ -49,7 +49,7 @@ DECIDED = {
 
 @dataclass
 class Harmed(Busy):
-    """A member in `broken` does not start until its volume is emptied, mended or enlarged."""
+    """A member in `broken` does not start until its volume is emptied, fixed or enlarged."""
 
     full: set[str] = field(default_factory=set)
 
@@ -58,7 +58,7 @@ class Harmed(Busy):
             super()._join(name)
 
     def _clear(self, name: str, words: list[str]) -> Result:
-        self.mend(name)
+        self.fix_volume(name)
         self.servers[name].grastate = ""
         return super()._clear(name, words)
 
@@ -70,7 +70,7 @@ class Harmed(Busy):
         used, free = (1_000_000, 0) if server.free == 0 else (100_000, 900_000)
         return f"@@ data 0\n{used}\t/data\n@@ disk 0\n/dev/x 1000000 {used} {free} - /data\n"
 
-    def mend(self, name: str) -> None:
+    def fix_volume(self, name: str) -> None:
         server = self.servers[name]
         server.denied, server.free, server.log = False, 900, ""
         self.api.logs[name, "mariadb", True] = ""
@@ -84,8 +84,8 @@ class Harmed(Busy):
                 self._clear(name, ["/data", ""])
             elif verb == "delete":
                 self.api.remove(PODS, "db", name)
-            elif kind == "pvc":  # it is mended or enlarged
-                self.mend(name)
+            elif kind == "pvc":  # it is fixed or enlarged
+                self.fix_volume(name)
             else:
                 self.api.patch(MARIADBS if kind == "mariadb" else STATEFUL_SETS, "db", "db", json.loads(last))
         self.tick()

@@ -89,7 +89,7 @@ def triaged(stage: Stage, depth: Depth = Depth.PLAIN) -> TriageReport:
 def test_a_wiped_member_is_reported_as_such_and_not_only_as_sealed() -> None:
     report = triaged(staged({"bao-2": "empty"}))
 
-    assert [(one.id, one.summary) for one in report.diagnoses if one.member == "bao-2"] == [
+    assert [(finding.id, finding.summary) for finding in report.diagnoses if finding.member == "bao-2"] == [
         ("vault-member-empty", "bao-2 has lost its data: its volume is empty"),
         ("vault-sealed", "bao-2 is sealed"),
     ]
@@ -172,7 +172,7 @@ def test_after_a_bootstrap_the_advice_is_to_unseal_and_not_to_bootstrap_again() 
     after = run(stage, FakeRepository(), instance=2, force=True).after
 
     assert after is not None
-    assert [one.remedy for one in after.diagnoses if one.id == "vault-majority-lost"] == [
+    assert [finding.remedy for finding in after.diagnoses if finding.id == "vault-majority-lost"] == [
         (
             "bao-2 has a raft/peers.json, and continues with it once it is unsealed:"
             " kubectl exec -it bao-2 -n vault -c openbao -- bao operator unseal"

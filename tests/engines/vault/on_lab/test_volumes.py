@@ -67,7 +67,7 @@ class Site:
             self.lab.kill(name)
 
         def has_settled(report: TriageReport) -> bool:
-            crashing = {one.member for one in report.diagnoses if "--previous" in one.remedy}
+            crashing = {finding.member for finding in report.diagnoses if "--previous" in finding.remedy}
             waiting = {one.member for one in report.assessments if one.details.get("sealed")}
             has_leader = bool(report.details["leader"])
             expected = (crashing if states[name] in CRASHING else crashing | waiting for name in restarted)
@@ -175,5 +175,5 @@ def test_without_a_quorum_unreadable_files_are_a_hard_stop_until_their_pvc_is_de
     assert "delete its PVC and pod, which gives up whatever only it has" in stopped.stop
     site.lab.client.call("DELETE", f"/api/v1/namespaces/vault/persistentvolumeclaims/data-{leader}")
     site.lab.delete_pod(leader)
-    site.bao.until(lambda found: any(one.id == "vault-majority-lost" for one in found.diagnoses), 120)
+    site.bao.until(lambda found: any(finding.id == "vault-majority-lost" for finding in found.diagnoses), 120)
     assert site.walk().stop == ""

@@ -77,7 +77,7 @@ def damaged(bao: Bao) -> None:
         victim, ["sh", "-c", "head -c 65536 /dev/urandom | dd of=/openbao/data/raft/raft.db conv=notrunc"]
     )
     bao.lab.kill(victim)
-    bao.until(lambda report: any("--deep" in one.remedy for one in report.diagnoses), seconds=180)
+    bao.until(lambda report: any("--deep" in finding.remedy for finding in report.diagnoses), seconds=180)
 
 
 def full(bao: Bao) -> None:
