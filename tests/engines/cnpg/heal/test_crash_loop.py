@@ -68,6 +68,14 @@ def test_the_files_are_read_again_when_the_container_has_ended(lasts: int) -> No
     assert [(one.member, one.remediation) for one in result.treated] == [("pg-1", Remediation.RELIEF)]
 
 
+def test_a_slow_read_is_repeated_until_the_back_off_is_at_its_longest() -> None:
+    _, world = make(Looping(during=range(1, 8)))
+
+    result = world.repair(ENGINE, RepairRequest(escrow=False))
+
+    assert [(done.member, done.remediation) for done in result.treated] == [("pg-1", Remediation.RELIEF)]
+
+
 @pytest.mark.parametrize(("during", "lasts"), [(range(100), 0), ({1}, 10_000)], ids=["always", "for good"])
 def test_files_do_not_count_if_the_container_ran_meanwhile(during: Collection[int], lasts: int) -> None:
     _, world = make(Looping(during=during, lasts=lasts))

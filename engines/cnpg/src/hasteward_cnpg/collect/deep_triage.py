@@ -76,7 +76,9 @@ echo "@@keep"
 echo "@@end"
 """
 
-_TRIES = 3
+_QUERY_TRIES = 3
+#: The kubelet waits 0, 10, 20, 40, 80, 160 and then 300 s before a restart, so the last try gets the longest.
+_READ_TRIES = 8
 _DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024
 #: the container of a server that cannot start ends within this time
 _CRASH_SECONDS = 10.0
@@ -207,7 +209,7 @@ class MemberFileReader:
         """
         started_meanwhile = Unread(f"the container of {name} was started while its files were read")
         last_failure = started_meanwhile
-        for _ in range(_TRIES):
+        for _ in range(_READ_TRIES):
             containers_before = self._wait_until_ended(name)
             if isinstance(containers_before, Unread):
                 return containers_before
@@ -233,7 +235,7 @@ class MemberFileReader:
         """Query the member's server again, with retries; return the first answer or the last failure."""
         server: Reading[ServerFacts] = member.server
         pod = pod_of(self.cluster, member.name)
-        for _ in range(_TRIES):
+        for _ in range(_QUERY_TRIES):
             server = attempt(f"psql on {member.name}", lambda: read_server(self.context, pod))
             if isinstance(server, Known):
                 break
