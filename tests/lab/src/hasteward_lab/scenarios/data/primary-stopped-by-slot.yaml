@@ -8,6 +8,8 @@ steps:
   - wait: {until: {answer: {pod: pg-1, query: SHOW wal_keep_size, equals: "0"}}, within: 60}
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
+  # A copy that was made before pg-3 first connected has no position, and never gets one. The next copy has.
+  - sql: {pod: pg-2, run: SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE restart_lsn IS NULL}
   - wait: {until: {answer: {pod: pg-2, query: "SELECT count(restart_lsn) FROM pg_replication_slots", equals: "1"}}, within: 60}
   - operator: idle
   - do: {action: stop, pod: pg-3}
