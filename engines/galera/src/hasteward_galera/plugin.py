@@ -155,6 +155,7 @@ class GaleraEngine(EngineSpec):
             replica_changes,
             report_without_retired,
             state_transfers,
+            with_suspended_scale_up,
         )
         from hasteward_galera.diagnose.events import with_event_findings
 
@@ -172,6 +173,7 @@ class GaleraEngine(EngineSpec):
             evidence = collect(context, cluster, facts)
             result = report_without_retired(cluster, evidence)
             result = explain_members(context, result, cluster.name, GALERA_IDS, state_transfers(evidence))
+            result = with_suspended_scale_up(result, evidence)
         events = collect_events(context, facts, result)
         return result if events is None else with_event_findings(result, events, galera=facts.galera)
 

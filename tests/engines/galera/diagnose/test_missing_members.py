@@ -11,7 +11,7 @@ from hasteward.kit.kubernetes.quota import QUOTAS
 from hasteward_commands.triage.request import triage_data
 from hasteward_commands.triage.state import state_and_reason
 from hasteward_galera.plugin import plugin
-from hasteward_galera.resources import STATEFUL_SETS
+from hasteward_galera.resources import MARIADBS, STATEFUL_SETS
 
 from tests.engines.galera.support.galera_kit import CLUSTER, OTHER, Stage, found, grastate, ids
 from tests.engines.galera.support.galera_replication import staged
@@ -113,6 +113,26 @@ def test_a_replica_that_the_operator_is_adding_is_no_alert_but_a_rebuild_is() ->
         stage.world.latched = stage.context().clock.now()
 
         assert state(triage(stage))[0] == expected
+
+
+@pytest.mark.parametrize(
+    ("make", "summary"),
+    [
+        (Stage, "db-3 is missing: mariadb-operator does not create it while the MariaDB is suspended"),
+        (without_third, "db-3 is down"),  # a resumed operator would also act on db-2
+    ],
+)
+def test_a_suspension_holds_a_scale_up_back(make: Callable[[], Stage], summary: str) -> None:
+    stage = make()
+    context = stage.context()
+    stage.api.objects[MARIADBS.title, "db", "db"]["spec"] |= {"suspend": True, "replicas": 4}
+
+    (finding,) = (
+        finding for finding in plugin.triage(context, CLUSTER).diagnoses if finding.member == "db-3"
+    )
+
+    assert finding.summary == summary
+    assert finding.remedy.endswith("""'{"spec":{"suspend":false}}'""") == (make is Stage)
 
 
 def scaled_down() -> Stage:

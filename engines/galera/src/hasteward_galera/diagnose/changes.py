@@ -4,12 +4,25 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward import Absent, ClusterRef, Diagnosis, FindingIds, HoldupKind, Known, Severity, TriageReport
+from hasteward import (
+    Absent,
+    ClusterRef,
+    Diagnosis,
+    FindingIds,
+    Health,
+    Holdup,
+    HoldupKind,
+    Known,
+    Severity,
+    TriageReport,
+    with_findings,
+)
 from hasteward_galera.analyse import Standing, components, has_no_socket, server_of
 from hasteward_galera.analyse.authority import decide_authority
 from hasteward_galera.analyse.replication_primary import planned_work
 from hasteward_galera.diagnose import report
 from hasteward_galera.diagnose.availability import DESYNCED
+from hasteward_galera.diagnose.commands import patch_command
 from hasteward_galera.evidence import Evidence, MemberEvidence, ReplicationEvidence
 from hasteward_galera.resources import claim_of
 
@@ -55,6 +68,26 @@ def _retired_members(evidence: Evidence) -> list[str]:
         return []
     standings = decide_authority(evidence).standings
     return [name for name in names if standings[name] is not Standing.OWN]
+
+
+def with_suspended_scale_up(result: TriageReport, evidence: Evidence) -> TriageReport:
+    """Name the suspension as what holds up the new members that the StatefulSet does not know of yet.
+
+    Resuming is advised only while all other members are healthy, and no repair has suspended the MariaDB.
+    """
+    facts = evidence.cluster
+    if not facts.suspended or facts.held or not isinstance(evidence.stateful_set, Known):
+        return result
+    unknown_to_set = evidence.members[evidence.stateful_set.value.replicas :]
+    without_pod = [member for member in unknown_to_set if isinstance(member.pod, Absent)]
+    new = [member.name for member in without_pod if isinstance(member.claim, Absent)]
+    others = [member for member in result.assessments if member.member not in new]
+    if not others or any(member.health is not Health.HEALTHY for member in others):
+        return result
+    text = "mariadb-operator does not create it while the MariaDB is suspended"
+    holdup = Holdup(HoldupKind.OTHER, text, patch_command(result.cluster, '{"spec":{"suspend":false}}'))
+    findings = [holdup.finding(GALERA_IDS.missing, name) for name in new]
+    return with_findings(result, findings, instead_of=[(GALERA_IDS.down, name) for name in new])
 
 
 def state_transfers(evidence: Evidence) -> dict[str, str]:
