@@ -162,6 +162,45 @@ def test_a_job_without_a_pod_is_known_from_the_phase() -> None:
     )
 
 
+def scaled_back() -> testing.World:
+    """Three members, and a spec that asked for four while the operator began a Job."""
+    _, world = scaled_up(3)
+    cluster(world)["status"]["phase"] = "Creating a new replica"
+    return world
+
+
+def test_the_stuck_job_of_a_scale_up_that_was_taken_back_is_to_be_deleted() -> None:
+    world = scaled_back()
+    left = "Job pg-4-join is left from a scale-up, and the operator creates no pod until it is deleted"
+    add_job(world, 900, NO_CLAIM)
+
+    assert (state(world), first_finding(world)) == (("unhealthy", left), (left, [DELETE_JOB]))
+    assert len(world.triage(ENGINE).assessments) == 3
+
+    add_claim(world, phase="Pending")
+    assert first_finding(world) == (left, [DELETE_JOB, "kubectl delete pvc pg-4 -n db --ignore-not-found"])
+    assert [finding.id for finding in world.triage(ENGINE).diagnoses] == ["cnpg-join-abandoned"]
+
+
+@pytest.mark.parametrize("reason", ["cloning", "filled", "primary", "replacement"])
+def test_a_job_is_not_abandoned_if_it_works_or_its_member_may_be_needed(reason: str) -> None:
+    world = scaled_back()
+    add_claim(world)
+    add_job(world, 900, {"phase": "Running"} if reason == "cloning" else unschedulable("no memory"))
+    claims = {
+        name: world.kubernetes.objects[PERSISTENT_VOLUME_CLAIMS.title, "db", name]["metadata"]
+        for name in ("pg-3", "pg-4")
+    }
+    if reason == "filled":
+        claims["pg-4"]["annotations"][VOLUME_STATUS] = "ready"
+    elif reason == "primary":
+        cluster(world)["status"]["targetPrimary"] = "pg-4"
+    elif reason == "replacement":
+        claims["pg-3"]["deletionTimestamp"] = ago(1)
+
+    assert "cnpg-join-abandoned" not in [finding.id for finding in world.triage(ENGINE).diagnoses]
+
+
 def test_a_paused_operator_creates_no_member() -> None:
     _, world = scaled_up()
     annotate(world, RECONCILIATION, "disabled")

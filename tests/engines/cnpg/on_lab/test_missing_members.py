@@ -117,6 +117,25 @@ def test_a_quota_that_refuses_a_claim_is_named_and_then_the_job_that_it_has_left
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("cause", ["quota", "node"])
+def test_a_scale_up_that_is_taken_back_leaves_its_job(lab: Lab, tool: Hasteward, cause: str) -> None:
+    if cause == "quota":
+        limit(lab, "persistentvolumeclaims")
+    else:
+        lab.add_fault("unschedulable", name="pg-3")
+    scale(lab, 3)
+    await_state(tool, "unhealthy")
+    scale(lab, 2)
+
+    left = finding(tool, "pg-3")
+
+    assert (left["id"], left["remedy"].splitlines()[0]) == ("cnpg-join-abandoned", DELETE_JOB)
+    follow(tool, left["remedy"])
+    await_state(tool, "healthy")
+    lab.wait(lambda: lab.cluster_object()["status"]["phase"] == "Cluster in healthy state", 60)
+
+
+@pytest.mark.long
 def test_scaling_raises_no_alert(lab: Lab, tool: Hasteward) -> None:
     lab.add_fault("unschedulable", name="pg-3")  # as while a node is added
     scale(lab, 3)

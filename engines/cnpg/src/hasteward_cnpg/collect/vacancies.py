@@ -13,17 +13,21 @@ from hasteward_cnpg.resources import all_pods_selector
 
 #: pauses before another look, because the operator may not have seen a change of the spec yet
 _PAUSE_SECONDS = (1.0, 2.0, 4.0)
+#: the operator does not reach this phase while it waits for a Job
+_SETTLED_PHASE = "Cluster in healthy state"
 
 
 def with_vacancies(context: EngineContext, cluster: ClusterRef, body: Json, evidence: Evidence) -> Evidence:
     """Add the members that are missing or not ready, and the Job that the operator waits for.
 
-    `body` is the Cluster object. Nothing is read if all members that it asks for are ready.
+    `body` is the Cluster object. Nothing is read if all members that it asks for are ready, and the operator
+    has finished its work.
     """
     if not isinstance(evidence.cluster, Known) or evidence.cluster.value.hibernated:
         return evidence
-    names = [member.name for member in evidence.members]
-    if len(names) >= evidence.cluster.value.instances and all(map(_is_ready, evidence.members)):
+    facts = evidence.cluster.value
+    is_complete = len(evidence.members) >= facts.instances and all(map(_is_ready, evidence.members))
+    if is_complete and facts.phase == _SETTLED_PHASE:
         return evidence
     evidence = _look(context, cluster, body, evidence)
     for pause in _PAUSE_SECONDS:

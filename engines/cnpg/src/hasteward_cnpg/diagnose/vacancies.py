@@ -9,6 +9,7 @@ from hasteward import (
     Assessment,
     Diagnosis,
     Health,
+    Holdup,
     HoldupKind,
     Remediation,
     Severity,
@@ -40,13 +41,16 @@ def with_vacancies(report: TriageReport, evidence: Evidence, analysis: Analysis)
     Such a member has no ordinal and no remediation, so that no repair treats it or counts on it.
     """
     changes = _changes(evidence, analysis)
-    absent = [vacancy for vacancy in evidence.vacancies if evidence.member(vacancy.member) is None]
+    wanted = [vacancy for vacancy in evidence.vacancies if not vacancy.is_abandoned]
+    absent = [vacancy for vacancy in wanted if evidence.member(vacancy.member) is None]
     assessments = [_assessment(evidence, vacancy, changes) for vacancy in absent]
     findings = [_absence_finding(report, member, changes) for member in assessments]
     report = with_findings(replace(report, assessments=(*report.assessments, *assessments)), findings)
     for vacancy in evidence.vacancies:
         if vacancy.is_leaving:
             report = _with_removal(report, vacancy)
+        elif vacancy.is_abandoned and vacancy.holdup:
+            report = _with_abandoned_job(report, vacancy.member, vacancy.holdup)
         else:
             report = _with_holdup(report, evidence, vacancy)
     return with_changes(report, changes)
@@ -118,6 +122,14 @@ def _with_removal(report: TriageReport, vacancy: Vacancy) -> TriageReport:
     name = vacancy.member
     triage = commands.triage(report.cluster)
     finding = Diagnosis("cnpg-member-leaving", Severity.INFO, vacancy.change, (), triage, name)
+    return with_findings(report, [finding], instead_of=[(other.id, name) for other in report.diagnoses])
+
+
+def _with_abandoned_job(report: TriageReport, name: str, holdup: Holdup) -> TriageReport:
+    """Replace the findings about a member that is no longer wanted with one about its Job."""
+    finding = Diagnosis(
+        "cnpg-join-abandoned", Severity.CRITICAL, holdup.text, holdup.evidence, holdup.remedy, name
+    )
     return with_findings(report, [finding], instead_of=[(other.id, name) for other in report.diagnoses])
 
 

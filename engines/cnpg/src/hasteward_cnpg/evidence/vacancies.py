@@ -23,6 +23,8 @@ class Vacancy:
     is_unexplained: bool = False
     #: a scale-down is removing it with its PVCs, so whatever else it lacks does not matter
     is_leaving: bool = False
+    #: the spec no longer asks for it, but the Job that was to fill its volumes is stuck: that is its `holdup`
+    is_abandoned: bool = False
 
 
 @dataclass(frozen=True, slots=True)

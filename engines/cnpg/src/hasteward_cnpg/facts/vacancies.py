@@ -70,6 +70,9 @@ class Roster:
         for name in missing_names(self._body, self._members, with_job):
             vacancies.append(Vacancy(name, waits_for=previous) if previous else self._new_member(name))
             previous = name
+        if abandoned := self._abandoned_member():
+            vacancies = [vacancy for vacancy in vacancies if vacancy.member != abandoned.member]
+            vacancies.append(abandoned)
         return tuple(vacancy for vacancy in vacancies if vacancy != Vacancy(vacancy.member))
 
     def unfinished_job(self) -> UnfinishedJob | None:
@@ -82,6 +85,28 @@ class Roster:
                 wait = f"kubectl wait job {job} -n {self._namespace} --for=condition=Complete --timeout=1h"
                 return UnfinishedJob(job, member, holdup, holdup.remedy if holdup else wait)
         return None
+
+    def _abandoned_member(self) -> Vacancy | None:
+        """Return the member whose Job is stuck, if the Cluster has all members without it.
+
+        Taking back a scale-up leaves this: the operator goes on waiting for the Job.
+        """
+        job = self.unfinished_job()
+        if job is None or job.holdup is None or self._is_primary(job.member):
+            return None
+        staying = [name for name in self._members if name != job.member and not self._loses_claim(name)]
+        unfilled = self._unfilled_claims(job.member)
+        may_have_data = job.member in self._members and not unfilled
+        if len(staying) < self._facts.instances or may_have_data:
+            return None
+        commands = [f"kubectl delete job {job.name} -n {self._namespace}"]
+        if unfilled:  # once the Job is gone, the operator may be quicker
+            claims = " ".join(unfilled)
+            commands.append(f"kubectl delete pvc {claims} -n {self._namespace} --ignore-not-found")
+        text = f"Job {job.name} is left from a scale-up, and the operator creates no pod until it is deleted"
+        evidence = (f"spec.instances is {self._facts.instances}", job.holdup.text)
+        holdup = Holdup(HoldupKind.JOB, text, "\n".join(commands), evidence)
+        return Vacancy(job.member, holdup, is_abandoned=True)
 
     def _existing_member(self, name: str) -> Vacancy:
         """Examine a member that has a pod or a PVC."""
@@ -100,13 +125,15 @@ class Roster:
         """Return whether the Cluster has too many members, and this replica's pod and PVC are going away."""
         if len(self._members) <= self._facts.instances or self._is_primary(name):
             return False
-        claim = self._workload.claims.get(name)
         pod = self._workload.pods.get(name)
-        loses_claim = claim is None or "deletionTimestamp" in claim["metadata"]
         loses_pod = pod is None or (
             "deletionTimestamp" in pod["metadata"] and self._workload.replacement(name)
         )
-        return loses_claim and bool(loses_pod)
+        return self._loses_claim(name) and bool(loses_pod)
+
+    def _loses_claim(self, name: str) -> bool:
+        claim = self._workload.claims.get(name)
+        return claim is None or "deletionTimestamp" in claim["metadata"]
 
     def _is_primary(self, name: str) -> bool:
         return name in {self._facts.current_primary, self._facts.target_primary}
