@@ -104,6 +104,19 @@ def test_wiped_members_that_had_asked_to_join_count_as_lost() -> None:
     assert triaged(stage).authority is Authority.MAJORITY_LOST
 
 
+@pytest.mark.parametrize("depth", [Depth.PLAIN, Depth.DEEP])
+def test_a_container_that_is_met_between_two_crashes_gets_the_same_advice(depth: Depth) -> None:
+    states = {"bao-0": "unreadable", "bao-1": "empty"}
+    stage = staged(states)
+    (container,) = stage.api.objects[PODS.title, "vault", "bao-0"]["status"]["containerStatuses"]
+    crashed = container["state"]
+    container["state"] = {"running": {}}
+    stage.world.servers["bao-0"].hangs = True
+    stage.context.clock.after(1, lambda: container.update(state=crashed))
+
+    assert triaged(stage, depth).diagnoses == triaged(staged(states), depth).diagnoses
+
+
 def test_only_a_deep_triage_starts_a_helper_pod_and_it_leaves_none() -> None:
     stage = staged({"bao-0": "half copied", "bao-1": "empty"})
 

@@ -71,7 +71,7 @@ def collect(context: EngineContext, cluster: ClusterRef, *, deep: bool = False) 
     exist.
     """
     evidence = _read_servers(context, cluster)
-    if deep and any(map(_may_be_crashing, evidence.members)):
+    if any(map(_may_be_crashing, evidence.members)):
         # Between two crashes a container runs for a moment, in which nothing about it can be read.
         context.clock.sleep(_CRASH_SECONDS)
         evidence = _read_servers(context, cluster)
