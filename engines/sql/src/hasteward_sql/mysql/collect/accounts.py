@@ -24,7 +24,7 @@ from hasteward_sql.mysql.collect.catalog import (
     read_accounts,
     read_public,
 )
-from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.marks import create_marker_sql, origin_sql, set_mark_sql
 from hasteward_sql.mysql.collect.privilege_checks import missing_grants, without_password_hashes
 from hasteward_sql.mysql.facts.compatibility import without_default_role
@@ -158,6 +158,15 @@ def apply_grants(
         # The batch stops at the first refused grant. Repeating the grants before it does no harm.
         for name, account_statements in statements.items():
             _grant_singly(context, server, name, account_statements)
+
+
+def grant_mode_sql(server: Server) -> str:
+    """Return the SET that keeps a GRANT from recreating a dropped account, without a password.
+
+    MySQL 8 never does that, and rejects the mode.
+    """
+    creates_accounts = server.flavour is Flavour.MARIADB or server.is_mysql_5
+    return "SET sql_mode = 'NO_AUTO_CREATE_USER'" if creates_accounts else "SET sql_mode = ''"
 
 
 def read_grants(source: RestoreSource, names: Collection[str]) -> Mapping[str, Sequence[str]]:

@@ -10,6 +10,7 @@ from typing import Any
 from hasteward import EngineContext, RunFailed
 from hasteward_sql.mysql.collect.client import Flavour, Row, Server, as_hex
 from hasteward_sql.mysql.facts.compatibility import without_default_role
+from hasteward_sql.mysql.facts.privileges import with_quoted_grantee
 from hasteward_sql.mysql.facts.quoting import account, batches, literal, qualified, text_literal
 
 #: schemas that a restore is loading, and schemas that it has replaced and kept
@@ -36,6 +37,8 @@ _BUILT_IN_ACCOUNTS = ("mysql.sys", "mysql.session", "mysql.infoschema", "mariadb
 #: a pseudo-account of MariaDB that can have grants
 PUBLIC = "PUBLIC"
 _PUBLIC_SINCE = (10, 11)
+#: MySQL can print password hashes in hexadecimal since this version
+_HEX_HASHES_SINCE = (8, 0, 17)
 #: storage engines that have a snapshot, are read-only, or keep no lasting rows of their own
 _CONSISTENT_ENGINES = ("INNODB", "ROCKSDB", "S3", "", "MEMORY", "BLACKHOLE", "MRG_MYISAM", "FEDERATED")
 
@@ -392,7 +395,8 @@ def read_accounts(
     names = names or read_account_names(context, server)
     # Many accounts are read by one command. This line shows where the output for each account begins.
     separator = f"hasteward {context.run.id}"
-    setting = "SET print_identified_with_as_hex = 1; " if server.flavour is Flavour.MYSQL else ""
+    prints_hex = server.flavour is Flavour.MYSQL and server.release >= _HEX_HASHES_SINCE
+    setting = "SET print_identified_with_as_hex = 1; " if prints_hex else ""
     queries = []
     for user, host in names:
         name = account(user, host)
@@ -416,7 +420,7 @@ def _parse_account(user: str, host: str | None, lines: list[str]) -> Account:
     if host is None:
         return Account(user, host, f"CREATE ROLE IF NOT EXISTS {account(user, host)}", tuple(lines))
     create, roles = without_default_role(lines[0].replace("CREATE USER ", "CREATE USER IF NOT EXISTS ", 1))
-    grants = lines[1:]
+    grants = [with_quoted_grantee(line) for line in lines[1:]]
     if roles:
         grants.append(f"SET DEFAULT ROLE {roles} TO {account(user, host)}")
     return Account(user, host, create, tuple(grants))

@@ -28,7 +28,7 @@ from hasteward import (
 )
 from hasteward_sql.address import Address, Tls
 from hasteward_sql.login import connection_hint
-from hasteward_sql.mysql.facts.privileges import Privileges
+from hasteward_sql.mysql.facts.privileges import Privileges, with_quoted_grantee
 from hasteward_sql.mysql.facts.quoting import account, option_file, script
 from hasteward_sql.mysql.facts.rejections import Omissions
 from hasteward_sql.mysql.facts.session_settings import (
@@ -239,6 +239,11 @@ class Server:
     def release(self) -> tuple[int, ...]:
         """The server's version as numbers, such as (10, 11, 6)."""
         return release(self.version)
+
+    @property
+    def is_mysql_5(self) -> bool:
+        """Whether this is a MySQL before 8.0, which has neither roles nor dynamic privileges."""
+        return self.flavour is Flavour.MYSQL and self.release < (8,)
 
     def words(self, program: str, options: Sequence[str], *, password_file: str) -> list[str]:
         """Return the command line for a client program, with the connection options and `options`.
@@ -610,7 +615,7 @@ def _with_facts(blank: Server, output: bytes, *, requires_tls: bool) -> Server:
         galera=variables.pop("wsrep_on", "") == "ON",
         found=variables,
         zone="" if zone in {None, "SYSTEM"} else str(zone),
-        grants=tuple(line for line in lines if line.startswith(("GRANT ", "REVOKE "))),
+        grants=tuple(with_quoted_grantee(line) for line in lines if line.startswith(("GRANT ", "REVOKE "))),
     )
 
 
@@ -646,4 +651,4 @@ def _read_grants(context: EngineContext, server: Server) -> tuple[str, ...]:
         ((roles,),) = server.rows(context, f"SELECT {as_hex('CURRENT_ROLE()')}")
         if roles and roles != "NONE":
             sql += f" FOR CURRENT_USER() USING {roles}"
-    return tuple(server.lines(context, sql))
+    return tuple(map(with_quoted_grantee, server.lines(context, sql)))

@@ -192,7 +192,7 @@ def _replica_role(server: Server, values: Mapping[str, str]) -> ServerState:
 
 def _read_only(server: Server, values: Mapping[str, str]) -> tuple[str, str]:
     """Return the strictest setting that makes the server read-only, and its remedy if it binds our user."""
-    overriding = ["CONNECTION_ADMIN", "SUPER"]
+    overriding = ["SUPER"] if server.is_mysql_5 else ["CONNECTION_ADMIN", "SUPER"]
     if server.flavour is Flavour.MARIADB:
         is_split = server.release >= _READ_ONLY_ADMIN_SINCE
         overriding = ["READ_ONLY ADMIN"] if is_split else ["SUPER", "READ_ONLY ADMIN"]

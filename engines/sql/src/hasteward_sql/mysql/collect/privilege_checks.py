@@ -61,9 +61,13 @@ def check_backup_privileges(context: EngineContext, server: Server, selection: S
     )
 
 
+def _has_routines_table(server: Server) -> bool:
+    return server.flavour is Flavour.MARIADB or server.is_mysql_5
+
+
 def _sees_routines(server: Server) -> bool:
     """Return whether the user can read the definitions of all routines, whoever their definer is."""
-    if server.flavour is Flavour.MARIADB:
+    if _has_routines_table(server):
         # Routines are stored in the schema mysql, like accounts.
         return server.sees_accounts
     return server.privileges.has_any(["SELECT", "SHOW_ROUTINE"])
@@ -132,7 +136,7 @@ def check_routines(context: EngineContext, server: Server, schemas: Iterable[Sch
     )
     hidden = [f"{schema}.{name}" for schema, name in rows if schema in names]
     if hidden:
-        privilege = "SELECT ON mysql.*" if server.flavour is Flavour.MARIADB else "SHOW_ROUTINE ON *.*"
+        privilege = "SELECT ON mysql.*" if _has_routines_table(server) else "SHOW_ROUTINE ON *.*"
         raise Refused(
             f"the database user {server.user} cannot read routines of other definers: {some_of(hidden)}",
             hint=f"GRANT {privilege} TO that user; or use their definer: --db-user NAME",

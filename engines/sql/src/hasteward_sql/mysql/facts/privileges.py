@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from hasteward_sql.mysql.facts.quoting import account
 from hasteward_sql.mysql.facts.scanner import NAME_STR, unquoted
 
 ALL = "ALL PRIVILEGES"
@@ -16,6 +17,10 @@ _LINE = re.compile(
     rf"(GRANT|REVOKE) ([^`(]*?) ON (\*|{NAME_STR})\.\* (?:TO|FROM) ((?:{NAME_STR}|[^\s`])+)", re.DOTALL
 )
 _GRANTEE = re.compile(rf" TO ({NAME_STR})@({NAME_STR})")
+#: MySQL 5.7 prints an account in single quotes, and escapes nothing in it
+_GRANTEE_IN_QUOTES = re.compile(
+    rf"(GRANT (?:{NAME_STR}|[^`])*? TO )'(.*)'@'([^']*)'( WITH GRANT OPTION|)", re.DOTALL
+)
 _PATTERN_CHARACTER = re.compile(r"\\.|.", re.DOTALL)
 _WILDCARDS = {"%": ".*", "_": "."}
 
@@ -101,6 +106,15 @@ class Privileges:
             _, privileges = max(candidates)
             granted.update(privileges)
         return granted
+
+
+def with_quoted_grantee(grant: str) -> str:
+    """Return a line of SHOW GRANTS with its account in backticks, as all servers but MySQL 5.7 print it."""
+    match = _GRANTEE_IN_QUOTES.fullmatch(grant)
+    if match is None:
+        return grant
+    head, user, host, option = match.groups()
+    return f"{head}{account(user, host)}{option}"
 
 
 def _pattern_specificity(pattern: str, schema: str) -> int:

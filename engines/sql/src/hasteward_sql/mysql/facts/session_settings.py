@@ -42,6 +42,8 @@ _WANTED = (
     _Setting("system_versioning_asof", "DEFAULT"),
     _Setting("sql_mode", "", SessionPurpose.ASKING | SessionPurpose.WRITING, sql="''"),
     _Setting("sql_quote_show_create", "ON", SessionPurpose.ASKING),
+    # MySQL would answer with sizes, times and counters from a cache that is up to a day old.
+    _Setting("information_schema_stats_expiry", "0", SessionPurpose.ASKING | SessionPurpose.WRITING),
     _Setting("autocommit", "ON", SessionPurpose.ASKING | SessionPurpose.WRITING),
     _Setting("completion_type", "NO_CHAIN", SessionPurpose.WRITING),
     _Setting("sql_safe_updates", "OFF", SessionPurpose.WRITING),

@@ -30,8 +30,7 @@ _COUNTED_ROWS = 100_000
 _TABLES_IN_A_QUERY = 25
 #: a query has to fit into the URL of an exec
 _SCHEMAS_IN_A_QUERY = 20
-#: MySQL would answer from a cache that is up to a day old
-_UNCACHED = "SET time_zone = '+00:00' /*!80003 , information_schema_stats_expiry = 0 */;"
+_IN_UTC = "SET time_zone = '+00:00';"
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,7 +140,7 @@ def _change_times(
         f"SELECT {columns} FROM information_schema.TABLES WHERE CAST(TABLE_SCHEMA AS BINARY) IN ({names})"
     )
     times: dict[str, dict[str, str]] = defaultdict(dict)
-    for schema, table, updated, created in server.rows(context, f"{_UNCACHED} {select}"):
+    for schema, table, updated, created in server.rows(context, f"{_IN_UTC} {select}"):
         fallback = created if table == MARKER_TABLE else None
         times[str(schema)][str(table)] = updated or fallback or ""
     return times

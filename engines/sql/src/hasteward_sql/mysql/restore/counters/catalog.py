@@ -13,7 +13,7 @@ from functools import cached_property
 
 from hasteward import EngineContext
 from hasteward_sql.mysql.collect.catalog import Schema, is_ours, not_system_schema
-from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
+from hasteward_sql.mysql.collect.client import Server, as_hex
 from hasteward_sql.mysql.collect.foreign_keys import OWN_KEYS, ForeignKeyDefinition
 from hasteward_sql.mysql.collect.parked_tables import TableName
 from hasteward_sql.mysql.facts.quoting import batches, qualified, text_literal
@@ -33,8 +33,6 @@ from hasteward_sql.mysql.restore.counters.rule import ColumnKey, Holder, known_s
 
 _BITS = {"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32}
 _SEQUENCE_COLUMNS = "next_not_cached_value, minimum_value, maximum_value, increment, cache_size, cycle_option"
-#: since this version, MySQL answers from statistics that may be a day old
-_CACHES_STATISTICS = (8,)
 
 
 @dataclass(slots=True)
@@ -273,7 +271,6 @@ class CounterCatalog:
 
         Rows of tables that will not be live then are skipped. NULL becomes "".
         """
-        server = self._server
         names = ("TABLE_SCHEMA", "TABLE_NAME")
         if view == "TRIGGERS":
             names = ("EVENT_OBJECT_SCHEMA", "EVENT_OBJECT_TABLE")
@@ -282,9 +279,7 @@ class CounterCatalog:
             f"SELECT {selected} FROM information_schema.{view} WHERE"
             f" {not_system_schema(names[0])} AND {condition}"
         )
-        if server.flavour is Flavour.MYSQL and server.release >= _CACHES_STATISTICS:
-            query = f"SET SESSION information_schema_stats_expiry = 0; {query}"
-        for schema, table, *values in server.rows(self._context, query):
+        for schema, table, *values in self._server.rows(self._context, query):
             if name := self._live_names.get((str(schema), str(table))):
                 yield name, [value or "" for value in values]
 

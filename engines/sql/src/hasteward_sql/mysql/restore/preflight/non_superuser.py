@@ -303,12 +303,20 @@ def check_definers(server: Server, definers: set[User], *, force: bool) -> list[
         return [
             f"views and programs of {names} get {server.user} as their definer, and run with its privileges"
         ]
-    privilege = "SET USER"
-    if server.flavour is Flavour.MYSQL:
-        privilege = "SET_ANY_DEFINER" if server.release >= _ANY_DEFINER_SINCE else "SET_USER_ID"
     raise Refused(
         f"{server.user} cannot create views and programs for other definers, and these have some: {names}",
         hint=f"restore as their definer (--db-user NAME); --force makes {server.user} their definer;"
-        f" or GRANT {privilege} ON *.* TO {server.grantee}",
+        f" or GRANT {_definer_privileges(server)} ON *.* TO {server.grantee}",
         code="restore.definers",
     )
+
+
+def _definer_privileges(server: Server) -> str:
+    """Return the privileges for naming any account as a definer, even one that has been dropped."""
+    if server.flavour is Flavour.MARIADB:
+        return "SET USER"
+    if server.is_mysql_5:
+        return "SUPER"
+    if server.release < _ANY_DEFINER_SINCE:
+        return "SET_USER_ID"
+    return "SET_ANY_DEFINER, ALLOW_NONEXISTENT_DEFINER"

@@ -10,6 +10,7 @@ import json
 from collections.abc import Mapping
 
 from hasteward import EngineContext, RunFailed, Warned
+from hasteward_sql.mysql.collect.accounts import grant_mode_sql
 from hasteward_sql.mysql.collect.catalog import Schema
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
 from hasteward_sql.mysql.facts.quoting import account, qualified, text_literal
@@ -69,12 +70,13 @@ def restore_routine_grants(context: EngineContext, server: Server, *marks: Mappi
         statements += json.loads(rows.get(ROUTINE_GRANTS, b"[]"))
     if not statements:
         return
+    mode = grant_mode_sql(server)
     try:
-        server.run(context, *statements, what="the grants on routines")
+        server.run(context, mode, *statements, what="the grants on routines")
     except RunFailed:
         for statement in statements:
             try:
-                server.run(context, statement, what="a grant on a routine")
+                server.run(context, mode, statement, what="a grant on a routine")
             except RunFailed as error:
                 if _NO_ROUTINE not in error.message:
                     text = f"a grant on a routine could not be restored: {statement} ({error.message})"

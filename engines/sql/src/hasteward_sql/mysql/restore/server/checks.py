@@ -145,7 +145,8 @@ def local_names(server: Server, names: Iterable[str]) -> list[str]:
 
 def check_prepared(context: EngineContext, server: Server) -> None:
     """Raise Refused if prepared XA transactions may hold tables."""
-    if server.flavour is Flavour.MYSQL and server.privileges.lacks(["XA_RECOVER_ADMIN"]):
+    needs_privilege = server.flavour is Flavour.MYSQL and not server.is_mysql_5
+    if needs_privilege and server.privileges.lacks(["XA_RECOVER_ADMIN"]):
         return  # a prepared transaction that the user cannot list makes the swap time out
     if prepared := server.lines(context, "XA RECOVER"):
         raise Refused(

@@ -14,8 +14,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from hasteward import EngineContext, HastewardError, RunFailed, Warned
+from hasteward_sql.mysql.collect.accounts import grant_mode_sql
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, read_marks, read_schemas
-from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.foreign_keys import (
     INCOMING_KEYS,
     OWN_KEYS,
@@ -199,10 +200,8 @@ def _move_in_parts(
             late_triggers.append(_Part(use_live + create, title))
     yield _Part(use_live + script([_rename_sql((source, (live, name)), *marker_moves)]))
     yield from late_triggers
-    # Without this mode, MariaDB's GRANT would recreate a dropped account, without a password.
-    mode = "NO_AUTO_CREATE_USER" if server.flavour is Flavour.MARIADB else ""
     for grant in belongings.grants:
-        yield _Part(use_live + script([f"SET sql_mode = '{mode}'", grant]), grant)
+        yield _Part(use_live + script([grant_mode_sql(server), grant]), grant)
 
 
 def _key_for_parked_table(clause: bytes, name: str, parked: str) -> bytes:
