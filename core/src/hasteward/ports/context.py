@@ -237,7 +237,8 @@ class DumpProof:
     `catalog` is stored in the manifest; its content is up to the engine. For each database it may hold
     ``sizes`` (bytes on disk, by table) and ``counts`` (objects, by kind), which `hasteward diff` compares.
     For a tree, ``directories`` maps the name of each directory to compare to its saved path. ``without_rows``
-    MUST list, by database, the tables whose rows the selection has left out.
+    MUST list, by database, the tables whose rows the selection has left out, and those of the gap
+    ``dump.unread_table``.
 
     Core compares the size of each name in the catalog's ``databases`` and ``folders`` with the last backup.
     The size is the length of the sections with that name, or else the catalog's ``bytes``. For ``folders``,

@@ -65,6 +65,12 @@ def databases_in(catalog: Mapping[str, Any]) -> frozenset[str] | None:
     return frozenset(map(str, databases)) if isinstance(databases, dict | list) else None
 
 
+def excluded_tables(manifest: Manifest) -> list[tuple[str, str]]:
+    """Return database and name of each table whose rows the dump has left out (``without_rows``)."""
+    by_database: dict[str, list[str]] = manifest.catalog.get("without_rows", {})
+    return [(database, table) for database, tables in by_database.items() for table in tables]
+
+
 def backup_contains(manifest: Manifest, databases: Sequence[str], table: str) -> bool | None:
     """Return whether the backup contains all `databases`, and `table` in the first of them.
 

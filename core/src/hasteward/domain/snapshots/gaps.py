@@ -30,6 +30,8 @@ NOT_COMPARED = "backup.not_compared"
 MORE_GAPS = "backup.more_gaps"
 #: gap code: another branch of the cluster has backups too; see `domain.snapshots.forks`
 FORKED = "backup.forked"
+#: gap code: the rows of a table or collection could not be read
+UNREAD_TABLE = "dump.unread_table"
 #: the error codes of a backup that is saved, but exits with status 5 because of a gap
 SAVED_WITH_GAP = frozenset({"backup.gap", INCOMPLETE, SHRUNK})
 #: the tag of a backup without gaps; backups of older releases have no tag
@@ -72,8 +74,15 @@ class BackupGap:
         return {self.last_without, *(loss.snapshot for loss in self.losses)} - {""}
 
     @property
+    def lacks_data(self) -> bool:
+        """Whether the backup counts as partial, so that it exits with status 5 until the gap is accepted."""
+        return self.lost or self.code in {SHRUNK, FORKED, UNREAD_TABLE}
+
+    @property
     def restores(self) -> list[str]:
         """The flags of each ``hasteward restore`` that is needed to bring back lost data, in order."""
+        if self.code == UNREAD_TABLE:
+            return restore_flags(self.losses)
         if self.code != SHRUNK or not self.last_without:
             return []
         paths = [word for path in self.last_without_paths for word in ("--path", path)]

@@ -15,6 +15,7 @@ from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted, Warned
 from hasteward.domain.plan import Step
 from hasteward.domain.repair import Target
+from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.identity import to_tag
 from hasteward.domain.snapshots.listing import SnapshotType, data_path
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, base_tags, save_dump, save_proven
@@ -117,7 +118,16 @@ class Escrow:
         with _hint_if_repository_full(
             "--no-escrow gives up this backup of the cluster; it is refused if commits would be lost"
         ):
-            self._dump(BackupOptions(reason="escrow", source=source))
+            saved = self._dump(BackupOptions(reason="escrow", source=source))
+        # A member that the repair overwrites may have the only sound copy of such a table.
+        for gap in saved.gaps:
+            if gap.code == UNREAD_TABLE and not gap.accepted:
+                raise Refused(
+                    f"the backup before the repair is not whole: {gap.text}",
+                    hint="restore or drop that table first; to repair with the damage:"
+                    f" hasteward accept {self.cluster.flags} --gap {gap.id}",
+                    code="escrow.unread_table",
+                )
 
     def diverged_dump(self, target: Target) -> None:
         """Dump a member that will be overwritten, while its server still answers.

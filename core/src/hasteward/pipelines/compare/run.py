@@ -12,6 +12,7 @@ from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import PhaseStarted, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
+from hasteward.domain.snapshots.lost_data import NAMED_LOSSES
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.kit.quoting import printable
 from hasteward.pipelines.compare.context import PHASE, comparison_context
@@ -26,6 +27,7 @@ from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
 from hasteward.pipelines.snapshots.dump_choice import is_capture
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.manifests import manifest_of, require_format
+from hasteward.pipelines.snapshots.missing_rows import last_backups_with, missing_tables
 from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.ports.comparison import CompareOptions, RowComparison
@@ -226,6 +228,7 @@ class ComparisonRun:
         history = self.history
         asked = self.asked
         sources = [self._open(entry, database) for entry in sides]
+        self._check_unread_tables(sides, database)
         history.context.reporter.emit(PhaseStarted(PHASE, f"database {printable(database)}"))
         options = CompareOptions(
             database,
@@ -240,6 +243,31 @@ class ComparisonRun:
         return history.engine.hooks.compare_rows(
             context=context, cluster=history.cluster, source=sources[0], options=options
         )
+
+    def _check_unread_tables(self, sides: Sequence[SnapshotEntry], database: str) -> None:
+        """Name the last backup with the rows of each table that could not be read for the source.
+
+        Raises InvalidInput if ``--table`` names such a table. Otherwise the other tables are compared.
+        """
+        source, *others = sides
+        missing = missing_tables(source, self._manifest(source))
+        unread = [table for table in missing if table.is_unread and table.database == database]
+        if self.asked.tables:
+            unread = [table for table in unread if any(map(table.is_named, self.asked.tables))]
+        if not unread:
+            return
+        holders = last_backups_with(self.history.repository, source, unread[:NAMED_LOSSES])
+        for table, older in holders.items():
+            text = (
+                f"snapshot {source.snapshot.short_id} lacks the rows of {table}, which could not be read;"
+                f" the last backup that has them is {describe_snapshot(older)}"
+            )
+            again = by_ids(self.asked, [older, *(entry.snapshot for entry in others)])
+            if self.asked.tables:
+                raise InvalidInput(text, hint=again.command_line(self.command), code="snapshot.partial")
+            narrowed = replace(again, databases=(database,), tables=(table.name,), file="")
+            text += f": {narrowed.command_line(self.command)}"
+            self.history.context.reporter.emit(Warned("diff.snapshot_gap", text))
 
     def _open(self, entry: SnapshotEntry, database: str) -> StoredSections:
         """Return a reader for a snapshot that must contain `database`, and warn of that database's gaps."""

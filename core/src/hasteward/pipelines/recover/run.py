@@ -264,7 +264,8 @@ def _restore_recovered(history: ClusterHistory, request: RestoreParameters, conf
         confirming = replace(context, approve=approve)
         return restore(history.engine, confirming, history.cluster, history.repository, request)
     except HastewardError as error:
-        if not (error.is_forcible or error.is_of_existing_table):  # These errors already name a command.
+        names_command = error.is_forcible or error.is_of_existing_table or error.code == "restore.empties"
+        if not names_command:
             command = request.command + (" --force" if request.options.explicit_force else "")
             error.add_hint(f"to continue without a new recovery: {command} --snapshot {request.snapshot[:8]}")
         raise

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -25,18 +25,20 @@ from hasteward.domain.snapshots.identity import Identity, describe
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, entries, manifest_path
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import WHOLE, Selection
-from hasteward.domain.units import duration, size, some_of
+from hasteward.domain.units import duration, size
 from hasteward.pipelines.common.approval import guarded, with_shared_host
 from hasteward.pipelines.extract.run import extract
 from hasteward.pipelines.restore import destination
 from hasteward.pipelines.restore.existing_table import existing_table_hint
 from hasteward.pipelines.restore.live_copy import LiveCopy
+from hasteward.pipelines.restore.missing_rows import MissingRows
 from hasteward.pipelines.snapshots.branches import OTHER_BRANCH, branch_chooser, warnings_about_branch
 from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, LatestChooser
 from hasteward.pipelines.snapshots.dropped_data import OLDER_SNAPSHOT
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, is_capture
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.manifests import manifest_of, require_format, require_proven
+from hasteward.pipelines.snapshots.missing_rows import MissingTable, missing_tables
 from hasteward.pipelines.snapshots.ownership import (
     SnapshotOwner,
     describe_succession,
@@ -124,7 +126,7 @@ def restore(
         def confirm(plan: Plan) -> bool:
             # 2. gates
             manifest = source.manifest  # The first access also checks the manifest.
-            lost = run.require_rows(entry, manifest)
+            lost = run.require_rows(entry, manifest, plan)
             run.require_identity(chosen)
             if request.options.may_replace_table and plan.gives_up:
                 run.require_own_backup(chosen)
@@ -141,6 +143,8 @@ def restore(
         with guarded(context, confirm=confirm, hold=hold, lock=cluster) as leased:
             # 6. act
             outcome, way_back = run.act(leased, entry, source)
+        if not (outcome.planned_only or request.options.table):
+            run.warn_of_unread_tables(entry, source.manifest)
     seconds = round(context.clock.monotonic() - begun, 3)
     return RestoreResult(
         entry.snapshot.id, outcome, seconds, outcome.planned_only, entry.manifest_id, way_back
@@ -331,24 +335,59 @@ class _RestoreRun:
         manifest = manifest_of(self.repository, entry)
         snapshot = entry.snapshot
         require_format(snapshot, manifest, self.engine.info.name, self.engine.layout(self.context.options))
+        self._require_table_rows(entry, manifest)
         destination.require_in_backup(manifest, self.request.options.databases, self.request.options.table)
         text = f"snapshot {snapshot.short_id} of {manifest.dated} is proven"
         self.context.reporter.emit(StepDone("repository", text))
         return manifest
 
-    def require_rows(self, entry: SnapshotEntry, manifest: Manifest) -> tuple[str, ...]:
+    def _require_table_rows(self, entry: SnapshotEntry, manifest: Manifest) -> None:
+        """Raise InvalidInput if the table that ``--table`` names could not be read for this backup."""
+        options = self.request.options
+        named = self._missing_tables(entry, manifest) if options.table else []
+        if unread := [table for table in named if table.is_unread]:
+            raise self._missing_rows(entry, unread).not_in_backup()
+
+    def require_rows(self, entry: SnapshotEntry, manifest: Manifest, plan: Plan) -> tuple[str, ...]:
         """Refuse to empty tables whose rows are not in the backup. Returns what ``--force`` gives up."""
-        emptied = destination.emptied_tables(manifest, self.request.options)
-        if not emptied or (self.identity and self.identity.empty):
+        options = self.request.options
+        if options.only_adds or (self.identity and self.identity.empty):
             return ()
-        lost = f"the rows of {some_of(emptied)}"
-        if not self.request.options.force:
-            raise Refused(
-                f"snapshot {entry.snapshot.short_id} leaves out {lost}, and would replace them with none",
-                hint=f"{self.request.command} --snapshot {entry.snapshot.short_id} --force",
-                code="restore.empties",
-            )
-        return (f"{lost}, which are not in the backup",)
+        missing = self._missing_tables(entry, manifest)
+        emptied = [table for table in missing if plan.gives_up or not table.is_unread]
+        if not emptied:
+            return ()
+        rows = self._missing_rows(entry, emptied)
+        # Nobody chose to go without an unread table, so a force from the configuration does not cover it.
+        is_forced = options.explicit_force if any(table.is_unread for table in emptied) else options.force
+        if not is_forced:
+            raise rows.refusal()
+        return (f"the rows of {rows.names}, which are not in the backup",)
+
+    def warn_of_unread_tables(self, entry: SnapshotEntry, manifest: Manifest) -> None:
+        """Say which restored tables lack their rows though nobody excluded them, and how to get these."""
+        if unread := [table for table in self._missing_tables(entry, manifest) if table.is_unread]:
+            for warning in self._missing_rows(entry, unread).warnings():
+                self.context.reporter.emit(warning)
+
+    def _missing_tables(self, entry: SnapshotEntry, manifest: Manifest) -> list[MissingTable]:
+        """Return those of the tables to restore whose rows are not in the backup."""
+        options = self.request.options
+        restored = Selection(options.databases)
+        tables = [table for table in missing_tables(entry, manifest) if restored.holds(table.database)]
+        return [table for table in tables if not options.table or table.is_named(options.table)]
+
+    def _missing_rows(self, entry: SnapshotEntry, tables: Sequence[MissingTable]) -> MissingRows:
+        request = self.request
+        return MissingRows(
+            self.repository,
+            entry,
+            tables,
+            request.options,
+            command=request.command,
+            plain_command=request.plain_command or request.command,
+            features=self.engine.layout(self.context.options).features,
+        )
 
     def require_identity(self, chosen: SnapshotEntry) -> None:
         """Raise Refused if ``latest`` may be another cluster's, because the target could not be identified.

@@ -28,7 +28,7 @@ def no_longer_saved(backups: Sequence[SnapshotEntry], wanted: SnapshotFilter) ->
     candidates = [
         entry
         for entry in backups
-        if holds_databases(entry.snapshot, wanted) and not _may_lack_rows(entry.snapshot, wanted.table)
+        if holds_databases(entry.snapshot, wanted) and not may_lack_rows(entry.snapshot, wanted.table)
     ]
     given_up: set[str] = set()
     while True:  # the selection may have been narrowed several times
@@ -45,7 +45,7 @@ def holds_databases(snapshot: Snapshot, wanted: SnapshotFilter) -> bool:
     return all(map(Selection.of(snapshot.selection).holds, wanted.selected.databases))
 
 
-def _may_lack_rows(snapshot: Snapshot, table: str) -> bool:
+def may_lack_rows(snapshot: Snapshot, table: str) -> bool:
     """Return whether the snapshot's selection may exclude the rows of `table`; False if `table` is "".
 
     Only the engine knows how names are qualified, so only their last components are compared.

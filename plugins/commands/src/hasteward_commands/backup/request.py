@@ -18,7 +18,7 @@ from hasteward.app.storage.space import after_writing
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, ExitCode, RunFailed
-from hasteward.domain.snapshots.gaps import FORKED, INCOMPLETE, SHRUNK, truncate_text
+from hasteward.domain.snapshots.gaps import INCOMPLETE, SHRUNK, truncate_text
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, describe_losses
 from hasteward.domain.snapshots.selection import WHOLE, Selection
@@ -103,7 +103,7 @@ class BackupData(Result):
         """The reasons for the status PARTIAL: incomplete databases, lost data, and a much smaller size."""
         errors = self.incomplete_errors()
         for gap in self.gaps:
-            if not gap.accepted and (gap.lost or gap.code in {SHRUNK, FORKED}):
+            if not gap.accepted and gap.lacks_data:
                 errors.append(self._gap_error(gap))
         errors.extend(self._legacy_size_errors())
         return tuple(errors)

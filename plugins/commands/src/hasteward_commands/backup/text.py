@@ -11,7 +11,7 @@ from hasteward.cli.paint import Paint
 from hasteward.cli.render.gaps import gap_advice
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import seconds
-from hasteward.domain.snapshots.gaps import FORKED, INCOMPLETE, SHRUNK
+from hasteward.domain.snapshots.gaps import INCOMPLETE
 from hasteward.domain.snapshots.lost_data import describe_losses, restore_command, restore_flags
 from hasteward.domain.units import counted, size
 
@@ -44,7 +44,7 @@ def backup(
     yield f"{paint.good('Snapshot ' + data.snapshot[:8])} is saved and proven"
     yield from facts(_snapshot_facts(data, paint, members=members, verbose=verbose))
     gaps = [gap for gap in data.gaps if not gap.accepted and gap.code != INCOMPLETE and data.type == "backup"]
-    has_lost_data = any(gap.lost or gap.code in {SHRUNK, FORKED} for gap in gaps)
+    has_lost_data = any(gap.lacks_data for gap in gaps)
     if not has_lost_data:
         yield _restore_hint(data)
     for gap in gaps:

@@ -1,0 +1,138 @@
+"""A backup that could not read one table: its status, and what restores of it refuse and advise."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from toy_cli import CLUSTER, STORE, Cli, Done
+
+from hasteward import DumpProof, Gap
+from hasteward.testing import VirtualClock
+from hasteward.testing.toy.servers import END
+
+ROWS = b"orders 1\naudit_log 1\n" + END
+WITHOUT_LOG = b"orders 1\norders 2\n" + END
+LATER = b"orders 3\naudit_log 2\n" + END
+UNREAD = Gap("dump.unread_table", "audit_log is torn", "box.audit_log", missing=True, database="box")
+
+
+class Box:
+    """Runs commands on ``toy/db/box``, each a minute after the last."""
+
+    def __init__(self, cli: Cli) -> None:
+        self.cli = cli
+        self.servers = cli.machine.servers
+        self.servers.live = ROWS
+        self.clock = VirtualClock()
+        cli.clock = lambda: self.clock
+        cli.toy.events = ()
+
+    def __call__(self, verb: str, *more: str) -> Done:
+        self.clock.sleep(60)
+        return self.cli(verb, *CLUSTER, *STORE, *more)
+
+    def backup(self, *more: str) -> str:
+        return str(self("backup", *more, "--output", "json").data["snapshot"])[:8]
+
+    def damage(self, *, is_in_catalog: bool = True) -> None:
+        """Let the dumps lack the rows of audit_log. Release 0.2 had no entry in the catalog for that."""
+        toy: Any = self.cli.toy
+        whole = toy.dumped
+
+        def dumped(*arguments: Any) -> DumpProof:
+            without_rows = {"box": ["audit_log"]} if is_in_catalog else {}
+            return replace(whole(*arguments), catalog={"databases": ["box"], "without_rows": without_rows})
+
+        toy.dumped = dumped
+        toy.events = (UNREAD,)
+        self.servers.live = WITHOUT_LOG
+
+    def run_printed(self, line: str) -> Done:
+        self.clock.sleep(60)
+        return self.cli(*shlex.split(line.partition("hasteward ")[2]), "--yes")
+
+
+@pytest.fixture
+def box(cli: Cli) -> Box:
+    return Box(cli)
+
+
+def printed(done: Done) -> list[str]:
+    return [line for line in done.err.splitlines() if "hasteward restore" in line]
+
+
+def test_every_backup_exits_with_5_while_the_damage_lasts_even_the_first(box: Box) -> None:
+    box.damage()
+
+    assert [box("backup").code for _ in range(3)] == [5, 5, 5]
+
+
+@pytest.mark.parametrize("is_in_catalog", [True, False])
+def test_a_restore_refuses_to_empty_the_table_and_names_the_last_backup_with_it(
+    box: Box, is_in_catalog: bool
+) -> None:
+    box.backup()
+    good = box.backup()
+    box.damage(is_in_catalog=is_in_catalog)
+    box.backup()
+    box.backup()
+    box.servers.live = LATER
+
+    done = box("restore", "--yes")
+
+    assert (done.code, box.servers.live) == (21, LATER)
+    assert f"the last backup that has them is {good} of " in done.err
+    older, forced, table = printed(done)
+    assert (box.run_printed(older).code, box.servers.live) == (0, ROWS)
+    assert (box.run_printed(forced).code, box.servers.live) == (0, WITHOUT_LOG)
+    assert table.endswith(f"--snapshot {good} --database box --table audit_log --replace-table")
+
+
+def test_a_restore_of_that_table_alone_is_sent_to_the_older_backup(box: Box) -> None:
+    good = box.backup()
+    box.damage()
+    box.backup()
+
+    done = box("restore", "--database", "box", "--table", "audit_log", "--as", "old", "--yes")
+
+    assert done.code == 3
+    (older,) = printed(done)
+    assert (older.endswith(f"--snapshot {good}"), box.run_printed(older).code) == (True, 0)
+    assert box("restore", "--database", "box", "--table", "orders", "--as", "copy", "--yes").code == 0
+
+
+def test_a_restore_into_an_empty_server_says_how_to_get_the_table(box: Box) -> None:
+    good = box.backup()
+    box.damage()
+    box.backup()
+    box.servers.live = b""
+
+    done = box("restore", "--yes")
+
+    assert (done.code, box.servers.live) == (0, WITHOUT_LOG)
+    (advice,) = (line for line in printed(done) if "box.audit_log are not restored" in line)
+    assert advice.endswith(f"--snapshot {good} --database box --table audit_log --replace-table")
+
+
+def test_a_restore_says_if_no_backup_has_the_table(box: Box) -> None:
+    box.damage()
+    box.backup()
+
+    assert box("restore", "--yes").code == 21
+    assert "no earlier backup was found that has them" in box("restore", "--yes", "--force").err
+
+
+def test_the_last_backup_with_the_table_is_still_named_after_the_table_was_excluded(box: Box) -> None:
+    good = box.backup()
+    box.damage()
+    box.backup()
+    box.cli.toy.events = ()
+    box.servers.live = LATER
+    excluding = box.backup("--exclude-table-data", "audit_log")
+
+    done = box("restore", "--snapshot", excluding, "--yes")
+
+    assert f"the last backup that has them is {good} of " in done.err
