@@ -1,5 +1,4 @@
-# Prometheus: rule_files: [alerts.yaml]. With the Prometheus Operator it is the `spec` of a PrometheusRule;
-# docs/operate/monitoring.md has the command.
+# Prometheus: rule_files: [alerts.yaml]. With the Prometheus Operator it is the `spec` of a PrometheusRule.
 groups:
   - name: hasteward
     rules:
