@@ -22,6 +22,7 @@ from hasteward.app.output.event_lines import Line, ProgressLine, WarningLine
 from hasteward.app.output.report import as_hasteward_error, envelope, errors_of, report
 from hasteward.app.output.results import Envelope, PlanData
 from hasteward.app.own_paths import own_paths
+from hasteward.app.prefix_secrets import HidingHost
 from hasteward.app.recorder import Recorder
 from hasteward.app.world import Lazy, Secret, World, is_out_of_reach
 from hasteward.domain.capability import Capability
@@ -353,8 +354,12 @@ class Execution:
             run=self.run,
             approve=self.approve,
             options=options,
-            host=cast("Host", Lazy(self.world.host)),
+            host=self.host(),
         )
+
+    def host(self) -> Host:
+        """Return the port that runs commands behind a prefix, and hides the prefix's passwords."""
+        return HidingHost(cast("Host", Lazy(self.world.host)), self.recorder.hide)
 
     # -- confirmation --------------------------------------------------------------------------------------
 

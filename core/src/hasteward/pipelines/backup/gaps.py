@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from hasteward.domain.backups.contents import backup_contains, databases_in
 from hasteward.domain.backups.loss_history import History, encode_history
@@ -42,6 +42,7 @@ from hasteward.pipelines.backup.previous_backups import EarlierBackups
 from hasteward.pipelines.snapshots.manifests import ManifestCache, ManifestReader
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.ports.context import EngineContext, RestoreSource
+from hasteward.ports.optional import provides
 from hasteward.ports.repository import Repository
 
 #: The maximum number of gaps that are stored by name. Their tag has to fit into one argument of restic
@@ -63,6 +64,13 @@ class Baseline:
     accepted: tuple[str, ...] = ()
     may_shrink: tuple[str, ...] = ()
     cache: ManifestCache | None = None
+
+
+class _CleaningReporter(Protocol):
+    """A reporter that knows the secrets of its run."""
+
+    def clean(self, text: str) -> str:
+        """Return the text without them."""
 
 
 class _LastGoodBackup(NamedTuple):
@@ -127,8 +135,15 @@ class BackupComparison:
         if not isinstance(event, Gap):
             self._context.reporter.emit(event)
         elif (event.code, event.subject) not in self._reported:
-            self._reported[event.code, event.subject] = event
+            self._reported[event.code, event.subject] = self._without_secrets(event)
             self._context.reporter.emit(Warned(event.code, event.text))
+
+    def _without_secrets(self, gap: Gap) -> Gap:
+        """Mask the run's secrets in the gap's text, which may quote a program and stays in the repository."""
+        reporter = self._context.reporter
+        if provides(reporter, _CleaningReporter):
+            return replace(gap, text=reporter.clean(gap.text))
+        return gap
 
     def __getattr__(self, name: str) -> object:
         """Delegate to the run's reporter, because an engine may use more of it than `emit`."""

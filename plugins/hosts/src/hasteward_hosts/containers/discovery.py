@@ -75,7 +75,7 @@ class Containers:
         Raises DependencyError if the containers cannot be listed.
         """
         self._require_engine()
-        host, containers = list_containers(self._run.world.host(), HostRef(self.program))
+        host, containers = list_containers(self._run.host(), HostRef(self.program))
         by_cluster: dict[str, list[Container]] = {}
         for container in containers:
             group = by_cluster.setdefault(container.cluster_name, [])
@@ -131,7 +131,7 @@ class Containers:
 
         Raises DependencyError if the containers cannot be listed.
         """
-        _, containers = list_containers(self._run.world.host(), HostRef(self.program))
+        _, containers = list_containers(self._run.host(), HostRef(self.program))
         return [
             (container, self._database_kind(container))
             for container in containers
