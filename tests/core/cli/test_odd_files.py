@@ -10,6 +10,7 @@ import pytest
 from hasteward import InvalidInput
 from hasteward.adapters.files import read_json
 from hasteward.adapters.kubernetes.kubeconfig import parse_kubeconfig
+from hasteward.config.file import section_names
 
 DEEP_LIST = "[" * 30_000 + "]" * 30_000
 
@@ -19,6 +20,9 @@ DEEP_LIST = "[" * 30_000 + "]" * 30_000
     [
         pytest.param(f"notify = {DEEP_LIST}", "nested too deeply", id="list"),
         pytest.param(f"[jobs{'.a' * 2000}]", "nested too deeply", id="table"),
+        pytest.param(f"jobs{'.a' * 200_000} = 1", "nested too deeply", id="dotted key"),
+        pytest.param("x = {jobs" + " . 'a'.\"b\"" * 50_000 + " = 1}", "nested too deeply", id="quoted key"),
+        pytest.param('x = "' + '\\"' * 200_000, "is not TOML", id="open string"),
         pytest.param(f"parallel = {'9' * 5000}", "too many digits", id="number"),
     ],
 )
@@ -30,6 +34,16 @@ def test_an_absurd_configuration_is_invalid_input(text: str, cause: str, cli: An
 
     assert done.code == 3
     assert cause in done.err
+
+
+@pytest.mark.parametrize(
+    "form", ["x = 1 # {}", 'x = "\\"{}"', "x = '{}'", 'x = """\n"{}\n{}"""', "x = '''\n{}'''", '"{}" = 1']
+)
+def test_dots_in_a_comment_or_a_string_are_no_nesting(form: str, tmp_path: Path) -> None:
+    file = tmp_path / "config.toml"
+    file.write_text("[clusters.shop]\n" + form.replace("{}", "a." * 50 + "a"))
+
+    assert section_names(str(file), {}, "clusters") == ["shop"]
 
 
 @pytest.mark.parametrize("form", ["users: %s", '{"users": %s'])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import os
+import re
 import stat
 import tomllib
 from collections.abc import Mapping, Sequence
@@ -24,6 +25,17 @@ TABLES = ("clusters", "repositories", "jobs")
 SYSTEM_FILE = Path("/etc/hasteward/config.toml")
 #: a valid file has four levels; hundreds would overflow the stack of the code that reads its values
 _MAX_DEPTH = 20
+#: a bare word or a string; one that is not closed matches too, or its rest would be searched again and again
+_KEY_PART = r"""(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"?+|'[^'\n]*+'?+)"""
+#: the pieces of TOML in which a dot can stand: comments, strings of several lines, dotted keys, and the rest
+_TOKEN = re.compile(
+    r"#[^\n]*"
+    r'|"""(?:[^\\]|\\.?)*?(?:"{3,5}|\Z)'
+    r"|'''.*?(?:'{3,5}|\Z)"
+    rf"|(?P<deep_key>{_KEY_PART}(?:[ \t]*+\.[ \t]*+{_KEY_PART}){{{_MAX_DEPTH}}})"
+    rf"|{_KEY_PART}",
+    re.DOTALL,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,6 +159,9 @@ def _read_text(path: Path) -> str:
 
 def _parse_toml(file: ConfigFile) -> dict[str, object]:
     """Parse the file. Errors never quote it, because it may contain a password."""
+    # `tomllib` needs time and memory that grow with the square of a key's parts.
+    if any(token["deep_key"] for token in _TOKEN.finditer(file.text)):
+        raise _too_deep(file)
     try:
         document = tomllib.loads(file.text)
     except tomllib.TOMLDecodeError as error:
