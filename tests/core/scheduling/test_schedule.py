@@ -16,7 +16,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from hasteward.domain.errors import InvalidInput
-from hasteward.scheduling.schedule import Schedule
+from hasteward.scheduling.schedule import LOCAL_ZONE, Schedule
 
 MINUTE, DAY = timedelta(minutes=1), timedelta(days=1)
 #: Zones that shift by an hour, half an hour or a day: at noon UTC, at midnight, and across midnight.
@@ -237,6 +237,20 @@ def test_the_hosts_time_zone_has_no_effect(monkeypatch: pytest.MonkeyPatch, zone
     monkeypatch.undo()
     time.tzset()
     assert found == (at("2026-03-01T23:30Z"), at("2026-03-02T00:30Z"))
+
+
+def test_a_zone_without_a_name_follows_its_clock_changes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The zone is Adelaide's, whose offsets have half an hour. 02:15 is skipped once, and repeated once."""
+    days = [datetime(2026, 1, 1, tzinfo=UTC) + number * DAY for number in range(365)]
+    named = Schedule("15 2 * * *", "Australia/Adelaide")
+    monkeypatch.setenv("TZ", "ACST-9:30ACDT,M10.1.0,M4.1.0/3")
+    time.tzset()
+
+    found = list(map(replace(named, zone=LOCAL_ZONE).next, days))
+
+    monkeypatch.undo()
+    time.tzset()
+    assert found == list(map(named.next, days))
 
 
 @cache

@@ -52,6 +52,8 @@ _MAX_QUOTED = 60
 _DAY = timedelta(days=1)
 #: works without a time zone database, which small images lack
 UTC_ZONE = "Etc/UTC"
+#: this machine's zone, if its name is unknown
+LOCAL_ZONE = "Local"
 #: CronSim needs a start time, also to validate a schedule
 _ANY_TIME = datetime(2000, 1, 1, tzinfo=UTC)
 
@@ -233,8 +235,13 @@ def _parse_cron(text: str) -> CronSim:
 
 
 @cache
-def _zone(name: str) -> tzinfo:
-    """Return the time zone with this name. UTC needs no time zone database, which small images lack."""
+def _zone(name: str) -> tzinfo | None:
+    """Return the time zone with this name. UTC needs no time zone database, which small images lack.
+
+    This machine's zone is None, for which `datetime` asks the C library.
+    """
+    if name == LOCAL_ZONE:
+        return None
     return UTC if name == UTC_ZONE else ZoneInfo(name)
 
 
@@ -259,10 +266,15 @@ def _times_on(text: str, zone: str, day: date) -> tuple[datetime, ...]:
         for hour in rule.hours:
             for minute in rule.minutes:
                 local_time = datetime.combine(local_day, time(hour, minute), local_zone)
-                first = local_time.astimezone(UTC)
+                first = _in_utc(local_time)
                 times.add(first)
                 # For a skipped time, fold=1 gives an earlier time, which is ignored.
-                repeated = local_time.replace(fold=1).astimezone(UTC)
+                repeated = _in_utc(local_time.replace(fold=1))
                 if runs_every_hour and repeated > first:
                     times.add(repeated)
     return tuple(sorted(moment for moment in times if moment.date() == day))
+
+
+def _in_utc(local_time: datetime) -> datetime:
+    """Convert a time to UTC. In Python 3.11, `astimezone` shifts a skipped, naive time the wrong way."""
+    return datetime.fromtimestamp(local_time.timestamp(), UTC)

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import platform
-from datetime import datetime
+import time
+from dataclasses import replace
 
-from hasteward.adapters.system import zone_tag
+from hasteward.adapters.system import local_zone
 from hasteward.config.resolve import Origin, Resolved, Settings
 from hasteward.config.tables import Table
 from hasteward.domain.errors import InvalidInput
-from hasteward.scheduling.schedule import UTC_ZONE, Schedule, time_zone
+from hasteward.scheduling.schedule import LOCAL_ZONE, UTC_ZONE, Schedule, time_zone
 from hasteward_hosts.jobs.settings import NEVER
 
 
-def schedule_of(job: Table, own: Resolved | None, top: Settings, now: datetime) -> Schedule | None:
+def schedule_of(job: Table, own: Resolved | None, top: Settings) -> Schedule | None:
     """Return the job's `own` schedule, or else the default from the `top` of the file; None for ``never``.
 
     An ``H`` in a cron field stands for a hash of the host's name. So hosts start at different times, while
@@ -22,9 +23,9 @@ def schedule_of(job: Table, own: Resolved | None, top: Settings, now: datetime) 
     given = own or top.resolved("default_schedule")
     if str(given.value).lower() == NEVER:
         return None
-    zone = _zone(top, now)
+    zone = _zone(top)
     try:
-        return Schedule.parse(str(given.value), zone, platform.node())
+        return replace(Schedule.parse(str(given.value), name=platform.node()), zone=zone)
     except InvalidInput as error:
         hint = error.hint.replace("timeZone", "time_zone, at the top of the file")
         if own:
@@ -32,11 +33,8 @@ def schedule_of(job: Table, own: Resolved | None, top: Settings, now: datetime) 
         raise InvalidInput(f"{_place(given, top)}: {error.message}", hint=hint, code=error.code) from None
 
 
-def _zone(top: Settings, now: datetime) -> str:
-    """Return the time zone of schedules: the setting `time_zone`, or else this machine's zone.
-
-    The machine's zone is read from a tag such as ``+01:00[Europe/Berlin]``.
-    """
+def _zone(top: Settings) -> str:
+    """Return the time zone of schedules: the setting `time_zone`, or else this machine's zone."""
     given = top.resolved("time_zone")
     try:
         if given.value:
@@ -45,13 +43,9 @@ def _zone(top: Settings, now: datetime) -> str:
         raise InvalidInput(
             f"{_place(given, top)}: {error.message}", hint=error.hint, code=error.code
         ) from None
-    offset, _, name = zone_tag(now).removesuffix("]").partition("[")
-    if name or not offset:
-        return name or UTC_ZONE
-    # a container may have the zone of its host without its name; the offset of today is then all we know
-    hours = int(offset[:3])
-    # The names of these zones have the opposite sign: Etc/GMT-1 is UTC+1.
-    return f"Etc/GMT{-hours:+d}" if hours else UTC_ZONE
+    # A container may have its host's zone file without the name.
+    is_utc = time.timezone == 0 and not time.daylight
+    return local_zone() or (UTC_ZONE if is_utc else LOCAL_ZONE)
 
 
 def _place(given: Resolved, top: Settings) -> str:

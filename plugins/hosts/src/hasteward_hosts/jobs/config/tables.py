@@ -255,7 +255,7 @@ class Jobs:
             command=command,
             verb=verb,
             options={name: value for name, value in values.items() if name not in given},
-            schedule=schedule_of(table, given.get("schedule"), self._defaults, self._run.clock.now()),
+            schedule=schedule_of(table, given.get("schedule"), self._defaults),
             scheduled="schedule" in given or sets_default_schedule,
             limits=Limits(own.seconds("timeout") if "timeout" in given else None, parallel),
             programs={moment: argv for moment, argv in hooks.items() if argv},
