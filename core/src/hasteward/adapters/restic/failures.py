@@ -25,6 +25,7 @@ from hasteward.domain.errors import (
 _NO_REPOSITORY = 10
 _LOCKED = 11
 _WRONG_PASSWORD = 12
+_NO_KEY = "Fatal: wrong password or no key found"
 _DENIED = re.compile(r"40[13] |Access ?Denied|Unauthorized|Forbidden|permission denied", re.IGNORECASE)
 #: how stores say that they do not accept the credentials: S3, Azure, Google, B2, Swift, and any HTTP server
 REJECTED = re.compile(
@@ -95,8 +96,8 @@ class ResticExit:
 
     @property
     def wrong_password(self) -> bool:
-        """Whether the password is wrong."""
-        return self.status == _WRONG_PASSWORD
+        """Whether the password is wrong. Restic 0.17.0 has no status for that, only a message."""
+        return self.status == _WRONG_PASSWORD or (self.status == 1 and _NO_KEY in self.stderr.splitlines())
 
     @property
     def cache_unread(self) -> bool:
@@ -219,7 +220,7 @@ def _error_from_status(
                 " ended, or wait longer with --retry-lock SECONDS; the lock of a killed command expires"
                 " after 30 minutes\n" + _unlock_hint(location),
             )
-        case code if code == _WRONG_PASSWORD:
+        case _ if outcome.wrong_password:
             return WrongPassword(
                 f"the password does not open the repository at {where}",
                 hint="check RESTIC_PASSWORD or --restic-password against the repository",

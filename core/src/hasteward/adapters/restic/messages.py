@@ -79,6 +79,12 @@ class ConfigDocument(BaseModel):
     id: str
 
 
+class StatsDocument(BaseModel):
+    """The output of ``restic stats --json``. Restic 0.19.0 prints a line of progress before it."""
+
+    total_size: int
+
+
 class _SnapshotSummary(BaseModel):
     total_bytes_processed: int | None = None
     data_added_packed: int | None = None

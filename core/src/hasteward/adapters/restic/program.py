@@ -13,7 +13,7 @@ from pathlib import Path
 from hasteward.domain.errors import DependencyError
 from hasteward.kit.xdg import xdg_path
 
-#: the first version with --stdin-from-command and the exit codes 10 to 12
+#: the first version with --stdin-from-command and the exit codes 10 and 11
 OLDEST = (0, 17, 0)
 #: cannot save a stream to a path with directories, which all our paths have (restic issue 5324)
 BROKEN = (0, 18, 0)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 
+from hasteward.adapters.restic.messages import StatsDocument, find_message
 from hasteward.adapters.restic.process import Launcher
+from hasteward.domain.errors import RunFailed
 
 
 def stored_size(launcher: Launcher, tags: Sequence[str] = ()) -> int:
@@ -13,4 +14,11 @@ def stored_size(launcher: Launcher, tags: Sequence[str] = ()) -> int:
     tag_flags = ["--tag", ",".join(tags)] if tags else []
     command = ["stats", "--json", "--no-lock", "--mode", "raw-data", *tag_flags]
     output = launcher.run(command, doing="calculating the size of the snapshots")
-    return int(json.loads(output)["total_size"])
+    stats = find_message(StatsDocument, output.decode(errors="replace"))
+    if stats is None:
+        raise RunFailed(
+            "restic's answer about the size of the snapshots was not understood",
+            hint="install a tested restic: hasteward install-restic",
+            code="restic.answer",
+        )
+    return stats.total_size
