@@ -19,7 +19,7 @@ _CONTAINER_PROGRAMS = [os.path.realpath(path) for path in map(shutil.which, ("do
 class Machine:
     """A sandbox in which only `folder` is writable. `uid` makes its user root or nobody.
 
-    The subfolder ``etc`` is mounted at /etc, and ``srv`` and ``mnt``, if they exist, at /srv and /mnt.
+    The subfolder ``etc`` is mounted at /etc, and ``srv``, ``mnt`` and ``var`` likewise, if they exist.
     """
 
     def __init__(self, folder: Path, uid: int = 0, name: str = "Web1.lan") -> None:
@@ -45,7 +45,7 @@ class Machine:
         argv += ["--ro-bind-try", "/etc/alternatives", "/etc/alternatives"]
         for program in _CONTAINER_PROGRAMS:
             argv += ["--ro-bind", "/dev/null", program]
-        for disk in (self.folder / "srv", self.folder / "mnt"):
+        for disk in (self.folder / "srv", self.folder / "mnt", self.folder / "var"):
             if disk.exists():
                 argv += ["--bind", disk, f"/{disk.name}"]
         return argv
