@@ -216,6 +216,7 @@ class Execution:
         if request.via is not None and not engine.info.via:
             raise InvalidInput(
                 f"engine {engine.info.name} works through Kubernetes only, so --via has no meaning for it",
+                hint="omit --via",
                 code="via.unsupported",
             )
         return engine

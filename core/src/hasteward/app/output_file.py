@@ -47,13 +47,21 @@ class _CheckedWriter:
         try:
             self._stream.write(data)
         except BrokenPipeError as error:
-            raise RunFailed("standard output was closed by its reader", code="output.closed") from error
+            raise RunFailed(
+                "standard output was closed by its reader",
+                hint="check the next program in the pipe",
+                code="output.closed",
+            ) from error
         except OSError as error:
             raise _write_error(self._name, error) from error
 
 
 def _write_error(name: str, error: OSError) -> RunFailed:
-    return RunFailed(f"{name} cannot be written: {error.strerror}", code="output.failed")
+    return RunFailed(
+        f"{name} cannot be written: {error.strerror}",
+        hint="check the free space and the permissions there",
+        code="output.failed",
+    )
 
 
 def compressed(name: str) -> bool:

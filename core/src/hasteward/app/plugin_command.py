@@ -58,6 +58,7 @@ class ContributedRequest:
             raise InvalidInput(
                 f"the command {self.command!r} of a plugin returned {type(outcome).__name__}, not"
                 " CommandOutcome",
+                hint="install the plugin again, or tell its author",
                 code="plugin.command",
             )
         return ContributedData(

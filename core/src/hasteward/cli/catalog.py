@@ -76,7 +76,9 @@ class Catalog:
             return import_target(spec.target)
         except (ImportError, AttributeError) as error:
             raise InvalidInput(
-                f"the command {spec.name!r} of a plugin cannot be loaded: {error}", code="plugin.command"
+                f"the command {spec.name!r} of a plugin cannot be loaded: {error}",
+                hint="install the plugin again, or tell its author",
+                code="plugin.command",
             ) from error
 
     def _import(self, name: str) -> Command | None:
@@ -120,6 +122,7 @@ class Catalog:
             if problem := option.problem:
                 raise InvalidInput(
                     f"the command {spec.name!r} of a plugin cannot be loaded: {problem}",
+                    hint="install the plugin again, or tell its author",
                     code="plugin.command",
                 )
         settings = (*map(setting_of, command.options), *command.settings)

@@ -106,10 +106,16 @@ def read(named: str, environ: Mapping[str, str], known: Mapping[str, Setting]) -
     try:
         file = replace(file, text=_read_text(path))
     except FileNotFoundError:
-        raise InvalidInput(f"the configuration file {path} does not exist", code="config.missing") from None
+        raise InvalidInput(
+            f"the configuration file {path} does not exist",
+            hint="correct the path, or write that file with `hasteward config init`",
+            code="config.missing",
+        ) from None
     except OSError as error:
         raise InvalidInput(
-            f"the configuration file {path} cannot be read: {error.strerror}", code="config.unreadable"
+            f"the configuration file {path} cannot be read: {error.strerror}",
+            hint="correct its permissions, or run the command with sudo",
+            code="config.unreadable",
         ) from error
     document = _parse_toml(file)
     tables = {kind: document.pop(kind) for kind in TABLES if kind in document}

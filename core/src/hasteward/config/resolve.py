@@ -219,6 +219,7 @@ def _engine_options(engine: str, given: Given, engines: Mapping[str, Sequence[Se
             if option.name not in names and given.get(option.name) not in (None, ()):
                 raise InvalidInput(
                     f"{option.flag} is an option of engine {owner}, not of {engine}",
+                    hint="omit it, or correct -e",
                     code="option.other_engine",
                 )
     return chosen

@@ -210,7 +210,11 @@ class TriageReport:
     def evidence_as(self, kind: type[EvidenceT]) -> EvidenceT:
         """Return `evidence`. Raises RunFailed if it is not of type `kind`, and so from another engine."""
         if not isinstance(self.evidence, kind):
-            raise RunFailed("the report does not come from the triage of this engine", code="plan.evidence")
+            raise RunFailed(
+                "the report does not come from the triage of this engine",
+                hint="report this as a bug of the engine",
+                code="plan.evidence",
+            )
         return self.evidence
 
     @property

@@ -162,6 +162,7 @@ class Engine:
             case Unsupported(reason):
                 raise InvalidInput(
                     f"engine {self.info.name} does not support {capability}: {reason}",
+                    hint="hasteward engines   (shows what each engine supports)",
                     code="engine.unsupported",
                 )
             case _ if capability.value not in self._implemented:

@@ -77,8 +77,16 @@ class NoHost:
     ) -> AbstractContextManager[ExecStream]:
         """Raise DependencyError, because this run cannot start processes on a host."""
         del argv, stall_seconds
-        raise DependencyError(f"this run was given no way to start processes on {host}", code="host.none")
+        raise DependencyError(
+            f"this run was given no way to start processes on {host}",
+            hint="report this to the author of the program that calls hasteward",
+            code="host.none",
+        )
 
     def lock(self, host: HostRef) -> AbstractContextManager[None]:
         """Raise DependencyError, because this run cannot lock a host."""
-        raise DependencyError(f"this run was given no way to lock {host}", code="host.none")
+        raise DependencyError(
+            f"this run was given no way to lock {host}",
+            hint="report this to the author of the program that calls hasteward",
+            code="host.none",
+        )

@@ -74,7 +74,9 @@ def _listening_socket(host: str, port: int) -> socket.socket:
         return socket.create_server((host, port), family=family, dualstack_ipv6=is_dual_stack, backlog=64)
     except OSError as error:
         raise DependencyError(
-            f"cannot listen on port {port}: {error.strerror or error}", code="serve.port"
+            f"cannot listen on port {port}: {error.strerror or error}",
+            hint="free the port, or choose another",
+            code="serve.port",
         ) from error
 
 

@@ -12,6 +12,8 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     wanted = parse_settings(context.options)
     if options.instance is not None:
         raise InvalidInput(
-            "-i selects a member of a cluster, and a standalone database has none", code="member.unknown"
+            "-i selects a member of a cluster, and a standalone database has none",
+            hint="omit -i",
+            code="member.unknown",
         )
     return operations_on(context, cluster, wanted).dump(sink, options)

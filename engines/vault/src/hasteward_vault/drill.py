@@ -231,7 +231,9 @@ def _read_unseal_keys(path: str) -> tuple[str, ...]:
         return tuple(text_of(read_small(Path(path).expanduser())).split())
     except (OSError, ValueError) as error:
         why = error.strerror if isinstance(error, OSError) else error
-        raise InvalidInput(f"{path} cannot be read: {why}", code="secret.file") from None
+        raise InvalidInput(
+            f"{path} cannot be read: {why}", hint="check the file's path and permissions", code="secret.file"
+        ) from None
 
 
 VAULT: Final = ServerKind(

@@ -52,8 +52,16 @@ def send(url: str, message: Message, seconds: float) -> None:
     reason = _failure_reason(logs, url) or f"no answer within {seconds:g} s"
     channel = scheme(url) + _mail_server(services[0], url)
     if any(line.level == "INFO" and line.message.startswith("Sent ") for line in logs):
-        raise RunFailed(f"not all recipients of {channel} got the message: {reason}", code=SENT_IN_PART)
-    raise RunFailed(f"no notification was sent by {channel}: {reason}", code="notify.failed")
+        raise RunFailed(
+            f"not all recipients of {channel} got the message: {reason}",
+            hint="check the recipients in the URL; the message is not sent again",
+            code=SENT_IN_PART,
+        )
+    raise RunFailed(
+        f"no notification was sent by {channel}: {reason}",
+        hint="check the URL and the receiving server",
+        code="notify.failed",
+    )
 
 
 def _failure_reason(logs: list[Any], url: str) -> str:

@@ -249,7 +249,9 @@ class Bucket:
                 ) from error
             raise RunFailed(f"{what} failed: {error}", code="store.failed") from error
         except BotoCoreError as error:
-            raise DependencyError(f"{what} failed: {error}", code="store.unreachable") from error
+            raise DependencyError(
+                f"{what} failed: {error}", hint="check the endpoint and the network", code="store.unreachable"
+            ) from error
 
 
 def _parse_version(entry: Mapping[str, Any], **fields: Any) -> FileVersion:

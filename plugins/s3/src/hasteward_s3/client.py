@@ -167,7 +167,9 @@ def _refreshable_credentials(role: Role, ask: Callable[[], Any]) -> Any:
             given = ask()["Credentials"]
         except ClientError as error:
             raise PermissionDenied(
-                f"the role {role.parameters['RoleArn']} cannot be assumed: {error}", code="store.role"
+                f"the role {role.parameters['RoleArn']} cannot be assumed: {error}",
+                hint="check the role's name and its trust policy",
+                code="store.role",
             ) from error
         return {
             "access_key": given["AccessKeyId"],

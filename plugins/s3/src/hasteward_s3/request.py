@@ -148,7 +148,8 @@ class RecoverRequest:
         except (WrongPassword, InvalidInput) as error:
             run.warn(
                 "recover.unchecked",
-                f"it is not known whether restic can read the newer files: {error.message}",
+                f"it is not known whether restic can read the newer files: {error.message}"
+                "; run `hasteward check`",
             )
             return {}
 

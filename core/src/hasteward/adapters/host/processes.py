@@ -105,7 +105,9 @@ class HostProcesses:
             descriptor = os.open(self.locks / name, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         except OSError as error:
             raise DependencyError(
-                f"cannot create a lock file in {self.locks}: {error.strerror}", code="lock.unavailable"
+                f"cannot create a lock file in {self.locks}: {error.strerror}",
+                hint="make that directory writable for this user",
+                code="lock.unavailable",
             ) from error
         try:
             if not try_lock(descriptor, shared=shared):

@@ -121,7 +121,10 @@ class ProcessStream:
             poll.register(self._stdin, select.POLLOUT)
         ready = poll.poll(max(0.0, deadline - time.monotonic()) * 1000)
         if not ready:
-            raise StreamStalled(f"no data was transferred for {self._stall_seconds:g} s")
+            raise StreamStalled(
+                f"no data was transferred for {self._stall_seconds:g} s",
+                hint="check the server and the network; if they are only slow, raise --stall-timeout",
+            )
         return ready
 
     def _read(self, descriptor: int) -> Output | None:

@@ -175,6 +175,7 @@ def _not_found(request: ApiRequest, status: dict[str, Any], body: bytes | None) 
     if status or (body or b"").startswith(b"404 page not found"):
         return ApiNotFound(
             f"the API server does not serve {request.resource.title} ({request.resource.version})",
+            hint="check the context of the kubeconfig, or install the CustomResourceDefinition",
             code="kubernetes.kind_unknown",
         )
     return ApiUnavailable(f"{request} was answered with a 404 that is not from an API server")

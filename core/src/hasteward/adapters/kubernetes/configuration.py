@@ -50,7 +50,9 @@ def load(kubeconfig: Path | None = None, context: str | None = None) -> ClientAc
     """
     if kubeconfig is not None:
         if not kubeconfig.exists():
-            raise InvalidInput(f"kubeconfig {kubeconfig} does not exist", code="kubeconfig.missing")
+            raise InvalidInput(
+                f"kubeconfig {kubeconfig} does not exist", hint="correct the path", code="kubeconfig.missing"
+            )
         merged = files.read([kubeconfig])
         if not merged.contexts and not merged.current:
             raise kubeconfig_error(kubeconfig, "it is empty")

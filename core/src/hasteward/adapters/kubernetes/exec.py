@@ -248,7 +248,10 @@ class PodExec:
         """Wait until the socket is ready. Raise StreamStalled if the deadline has passed."""
         left = deadline - time.monotonic()
         if left <= 0:
-            raise StreamStalled(f"no data was transferred for {self._stall_seconds:g} s")
+            raise StreamStalled(
+                f"no data was transferred for {self._stall_seconds:g} s",
+                hint="check the server and the network; if they are only slow, raise --stall-timeout",
+            )
         self._wire.wait(left, to_write=bool(self._outgoing))
 
 

@@ -206,7 +206,9 @@ class ResticRepository:
             return self._info(ConfigDocument.model_validate_json(answer).id)
         except ValueError as error:
             raise RunFailed(
-                f"restic's answer about {self._where} was not understood", code="restic.answer"
+                f"restic's answer about {self._where} was not understood",
+                hint="check restic's version: hasteward doctor",
+                code="restic.answer",
             ) from error
 
     def _id_from_listing(self) -> str:
@@ -279,7 +281,9 @@ class ResticRepository:
             snapshots = [document.to_snapshot() for document in parse_snapshots(answer) if document.ours]
         except ValueError as error:
             raise RunFailed(
-                f"restic's list of the snapshots in {self._where} was not understood", code="restic.answer"
+                f"restic's list of the snapshots in {self._where} was not understood",
+                hint="check restic's version: hasteward doctor",
+                code="restic.answer",
             ) from error
         if self._witness and self._id and snapshots:
             self._witness.keep(self._id, snapshots)

@@ -185,7 +185,9 @@ class ResticSaveStream:
             if outcome.status != 0:
                 raise self._store_error(self._process.failure(self._doing, self._launcher.location))
             raise Unproven(
-                f"restic ended without naming a snapshot of {self._path}", code="proof.no_snapshot"
+                f"restic ended without naming a snapshot of {self._path}",
+                hint="check the repository: hasteward check",
+                code="proof.no_snapshot",
             )
         raise Unproven(
             f"snapshot {snapshot[:8]} of {self._path} holds {size} of {self._written} bytes"

@@ -307,7 +307,11 @@ def send(plugins: Plugins, url: str, message: Message, seconds: float) -> None:
         if plugin.call("send", url=url, message=message, seconds=seconds):
             return
     plugins.require("mail", f"a message by {scheme(url)}")
-    raise RunFailed(f"no plugin sends notifications by {scheme(url)}", code="notify.url")
+    raise RunFailed(
+        f"no plugin sends notifications by {scheme(url)}",
+        hint="correct the URL, or install a plugin for it",
+        code="notify.url",
+    )
 
 
 def titled(subject: ClusterRef | str, words: str) -> str:

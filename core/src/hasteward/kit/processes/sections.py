@@ -332,9 +332,14 @@ class SectionWriter:
 def require_end(what: str, place: Place, tail: bytes, marker: bytes) -> None:
     """Raise Unproven unless `tail`, the last bytes of a dump, contains `marker`."""
     if not tail:
-        raise Unproven(f"{what} from {place} is empty", code="proof.empty")
+        raise Unproven(
+            f"{what} from {place} is empty",
+            hint="an empty dump is a failed one; look at the database's own log",
+            code="proof.empty",
+        )
     if marker not in tail:
         raise Unproven(
             f"{what} from {place} does not end with {marker.decode('utf-8', 'replace')!r}",
+            hint="look at the database's own log",
             code="proof.end_marker",
         )

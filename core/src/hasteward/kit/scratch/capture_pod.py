@@ -44,7 +44,11 @@ def capture_pod(
     """
     files = source.manifest.section(section)
     if files is None:
-        raise Unproven(f"capture {source.snapshot_id[:8]} has no section {section}", code="extract.manifest")
+        raise Unproven(
+            f"capture {source.snapshot_id[:8]} has no section {section}",
+            hint="`hasteward export --raw` writes the files as they were saved",
+            code="extract.manifest",
+        )
     _delete_ended_pods(context, cluster)
     helper = replace(
         helper,

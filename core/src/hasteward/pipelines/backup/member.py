@@ -28,7 +28,12 @@ def save_member(
         if options.instance is None or not can_capture_instead(engine, error):
             raise
         text = f"{error.message}; its files are captured instead"
-        context.reporter.emit(Warned("backup.files_instead", text))
+        context.reporter.emit(
+            Warned(
+                "backup.files_instead",
+                f"{text}; they do not count as the cluster's backup, so also back up without -i",
+            )
+        )
     with guarded(context, hold=write_hold(repository), lock=cluster) as leased:
         captures = Escrow(engine, leased, cluster, repository)
         engine.hooks.capture(context=leased, cluster=cluster, captures=captures, instance=options.instance)

@@ -256,7 +256,11 @@ class SnapshotSink:
         if self._tree is not None:
             return self._tree, self._prove_tree(self._tree, manifest, proof)
         if self.position == 0 or not covers(proof.sections, self.position):
-            raise Unproven("the sections that were proven do not cover what was written", code="proof.gap")
+            raise Unproven(
+                "the sections that were proven do not cover what was written",
+                hint="report this as a bug of the engine",
+                code="proof.gap",
+            )
         data_stream = self._open_data()
         data_stream.end()
         context.reporter.emit(Progress("dump", self.position, self.position))
@@ -272,7 +276,11 @@ class SnapshotSink:
         listed = self._repository.snapshots()
         tree = next((snapshot.tree for snapshot in listed if snapshot.id == saved.snapshot_id), "")
         if not tree:
-            raise Unproven(f"snapshot {saved.snapshot_id[:8]} is not listed", code="proof.no_snapshot")
+            raise Unproven(
+                f"snapshot {saved.snapshot_id[:8]} is not listed",
+                hint="check the repository: hasteward check",
+                code="proof.no_snapshot",
+            )
         self._context.reporter.emit(Progress("dump", saved.size, saved.size))
         self._context.reporter.emit(
             PhaseStarted("proof", "every file was read; writing the manifest", routine=True)
@@ -309,7 +317,9 @@ class SnapshotSink:
                 f"an earlier backup of {self._path} is dated in the future, so a clock was or is wrong (here"
                 f" it is {self._time:%Y-%m-%d %H:%M} UTC); this backup counts as the newest"
             )
-            self._context.reporter.emit(Warned("backup.clock", text))
+            self._context.reporter.emit(
+                Warned("backup.clock", f"{text}; correct the clock of the machine that made it")
+            )
 
     def _save_manifest(self, manifest: Manifest) -> Saved:
         """Commit the manifest snapshot, and cache the manifest for the comparison of the next backup."""

@@ -167,7 +167,9 @@ def execute_treatment(run: RepairRun, treatment: StoredTreatment) -> None:
     total = len(treatment.record.entries)
     if done < total:
         raise RunFailed(
-            f"the engine stopped after {done} of {total} steps without an error", code="heal.short"
+            f"the engine stopped after {done} of {total} steps without an error",
+            hint="report this as a bug of the engine",
+            code="heal.short",
         )
 
 

@@ -136,6 +136,7 @@ def plan_stop(
         if any(act.reversal is Reversal.FORWARD_ONLY for act in treatment.acts):
             raise RunFailed(
                 f"the engine would stop {treatment.target.member} in a way that cannot be undone",
+                hint="report this as a bug of the engine",
                 code="plan.forward_only",
             )
     return plan

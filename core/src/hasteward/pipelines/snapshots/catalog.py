@@ -407,7 +407,11 @@ def with_selection(
 def snapshot_by_id(listed: Sequence[SnapshotEntry], reference: str) -> SnapshotEntry:
     """Return the only snapshot whose id begins with `reference`, or raise InvalidInput."""
     if len(reference) < _SHORTEST_ID or not all(digit in "0123456789abcdef" for digit in reference):
-        raise InvalidInput(f"{reference!r} is not a snapshot id", code="snapshot.invalid")
+        raise InvalidInput(
+            f"{reference!r} is not a snapshot id",
+            hint="copy an id from: hasteward get backups",
+            code="snapshot.invalid",
+        )
     matching = [entry for entry in listed if entry.snapshot.id.startswith(reference)]
     if len(matching) != 1:
         count = f"{len(matching)} snapshots" if matching else "no snapshot"

@@ -85,7 +85,8 @@ def newest_with_required(
             warn(
                 Warned(
                     "snapshot.unread",
-                    f"{describe_snapshot(history[index].snapshot)} is skipped: {error.message}",
+                    f"{describe_snapshot(history[index].snapshot)} is skipped: {error.message}"
+                    "; run `hasteward check`",
                 )
             )
             return None

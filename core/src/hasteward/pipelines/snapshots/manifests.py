@@ -176,4 +176,8 @@ def _parse_manifest(snapshot: Snapshot, raw: bytes) -> Manifest:
 
 
 def _mismatch(snapshot: Snapshot) -> Unproven:
-    return Unproven(f"the manifest of snapshot {snapshot.short_id} does not match it", code="proof.manifest")
+    return Unproven(
+        f"the manifest of snapshot {snapshot.short_id} does not match it",
+        hint="choose another snapshot, and check the repository: hasteward check",
+        code="proof.manifest",
+    )

@@ -30,7 +30,11 @@ class ChunkCursor:
             if not len(self._rest):
                 chunk = next(self._chunks, None)
                 if chunk is None:
-                    raise Unproven(f"the stored file ends at byte {self.position}", code="proof.short")
+                    raise Unproven(
+                        f"the stored file ends at byte {self.position}",
+                        hint="choose another snapshot, and check the repository: hasteward check",
+                        code="proof.short",
+                    )
                 self._rest = chunk
             piece, self._rest = self._rest[:count], self._rest[count:]
             self.position += len(piece)

@@ -228,7 +228,9 @@ def _record_sections(
                 section = next(upcoming, None)
                 if section is None:
                     raise Unproven(
-                        "the stored file has extra data after its last section", code="proof.section"
+                        "the stored file has extra data after its last section",
+                        hint="choose another snapshot, and check the repository: hasteward check",
+                        code="proof.section",
                     )
                 inventory.begin(section.kind, section.name)
                 left_in_section = section.length

@@ -36,6 +36,7 @@ def next_timeline(context: EngineContext, cluster: ClusterRef, evidence: Evidenc
         raise RunFailed(
             f"the timelines in the WAL archive could not be read in {pod}:"
             f" {one_line(answer.stderr) or 'no message'}",
+            hint="restore the access to the archive",
             code="plan.archive_unread",
         )
     return NextTimeline(int(answer.stdout))

@@ -123,7 +123,11 @@ def _read_capture_manifest(source: RestoreSource) -> Captured:
             code="extract.manifest",
         ) from error
     if source.manifest.section(_FILES_SECTION) is None:
-        raise Unproven(f"capture {source.snapshot_id[:8]} has no {CAPTURE_FILE}", code="extract.manifest")
+        raise Unproven(
+            f"capture {source.snapshot_id[:8]} has no {CAPTURE_FILE}",
+            hint="`hasteward export --raw` writes the files as they were saved",
+            code="extract.manifest",
+        )
     return files
 
 
@@ -189,7 +193,7 @@ def _dump_scratch_server(
     context.reporter.emit(StepDone("extract", f"the files of {files.member} recovered to {server['lsn']}"))
     if server["prepared"]:
         text = f"the dump lacks {server['prepared']} prepared transactions of {files.member}"
-        context.reporter.emit(Warned("extract.prepared", text))
+        context.reporter.emit(Warned("extract.prepared", f"{text}; `hasteward export --raw` has them"))
     server_globals = _with_original_tablespaces(read_globals(context, login), files)
     choice = choose_databases(server_globals)
     report_closed(context, server_globals, choice)

@@ -40,7 +40,8 @@ def _check_not_replica_cluster(cluster: ClusterRef, related: RelatedObjects) -> 
         raise Refused(
             f"{cluster.namespace}/{cluster.name} is a replica cluster: its data comes from {related.source},"
             " so it cannot be written to",
-            hint="restore into that cluster, or promote this one first (spec.replica)",
+            hint="restore into that cluster, or promote this one first (spec.replica)"
+            ", after which it no longer follows its source",
             code="restore.replica_cluster",
         )
 
@@ -52,7 +53,8 @@ def _check_declared(cluster: ClusterRef, related: RelatedObjects, names: Sequenc
             raise Refused(
                 f"Database object {item.name} declares that database {item.target} must not exist:"
                 " the operator would drop the restored database when it next applies the object",
-                hint=_delete_command("databases", item, cluster),
+                hint=f"{_delete_command('databases', item, cluster)}\n"
+                "with databaseReclaimPolicy: delete, that also drops a live database of this name",
                 code="restore.declared_absent",
             )
     for item in related.subscriptions:

@@ -96,6 +96,7 @@ def _start_server(context: EngineContext, pod: PodRef, member: str, settings: Ca
     if answer.exit_status != 0:
         raise RunFailed(
             f"the captured files of {member} cannot be recovered: {one_line(answer.stderr) or 'no message'}",
+            hint="`hasteward export --raw` writes the files as they were saved",
             code="extract.not_recovered",
         )
     if b"unfinished transfer" in answer.stdout:
@@ -116,7 +117,11 @@ def _require_all_tables(context: EngineContext, server: mysql.Server, member: st
             unread += [f"{name}.{table} ({cause})" for table, cause in schema.unread.items()]
     if unread:
         text = f"the scratch server cannot read these tables of {member}: {some_of(unread)}"
-        raise RunFailed(text, code="extract.not_recovered")
+        raise RunFailed(
+            text,
+            hint="`hasteward export --raw` writes the files as they were saved",
+            code="extract.not_recovered",
+        )
 
 
 def _lacks_keys(context: EngineContext, pod: PodRef) -> bool:

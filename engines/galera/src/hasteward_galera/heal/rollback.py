@@ -118,7 +118,11 @@ class Rollback:
 def _require_inventory(evidence: Evidence) -> Evidence:
     """Return the evidence. Raise RunFailed if the pods were not listed, since any member might then run."""
     if not isinstance(evidence.inventory, Known):
-        raise RunFailed(f"cannot tell which members run: {why_not(evidence.inventory)}", code="undo.unread")
+        raise RunFailed(
+            f"cannot tell which members run: {why_not(evidence.inventory)}",
+            hint="when they can be read: hasteward undo",
+            code="undo.unread",
+        )
     return evidence
 
 

@@ -19,6 +19,7 @@ def counter_notes(script: TableScript) -> Iterator[TableNote]:
                 ranges[name] = widened(ranges[name], [values[names.index(name)]])
     behind = [counter.name for name, counter in counters.items() if counter.may_be_behind(ranges[name])]
     for text in raise_notes(behind):
+        #: A counter may be behind the rows that come back. The SQL file raises it where necessary.
         yield TableNote("rows.counter", text)
 
 

@@ -77,6 +77,8 @@ class KeyDoubts:
     def warn(self, context: EngineContext) -> None:
         """Repeat the notes after the replacement, for a user who has confirmed without reading the plan."""
         for note in self.notes:
+            #: A key may now stand for another row than before, so rows of other tables may have the wrong
+            #: parent. `hasteward undo` brings the replaced rows back.
             context.reporter.emit(Warned("restore.keys_in_doubt", note))
 
 

@@ -106,7 +106,8 @@ def _obstacles(repair: TableRepair) -> Iterator[TableNote]:
     if pair.key and not table.is_matched:
         yield TableNote(
             "rows.duplicate_key",
-            f"several rows of a dump have the same key ({', '.join(pair.key)}), so no rows are put back",
+            f"several rows of a dump have the same key ({', '.join(pair.key)}), so no rows are put back"
+            "; get a copy with `restore --table --as`, and merge by hand",
         )
 
 

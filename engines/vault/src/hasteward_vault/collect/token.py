@@ -100,7 +100,9 @@ def _from_secret(context: EngineContext, cluster: ClusterRef, source: TokenSourc
     value = (body.get("data") or {}).get(source.detail)
     if value is None:
         raise InvalidInput(
-            f"Secret {cluster.namespace}/{source.name} has no key {source.detail}", code="token.missing"
+            f"Secret {cluster.namespace}/{source.name} has no key {source.detail}",
+            hint="store the token under that key, or give another source with --token-from",
+            code="token.missing",
         )
     try:
         return base64.b64decode(value, validate=True).decode("utf-8")

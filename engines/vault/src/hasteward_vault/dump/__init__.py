@@ -112,6 +112,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
             raise Unproven(
                 f"the snapshot ends at Raft entry {meta.index}, but {member.name} had already applied"
                 f" {status.applied} before",
+                hint="nothing was stored; a new backup takes a new snapshot",
                 code="proof.stale",
             )
         if not doubt:
@@ -131,6 +132,8 @@ def _warn_of_token_expiry(context: EngineContext, member: MemberEvidence, token_
     raft = raft_of(member)
     warning = expiry(raft.token) if raft else None
     if warning:
+        #: The token expires within 14 days or cannot be renewed, so later backups will fail. Create a
+        #: periodic token whose policy allows `lookup-self` and `renew-self`.
         context.reporter.emit(Warned("token.expiry", f"{warning.what}; {warning.remedy}"))
 
 

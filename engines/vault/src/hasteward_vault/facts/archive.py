@@ -45,7 +45,11 @@ def unproven_if_damaged(what: str) -> Iterator[None]:
     try:
         yield
     except ArchiveError as error:
-        raise Unproven(f"{what} is incomplete or damaged: {error}", code="proof.archive") from error
+        raise Unproven(
+            f"{what} is incomplete or damaged: {error}",
+            hint="back up again, or restore another snapshot",
+            code="proof.archive",
+        ) from error
 
 
 class Archive:

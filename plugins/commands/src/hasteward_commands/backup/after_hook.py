@@ -72,7 +72,11 @@ def run_afterwards(run: Execution, cluster: ClusterRef, program: HookProgram) ->
                 run.warn("hook.failed", failure)
             raise
         if failure := _run_and_clear(run, file, program):
-            raise RunFailed(f"the backup was made, but {failure}", code="hook.failed")
+            raise RunFailed(
+                f"the backup was made, but {failure}",
+                hint="fix the hook, and check what it has left undone",
+                code="hook.failed",
+            )
 
 
 def run_pending_hooks(run: Execution) -> None:

@@ -128,7 +128,9 @@ def with_hooks(
         url = ping_url(url, cluster.cluster, repository.table if repository else "")
         file = settings.file.path
         if file and file.is_file() and others_may_read(file.stat().st_mode):
-            run.warn("config.exposed", f"{file} holds a secret and others can read it")
+            run.warn(
+                "config.exposed", f"{file} holds a secret and others can read it; protect it with chmod 600"
+            )
     return BackupWithHooks(
         request,
         cluster,

@@ -52,7 +52,11 @@ class ChangesRequest:
         engine = run.engine(self.cluster)
         cluster = self.cluster.cluster
         if not engine.supports("changes"):
-            raise InvalidInput(f"engine {engine.info.name} cannot list changes", code="engine.unsupported")
+            raise InvalidInput(
+                f"engine {engine.info.name} cannot list changes",
+                hint="hasteward engines   (shows what each engine supports)",
+                code="engine.unsupported",
+            )
         context = run.context(self.cluster)
         changes = engine.hooks.changes(context=context, cluster=cluster, since=self.since, rows=self.rows)
         rows = tuple(LoggedChangeData(**asdict(change)) for change in changes)

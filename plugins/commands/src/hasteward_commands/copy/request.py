@@ -236,6 +236,7 @@ def _copy_to_target(run: Execution, source: Repository, target: _CopyTarget) -> 
         _require_arrived(target.lacks, target.repository.snapshots())
     except HastewardError as error:
         target.error = error
+        #: The copy to one repository failed, for the reason that follows its name.
         run.recorder.emit(Warned("copy.failed", f"{target.location}: {error.message}"))
     else:
         run.recorder.emit(StepDone("copy", f"copied {target}", routine=True))

@@ -54,7 +54,9 @@ class InstallResticRequest:
                 version = self._install(path)
             except OSError as error:
                 raise RunFailed(
-                    f"{path} cannot be written: {error.strerror}", code="output.failed"
+                    f"{path} cannot be written: {error.strerror}",
+                    hint="check the free space and the permissions there",
+                    code="output.failed",
                 ) from error
         return InstalledResticData(str(path), version, run.dry_run, plan_data(plan))
 

@@ -114,6 +114,7 @@ class KeyAddRequest:
         if existing := opened_by(keys, value):
             raise InvalidInput(
                 f"the password from {new.source} opens the repository already, by key {existing.short_id}",
+                hint="choose another password",
                 code="key.exists",
             )
         keys.add(password, value)

@@ -59,7 +59,9 @@ class ResticKeys:
             entries = _KEYS.validate_json(answer)
         except ValueError as error:
             raise RunFailed(
-                f"restic's list of the keys of {self._where} was not understood", code="restic.answer"
+                f"restic's list of the keys of {self._where} was not understood",
+                hint="check restic's version: hasteward doctor",
+                code="restic.answer",
             ) from error
         keys = [
             Key(entry.id, entry.created.replace(tzinfo=UTC), entry.userName, entry.hostName, entry.current)

@@ -114,7 +114,10 @@ class ByHand:
             if is_absent and not _may_have_policy(run, backups, asked=has_kubeconfig):
                 return None
             why = error.message
-        run.warn("policy.unread", f"the {what} could not be read, {UNREAD}: {why}")
+        run.warn(
+            "policy.unread",
+            f"the {what} could not be read, {UNREAD}: {why}; read the plan with --dry-run first",
+        )
         return None
 
 

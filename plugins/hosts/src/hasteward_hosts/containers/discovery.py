@@ -334,6 +334,7 @@ def _state_row(seen: SeenContainer, table: NamedCluster) -> dict[str, Any]:
 def _gone_error(name: str, container: str) -> HastewardError:
     return DependencyError(
         f"container {container} has gone, or has lost its label",
-        hint=f"if that is on purpose: hasteward retire -c {name}",
+        hint="its backups can still be listed and exported; "
+        f"if that is on purpose: hasteward retire -c {name}",
         code="containers.gone",
     )

@@ -97,7 +97,11 @@ def run_in_child(order: bytes, reporter: object, seconds: float | None, stop: Ca
             code="job.timeout",
         )
     if answer is None:
-        raise RunFailed(f"its process {ProgramExit(status).ending}, without an answer", code="job.killed")
+        raise RunFailed(
+            f"its process {ProgramExit(status).ending}, without an answer",
+            hint="look for an out-of-memory kill in the kernel log",
+            code="job.killed",
+        )
     return answer
 
 

@@ -266,6 +266,7 @@ def _run_checked(argv: list[str], environment: Mapping[str, str], stdin: bytes =
 
 def _program_error(argv: list[str], done: ProgramExit) -> RunFailed:
     last_lines = " ".join(done.output.decode(errors="replace").splitlines()[-2:])
+    #: A command of systemd or cron failed, or a file of the timer cannot be written.
     return RunFailed(f"{shlex.join(argv)} {done.ending}: {last_lines}", code="timer.failed")
 
 

@@ -23,6 +23,7 @@ def retentions(
     """
     policies = read_policies(run.kubernetes(access))
     for text in policies.broken:
+        #: A BackupPolicy or an annotation is invalid. `hasteward get policies` lists them.
         run.warn("policy.invalid", text)
     for cluster in clusters():
         policy = policies.of(cluster)
@@ -36,4 +37,8 @@ def retentions(
         if policy.retention:
             yield ConfiguredRetention(f"BackupPolicy {policy.policy}", policy.retention, (cluster.cluster,))
         elif not by_policy:
-            run.warn("policy.unread", f"the retention of {cluster.cluster} is not known, {UNREAD}")
+            run.warn(
+                "policy.unread",
+                f"the retention of {cluster.cluster} is not known, {UNREAD}"
+                "; read the plan with --dry-run first",
+            )

@@ -47,7 +47,9 @@ def locked(context: EngineContext, server: Server, *, reading: bool = False) -> 
     if server.found.get(CONNECTIONS) == "1":
         require_idle(context, server)
         text = f"{server.user} may open only one connection, so no lock keeps other runs off the server"
-        context.reporter.emit(Warned("lock.none", text))
+        context.reporter.emit(
+            Warned("lock.none", f"{text}; start no other restore now, and raise its MAX_USER_CONNECTIONS")
+        )
         yield context
         return
     with open_session(context, server, "the locking session") as session:

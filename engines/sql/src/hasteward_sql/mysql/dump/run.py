@@ -161,7 +161,7 @@ def _report_gaps(
                 f"these objects of {schema.name} were created, altered or dropped during its dump,"
                 f" and may be missing or inconsistent: {some_of(saved.changed)}"
             )
-            context.reporter.emit(Warned("dump.counts", text))
+            context.reporter.emit(Warned("dump.counts", f"{text}; back up again after the migration"))
         if empty := ignored_tables(server, schema, only_rows=True):
             text = f"an option file (ignore-table-data) leaves out rows of {schema.name}: {', '.join(empty)}"
             context.reporter.emit(Warned("dump.without_rows", text))

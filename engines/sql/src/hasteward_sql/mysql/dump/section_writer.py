@@ -182,7 +182,11 @@ class DumpStream:
             self.splitter.require_end(what)
             self._end_schema()
         if self._prefetched:  # Each schema that the dump contained has been removed from it.
-            raise Unproven(f"{what} lacks {some_of(list(self._prefetched))}", code="proof.gap")
+            raise Unproven(
+                f"{what} lacks {some_of(list(self._prefetched))}",
+                hint="if the next backup fails in the same way, report this as a bug",
+                code="proof.gap",
+            )
         text = f"tables {some_of(names)}: {proof.length} bytes, digest compared"
         context.reporter.emit(StepDone("dump", text, routine=True))
 
@@ -275,7 +279,7 @@ def read_definitions(
     invalid = [f"{view.name} ({view.invalid})" for view in views if view.invalid]
     if invalid:
         text = f"views of {schema.name} refer to missing objects: {', '.join(invalid)}"
-        context.reporter.emit(Warned("dump.broken_views", text))
+        context.reporter.emit(Warned("dump.broken_views", f"{text}; they are saved as they are"))
     existing = accounts or read_account_names(context, server)
     return programs, views_sql(views, {account_sql(user, host) for user, host in existing})
 

@@ -81,7 +81,11 @@ def _events_since(logs: BinaryLogs, start: int) -> Iterator[LogEvent]:
             break
     else:
         logs.context.reporter.emit(
-            Warned("changes.begin", f"the binary logs begin at {format_utc(created_at)}")
+            Warned(
+                "changes.begin",
+                f"the binary logs begin at {format_utc(created_at)}"
+                "; for earlier changes, compare backups with `hasteward diff`",
+            )
         )
     for file in logs.since(first_file):
         yield from logs.read(file)

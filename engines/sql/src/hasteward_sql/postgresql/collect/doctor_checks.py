@@ -47,8 +47,8 @@ def restore_checks(context: EngineContext, login: Login, role_hosts: Sequence[st
         return
     warnings = []
     for name, answer in zip(databases, answers, strict=True):
-        for _, text in obstacles(name, answer["superuser"], answer["lacks"]):
-            warnings.append(Check("restore", text, CheckStatus.WARNING))
+        for obstacle in obstacles(name, answer["superuser"], answer["lacks"]):
+            warnings.append(Check("restore", obstacle.text, CheckStatus.WARNING))
     warnings += _admission_checks(context, login, role_hosts)
     if other_roles:
         text = (

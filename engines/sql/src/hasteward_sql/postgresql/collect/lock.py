@@ -88,7 +88,7 @@ class ServerLock:
                 raise _lock_held_error(login, "another run")
             if self._session is None and session.ask(_LAST_CONNECTION) == "t":
                 text = f"{login.user} has no connection to spare for the lock: start no other restore now"
-                context.reporter.emit(Warned("lock.none", text))
+                context.reporter.emit(Warned("lock.none", f"{text}, and raise its CONNECTION LIMIT"))
                 return
             stack.callback(context.clock.every(_HEARTBEAT_SECONDS, self._heartbeat))
             # The earlier session, if any, must have held the lock until now. Then it is ended.

@@ -49,7 +49,8 @@ SELECT json_build_object('standbys', {STANDBYS}, 'locks', (SELECT coalesce(json_
 _SERVER_TIMEOUT = re.compile(r"due to (?:statement|lock) timeout|\b55P03: ")
 _REQUIRED_STANDBYS = re.compile(r"\s*(?:(?:FIRST|ANY)\s+)?(\d+)\s*\(", re.IGNORECASE)
 STANDBY_HINT: Final = (
-    "bring the standby back, or take it out of synchronous_standby_names; then run this again"
+    "bring the standby back, or take it out of synchronous_standby_names, after which a failover can lose"
+    " commits; then run this again"
 )
 
 

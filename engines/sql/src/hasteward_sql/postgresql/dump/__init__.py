@@ -184,6 +184,7 @@ def _options_query(context: EngineContext, login: Login) -> Query[list[str]]:
         if answer.exit_status != 0:
             raise RunFailed(
                 f"pg_dump --help in {login} exited with {answer.exit_status}: {one_line(answer.stderr)}",
+                hint="install pg_dump there",
                 code="dump.no_pg_dump",
             )
         lock = f"--lock-wait-timeout={round(context.tuning.lock_seconds * 1000)}"

@@ -229,7 +229,11 @@ class DatabaseWriter:
             return
         self._one_session.add(name)
         text = f"database {name} gets one session at a time, so its catalog is read before and"
-        self._warn("dump.one_session", f"{text} after its dump: {session_problem}")
+        self._warn(
+            "dump.one_session",
+            f"{text} after its dump: {session_problem}"
+            "; the dump stays consistent, and two connections avoid this",
+        )
 
     def _keeps_changing(self, name: str) -> bool:
         """Return whether schema changes have used up all attempts to dump the database `name`."""
@@ -423,7 +427,10 @@ class DatabaseWriter:
         counts = dumped.catalog["counts"]
         if dumped.before and dumped.before["counts"] != counts:
             text = f"objects of database {name} were created or dropped during its dump"
-            self._warn("dump.counts", f"{text}; their counts are not recorded")
+            self._warn(
+                "dump.counts",
+                f"{text}; their counts are not recorded; every table that existed throughout is saved",
+            )
             counts = None
         entry = database_entry(row) | content_entry(counts, ownership) | dumped.content.tables
         entry["one_moment"] = dumped.before is None
@@ -482,8 +489,8 @@ class DatabaseWriter:
             if not self._excludes(name, names[table]):  # no warning for rows that the user has excluded
                 warning = gaps.extension_rows(name, printable(names[table]), table, extension)
                 self._context.reporter.emit(warning)
-        for code, text in obstacles(name, ownership.superuser, ownership.lacks):
-            self._warn(code, text)
+        for obstacle in obstacles(name, ownership.superuser, ownership.lacks):
+            self._context.reporter.emit(obstacle)
         return [table for table, _ in left_out]
 
     def _write_sequences(self, name: str, *, may_exist: bool) -> None:
@@ -498,7 +505,7 @@ class DatabaseWriter:
             positions = read_sequence_values(self._context, self._source.primary, name) if may_exist else []
         except HastewardError as error:
             text = f"sequences of database {name} are those of the replica, up to 32 values ahead"
-            self._warn("dump.sequences", f"{text} ({error.message})")
+            self._warn("dump.sequences", f"{text} ({error.message}); no value is used twice")
             return
         self._writer.text("sequences", name, sequences_sql(positions))
 

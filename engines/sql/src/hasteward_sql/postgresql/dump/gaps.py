@@ -74,7 +74,7 @@ def extension_rows(database: str, table: Name, quoted: str, extension: str) -> W
     subject = ".".join((database, *table))
     text = f"the rows of {subject} are left out: extension {extension} does not mark it as configuration"
     if extension in _EXTENSIONS_WITHOUT_USER_DATA:
-        return Warned("dump.extension_state", text)
+        return Warned("dump.extension_state", f"{text}; this is the extension's internal state")
     hint = or_without_rows(f"ALTER EXTENSION {extension} DROP TABLE {quoted}", database, *table)
     return Gap("dump.extension_rows", text, subject=subject, database=database, hint=hint)
 

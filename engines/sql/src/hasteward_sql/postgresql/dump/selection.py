@@ -270,7 +270,7 @@ def _limit_to_readable(
             reported_as_gaps.append(unseen[-1])
     ordinary = "; ".join(what for what in unseen if what not in reported_as_gaps)
     text = f"{login.user} is not a superuser, so the backup lacks {ordinary}"
-    context.reporter.emit(Warned("dump.unseen", text))
+    context.reporter.emit(Warned("dump.unseen", f"{text}; keep these elsewhere"))
     return replace(choice.only(readable), unseen=tuple(unseen))
 
 

@@ -73,7 +73,7 @@ def roll_back_prepared(context: EngineContext, login: Login) -> None:
         run_script(context, login, _ROLL_BACK, what="rolling back prepared transactions", database=name)
         count = counted(databases.count(name), "prepared transaction")
         text = f"left out of {name}, because not committed at that moment: {count}"
-        context.reporter.emit(Warned("recovery.prepared", text))
+        context.reporter.emit(Warned("recovery.prepared", f"{text}; a later time may have them"))
 
 
 def unlogged_by_database(context: EngineContext, login: Login, names: Sequence[str]) -> dict[str, list[str]]:

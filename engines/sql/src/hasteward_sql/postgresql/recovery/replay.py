@@ -196,7 +196,7 @@ def _wait_for_promotion(wal: WalReader, total: int) -> None:
         if state == "ready":
             return
         if int(free_kib) * 1024 < SPARE:
-            raise archive_error("the replay", "No space left", "")
+            raise archive_error("the replay", "No space left", wal.stanza.hint("verify"))
         if state == "ended":
             # up to its first segment, the server has read little but its settings
             if not int(segments or 0) or re.search(r"signal|memory|maximum number", answer.stderr):

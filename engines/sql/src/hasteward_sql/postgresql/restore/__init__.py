@@ -471,7 +471,9 @@ def _revert(
     if is_live:
         names = ", ".join(item.name for item in target.items)
         text = f"the restored databases {names} are live, but the steps after the swap were not finished"
-        context.reporter.emit(Warned("restore.interrupted_after_swap", text))
+        context.reporter.emit(
+            Warned("restore.interrupted_after_swap", f"{text}; check the databases, and `hasteward get kept`")
+        )
         return
     loader.undo()
 

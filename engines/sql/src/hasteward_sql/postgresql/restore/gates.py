@@ -184,12 +184,17 @@ def check_swappable(texts: Texts, live: LiveDatabase, *, copy: bool, resumed: Co
             hint="Patroni recreates a permanent slot, so stop its consumer and remove it from the"
             " configuration, or from the operator's manifest:\n"
             f"patronictl edit-config {shlex.quote(texts.patroni_scope)} {removals}\n"
-            "drop any other slot with pg_drop_replication_slot(); then run the same command again",
+            "drop any other slot with pg_drop_replication_slot(); then run the same command again\n"
+            "the consumer of a dropped slot loses the changes that it has not read",
             code="restore.bound",
         )
     for what, names, remedy in (
         ("prepared transactions", live.prepared, "COMMIT PREPARED or ROLLBACK PREPARED"),
-        ("logical replication slots", live.slots, "SELECT pg_drop_replication_slot(...)"),
+        (
+            "logical replication slots",
+            live.slots,
+            "SELECT pg_drop_replication_slot(...), whose consumer loses the changes that it has not read",
+        ),
         ("subscriptions", subscriptions, "DROP SUBSCRIPTION"),
         ("subscriptions", running, "ALTER SUBSCRIPTION ... DISABLE"),
     ):

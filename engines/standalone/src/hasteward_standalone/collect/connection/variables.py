@@ -176,4 +176,4 @@ def _names_another(wanted: StandaloneSettings, name: str, our_value: str, client
 def _warn_of_unused(context: EngineContext, where: str, names: Collection[str]) -> None:
     if names:
         text = f"set here, but not used in {where}: {', '.join(names)}"
-        context.reporter.emit(Warned("variable.unused", text))
+        context.reporter.emit(Warned("variable.unused", f"{text}; give the values as flags"))

@@ -147,5 +147,5 @@ class Comparison:
             return last_backup(self._earlier, folder) if self._earlier else None
         except HastewardError as error:
             text = f"{folder} could not be compared with its last backup: {error.message}"
-            self._context.reporter.emit(Warned("files.not_compared", text))
+            self._context.reporter.emit(Warned("files.not_compared", f"{text}; run `hasteward check`"))
             return None

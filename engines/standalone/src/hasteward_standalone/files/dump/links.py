@@ -163,6 +163,6 @@ def _saved_before(context: EngineContext, previous: RestoreSource, paths: Collec
             )
         except HastewardError as error:
             text = f"the links in {folder} could not be compared with the last backup: {error.message}"
-            context.reporter.emit(Warned("files.not_compared", text))
+            context.reporter.emit(Warned("files.not_compared", f"{text}; run `hasteward check`"))
             saved_paths |= wanted
     return saved_paths

@@ -234,7 +234,11 @@ def _inspect_folder(
     name = parts.folder
     size, obstacle = measure(context, where, name, sized=measured)
     if obstacle == "absent":
-        raise InvalidInput(f"there is no directory {name} in {where}", code="files.absent")
+        raise InvalidInput(
+            f"there is no directory {name} in {where}",
+            hint="mount its volume, or correct the path",
+            code="files.absent",
+        )
     return _Folder(name, parts, Patterns.of(exclude, name), size, has_entries=obstacle != "empty")
 
 
@@ -596,7 +600,11 @@ class _BackupPass:
         )
         if changed:
             text = f"changed during the backup, and saved as they were read: {some_of(changed)}"
-            self._context.reporter.emit(Warned("files.changed", text))
+            self._context.reporter.emit(
+                Warned(
+                    "files.changed", f"{text}; if they must be consistent, stop their writer for the backup"
+                )
+            )
         return {
             "folders": {folder.name: folder.size for folder in self._folders},
             EMPTY: [folder.name for folder in self._folders if folder.is_empty],

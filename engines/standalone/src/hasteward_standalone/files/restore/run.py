@@ -447,4 +447,8 @@ def _free(printed: str, folder: str) -> int:
         # the device and the mount point may both contain spaces
         return int(re.findall(r" \d+ +\d+ +(-?\d+) +(?:\d+%|-) ", printed.splitlines()[1])[0]) * 1024
     except IndexError as error:
-        raise RunFailed(f"the free space of {folder} could not be read", code="files.room") from error
+        raise RunFailed(
+            f"the free space of {folder} could not be read",
+            hint="check that df works there",
+            code="files.room",
+        ) from error

@@ -33,7 +33,9 @@ def copy(session: Session, source: Collection, to: CollectionName, *, drop: bool
             raise
         _copy(session, source, to, drop=True, relaxed=True)
         text = f"{source.name} has documents that its validator rejects, so {to} has validationLevel off"
-        session.context.reporter.emit(Warned("restore.validator", text))
+        session.context.reporter.emit(
+            Warned("restore.validator", f"{text}; correct the documents, then turn it on")
+        )
 
 
 def _copy(session: Session, source: Collection, to: CollectionName, *, drop: bool, relaxed: bool) -> None:

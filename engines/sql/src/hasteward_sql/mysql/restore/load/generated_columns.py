@@ -41,4 +41,6 @@ def recompute_generated_columns(
             text = (
                 f"columns of {name} that are computed from a TIMESTAMP hold values for UTC: {error.message}"
             )
-            context.reporter.emit(Warned("restore.computed", text))
+            context.reporter.emit(
+                Warned("restore.computed", f"{text}; rebuild the table in the right time zone")
+            )

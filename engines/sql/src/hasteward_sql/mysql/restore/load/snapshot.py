@@ -511,10 +511,10 @@ def _rewritten(context: EngineContext, item: RestoreItem, text: bytes, loading: 
     if result.events and not item.rewrite.switch_off:
         events = ", ".join(result.events)
         warning = f"events of {live} stay off, because it is unknown whether they were enabled: {events}"
-        context.reporter.emit(Warned("restore.events", warning))
+        context.reporter.emit(Warned("restore.events", f"{warning}; enable those that should run"))
     if result.unsure:
         warning = f"these programs of {live} may still use schema {item.name}: {', '.join(result.unsure)}"
-        context.reporter.emit(Warned("restore.old_name", warning))
+        context.reporter.emit(Warned("restore.old_name", f"{warning}; review them before you run them"))
     return result.text
 
 
@@ -619,7 +619,9 @@ def _warn_of_differences(context: EngineContext, server: Server, item: RestoreIt
             converted.append(f"{name} ({engine}, now {loaded.tables[name]})")
     if converted:
         text = f"the server lacks the storage engine of tables of {live}: {', '.join(converted)}"
-        context.reporter.emit(Warned("restore.engine", text))
+        context.reporter.emit(
+            Warned("restore.engine", f"{text}; if you need it, install it and restore again")
+        )
     if empty := item.entry.get("without_rows"):
         text = f"the snapshot has no rows of these tables of {live} (ignore-table-data): {', '.join(empty)}"
         context.reporter.emit(Warned("restore.without_rows", text))

@@ -305,7 +305,7 @@ def complete_views(context: EngineContext, server: Server, pending: Mapping[str,
                 _create_or_skip(context, server, schema, name, statements[schema, name])
         elif missing:
             text = f"views of {schema} refer to missing objects and were not created: {', '.join(missing)}"
-            context.reporter.emit(Warned("restore.views", text))
+            context.reporter.emit(Warned("restore.views", f"{text}; create the objects, then the views"))
 
 
 def _create_in_rounds(

@@ -44,7 +44,7 @@ def create_invalid_views(
                 server.run(context, *drops, what=f"dropping the placeholders for view {name}")
         if reason:
             text = f"view {name} of {schema} refers to missing objects and was not created: {reason}"
-            context.reporter.emit(Warned("restore.views", text))
+            context.reporter.emit(Warned("restore.views", f"{text}; create the objects, then the view"))
 
 
 def _try_create(context: EngineContext, server: Server, schema: str, create: str) -> str:

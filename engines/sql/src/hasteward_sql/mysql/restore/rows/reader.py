@@ -292,5 +292,9 @@ def _why_unwritable(table: DumpedTable) -> TableNote | None:
         )
         return TableNote("rows.not_transactional", text)
     if table.unique_keys and not _exact_keys(table):
-        return TableNote("rows.rounded_key", "its key has a FLOAT column, which a dump rounds to six digits")
+        return TableNote(
+            "rows.rounded_key",
+            "its key has a FLOAT column, which a dump rounds to six digits"
+            "; get a copy with `restore --table --as`, and merge by hand",
+        )
     return None

@@ -45,7 +45,11 @@ def check_source(manifest: Manifest, databases: Collection[str]) -> list[str]:
         )
     wanted = [name for name in available if not databases or name in databases]
     if not wanted:
-        raise InvalidInput("the snapshot has no user schema", code="restore.nothing")
+        raise InvalidInput(
+            "the snapshot has no user schema",
+            hint="choose another snapshot: hasteward get backups",
+            code="restore.nothing",
+        )
     for name in wanted:
         if any(manifest.section(f"{kind}:{name}") is None for kind in ("tables", "programs", "views")):
             raise Refused(
@@ -203,7 +207,8 @@ def check_movable(context: EngineContext, server: Server, schemas: Iterable[Sche
     if unmovable := [name for name, create in tables if _DATA_DIRECTORY.search(create)]:
         raise Refused(
             f"MariaDB cannot move tables with a DATA DIRECTORY between schemas: {', '.join(unmovable)}",
-            hint="back up, DROP DATABASE, then restore with --snapshot: a missing schema is loaded in place",
+            hint="back up, DROP DATABASE, then restore with --snapshot: a missing schema is loaded in place"
+            "; `undo` cannot bring the dropped database back",
             code="restore.data_directory",
         )
 

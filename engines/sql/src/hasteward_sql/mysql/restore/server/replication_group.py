@@ -30,6 +30,7 @@ def check_replicated(entries: Mapping[str, SchemaEntry], options: RestoreOptions
     raise Refused(
         f"Galera replicates only InnoDB tables, and the snapshot has others: {', '.join(lost)}",
         hint="restore the other schemas with --database NAME, or load these by hand from hasteward export;"
-        " --force restores them on one member",
+        " --force restores them on one member"
+        " only, so the members then differ",
         code="restore.not_replicated",
     )

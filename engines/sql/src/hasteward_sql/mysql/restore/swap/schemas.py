@@ -361,7 +361,11 @@ def _move_back(context: EngineContext, server: Server, begun: Mapping[SwapNames,
         text = (
             f"other tables of {move.live} were live for a moment; with any writes, they are in {move.target}"
         )
-        context.reporter.emit(Warned("restore.set_aside", text))
+        context.reporter.emit(
+            Warned(
+                "restore.set_aside", f"{text}; save what you need, then remove that with `hasteward discard`"
+            )
+        )
 
 
 def _activate_replaced(

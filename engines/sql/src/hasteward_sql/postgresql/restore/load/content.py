@@ -119,7 +119,11 @@ class _SectionReader:
             if not self._rest:
                 chunk = next(self._chunks, None)
                 if chunk is None:
-                    raise Unproven("a section is shorter than its manifest says", code="proof.short")
+                    raise Unproven(
+                        "a section is shorter than its manifest says",
+                        hint="choose another snapshot, and check the repository: hasteward check",
+                        code="proof.short",
+                    )
                 self._rest = chunk
                 continue
             piece = self._rest[:count]
@@ -134,7 +138,11 @@ class _SectionReader:
     def prove(self) -> None:
         """Raise Unproven if bytes are left over. Reading past the end also verifies the section's digest."""
         if self._rest or any(self._chunks):
-            raise Unproven("a section is longer than its manifest says", code="proof.section")
+            raise Unproven(
+                "a section is longer than its manifest says",
+                hint="choose another snapshot, and check the repository: hasteward check",
+                code="proof.section",
+            )
 
 
 class StagedLoad:

@@ -25,14 +25,25 @@ _EXCLUDED = TableNote(
     "rows.excluded", "the dump lacks its rows: they were excluded, or row security hides them from this user"
 )
 _PARTITION_EXCLUDED = TableNote("rows.excluded", "the dump lacks the rows of some of its partitions")
-_UNLOGGED = TableNote("rows.unlogged", "it is unlogged, so a standby or a point in time lacks its rows")
-_UNEVEN = TableNote("rows.partitions", "a column is generated in only some of its partitions")
+_UNLOGGED = TableNote(
+    "rows.unlogged",
+    "it is unlogged, so a standby or a point in time lacks its rows"
+    "; compare a backup of the primary with the primary",
+)
+_UNEVEN = TableNote(
+    "rows.partitions",
+    "a column is generated in only some of its partitions"
+    "; get a copy with `restore --table --as`, and merge by hand",
+)
 _COMPRESSED = TableNote(
     "rows.compressed", "TimescaleDB has compressed its rows; use restore --as to read them"
 )
 _NOT_DUMPED = TableNote("rows.extension", "it belongs to an extension, and pg_dump leaves out its rows")
 _OF_EXTENSION = TableNote("rows.extension", "it belongs to an extension, so the dump lacks its definition")
-_NOT_ROWS = TableNote("rows.large_objects", "large objects are neither compared nor put back")
+_NOT_ROWS = TableNote(
+    "rows.large_objects",
+    "large objects are neither compared nor put back; `restore --as` gives a copy that has them",
+)
 
 
 class _Copy:

@@ -142,7 +142,9 @@ class ReplayedSection:
         opening = _OPEN.match(self._head[:_HEAD_BYTES])
         if opening and opening[1] and not section.closing:
             raise Unproven(
-                "a section starts with \\restrict and does not end with \\unrestrict", code="restore.restrict"
+                "a section starts with \\restrict and does not end with \\unrestrict",
+                hint="choose another snapshot: hasteward get backups",
+                code="restore.restrict",
             )
         self.opening = opening[0].count(b"\n") if opening else 0
         self.digest = section.fed_digest if edit is None else ""
