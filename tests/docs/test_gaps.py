@@ -26,14 +26,12 @@ OF_OPERATOR = {"backup.vanished"}
 
 
 def first_arguments(source: str) -> Iterator[tuple[str, ast.expr]]:
-    """Of each call, with the name that is called; a yielded pair is a warning's code and text."""
+    """Of each call, with the name that is called."""
     for node in ast.walk(ast.parse(source)):
         match node:
             case ast.Call(func=ast.Name(id=name) | ast.Attribute(attr=name)):
                 named = [keyword.value for keyword in node.keywords if keyword.arg == "code"]
                 yield from ((name.strip("_").lower(), code) for code in named or node.args[:1])
-            case ast.Yield(value=ast.Tuple(elts=[code, _])):
-                yield "warn", code
 
 
 def emitted() -> Iterator[tuple[str, str]]:
@@ -50,8 +48,8 @@ def emitted() -> Iterator[tuple[str, str]]:
 def documented() -> Iterator[tuple[str, str]]:
     for section in (ROOT / "docs/reference/codes.md").read_text().split("\n## ")[1:]:
         heading = section.partition("\n")[0]
-        for code, status in re.findall(rf"^\| `({CODE})` \| (.*?) \|", section, re.MULTILINE):
-            yield code, "Warnings" if status.endswith(" or warning") else heading
+        for code in re.findall(rf"^\| `({CODE})` \|", section, re.MULTILINE):
+            yield code, heading
 
 
 def test_each_warning_of_a_backup_is_in_the_table_of_its_kind() -> None:

@@ -30,7 +30,9 @@ def test_the_reference_is_current() -> None:
 
 
 def test_a_missing_a_surplus_and_a_repeated_row_of_the_codes_fail() -> None:
-    script = "import codes; codes.require_one_row_each({'a.new', 'a.twice'}, ['a.old', 'a.twice', 'a.twice'])"
+    script = (
+        "import codes; codes.require_rows({*'new told twice'.split()}, {'told'}, ['old', 'twice', 'twice'])"
+    )
     folder = Path(__file__).parents[2] / "tools/manual"
 
     done = subprocess.run(
@@ -39,9 +41,9 @@ def test_a_missing_a_surplus_and_a_repeated_row_of_the_codes_fail() -> None:
 
     assert done.returncode == 1
     assert done.stderr.splitlines() == [
-        "docs/codes: a.new has no row",
-        "docs/codes: a.old is not in the source",
-        "docs/codes: a.twice has several rows",
+        "new has neither a literal message, nor a `#:` comment above its message, nor a row in docs/codes",
+        "old is in docs/codes, but not in the source",
+        "twice has several rows in docs/codes",
     ]
 
 

@@ -6,6 +6,7 @@ The refusals are found in the code by the generator of `docs/reference/codes.md`
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -20,12 +21,13 @@ from hasteward.pipelines.repair.decision import GateRule
 pytestmark = pytest.mark.no_cover
 
 ROOT = Path(__file__).parents[2]
+PLACEHOLDER = re.compile(r"<[a-z_0-9]+>")
 LIST = """
 import dataclasses, gc, json, sys
 gc.disable()  # the syntax trees stay to the end
 sys.path.insert(0, sys.argv[1])
-import refusals
-print(json.dumps([dataclasses.asdict(row) for row in refusals.rows()]))
+import messages
+print(json.dumps([dataclasses.asdict(message) for message in messages.messages()]))
 """
 
 
@@ -34,23 +36,21 @@ def rows() -> list[dict[str, str]]:
     """Run the generator in a subprocess, because its modules have names that could clash."""
     folder = str(Path(__file__).parents[2] / "tools/manual")
     done = subprocess.run([sys.executable, "-c", LIST, folder], capture_output=True, text=True, check=True)
-    found: list[dict[str, str]] = json.loads(done.stdout)
-    return found
+    refusals = [message for message in json.loads(done.stdout) if message["status"] == Refused.exit_code]
+    return [refusal | {"hint": "\n".join(refusal["hints"])} for refusal in refusals]
 
 
 def words(text: str) -> str:
     """The literal text of a message, without its placeholders."""
-    return text.replace("…", "").strip(" /;,.:-")
+    return PLACEHOLDER.sub("", text).strip(" /;,.:-")
 
 
 def test_every_refusal_names_evidence_rule_and_next_command(rows: list[dict[str, str]]) -> None:
+    """A message or hint that is only a placeholder has been worded by other code."""
     wanting = [
         row["place"]
         for row in rows
-        if "…" in row["code"]
-        or "." not in row["code"]
-        or len(words(row["message"])) < 15
-        or len(words(row["hint"])) < 5
+        if "." not in row["code"] or 0 < len(words(row["text"])) < 15 or not row["hint"]
     ]
 
     assert wanting == []
@@ -59,7 +59,8 @@ def test_every_refusal_names_evidence_rule_and_next_command(rows: list[dict[str,
 
 def test_every_refusal_includes_evidence(rows: list[dict[str, str]]) -> None:
     """A refusal normally includes run-time evidence; for these few, the code alone is the evidence."""
-    bare = {row["code"] for row in rows if "…" not in row["message"]}
+    places_with_evidence = {row["place"] for row in rows if PLACEHOLDER.search(row["text"])}
+    bare = {row["code"] for row in rows if row["place"] not in places_with_evidence}
 
     assert bare == {
         "escrow.no_repository",
@@ -86,21 +87,21 @@ def test_every_refusal_includes_evidence(rows: list[dict[str, str]]) -> None:
 def test_every_gate_and_every_distribution_is_in_the_table(rows: list[dict[str, str]]) -> None:
     gates = {row["code"].removeprefix("gate.") for row in rows if row["code"].startswith("gate.")}
 
-    # The extra one, naming an unknown member, is a usage error rather than a refusal.
-    assert set(GateRule) <= gates
+    # To name an unknown member is invalid input rather than a refusal.
+    assert set(GateRule) - gates == {GateRule.UNKNOWN_MEMBER}
     engines = {path.parent.name for path in ROOT.glob("engines/*/pyproject.toml")}
-    assert {row["where"] for row in rows} == {"core", *engines}
+    assert {row["distribution"] for row in rows} == {"core", *engines}
 
 
 def test_every_refusal_reads_the_same_for_people_and_for_machines(
     rows: list[dict[str, str]], capsys: pytest.CaptureFixture[str]
 ) -> None:
     for row in rows:
-        refusal = Refused(row["message"], hint=row["hint"], code=row["code"])
+        refusal = Refused(row["text"], hint=row["hint"], code=row["code"])
         assert report_early_error(refusal, ["repair"]) == 21
         told = capsys.readouterr()
         assert told.out == ""
-        assert row["message"] in told.err, told.err
+        assert row["text"] in told.err, told.err
         assert [text for _, text in hint_lines(row["hint"]) if text not in told.err] == [], told.err
 
         assert report_early_error(refusal, ["repair", "--output", "json"]) == 21
@@ -108,7 +109,7 @@ def test_every_refusal_reads_the_same_for_people_and_for_machines(
         assert error == {
             "code": row["code"],
             "category": "safety",
-            "message": row["message"],
+            "message": row["text"],
             "hint": row["hint"],
             "retryable": False,
         }

@@ -1,14 +1,20 @@
-"""Generates codes.md. The codes come from the source, and their causes and remedies from docs/codes."""
+"""Generates codes.md. Errors and warnings come from the source; gaps, alerts and findings from docs/codes."""
 
 from __future__ import annotations
 
+import itertools
+import re
 import tomllib
-from collections.abc import Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from collections.abc import Set as AbstractSet
+from typing import Any
 
-from code_search import Usage, find_codes
+from code_search import find_codes
+from messages import Message, messages
 from pieces import code, table
-from refusals import ROOT
+from source_index import ROOT
+from templates import has_words
 
 from hasteward.app.output import report
 from hasteward.cli.parsing.corrections import BadUsage
@@ -16,8 +22,15 @@ from hasteward.cli.termination_message import RETRY_STATUS
 from hasteward.domain import errors
 from hasteward.domain.errors import ExitCode
 
-#: the files in docs/codes, in the order of the page
-PARTS = ("errors", "gaps", "warnings", "alerts", "findings")
+#: One call in the source can word its message in many ways. The index shows the first of them.
+MAX_WORDINGS = 3
+#: Without a hint, an error with one of these codes is usually caught and worded again.
+_VAGUE_CODES = {
+    errors.RunFailed.code,
+    errors.InvalidInput.code,
+    errors.DependencyError.code,
+    errors.Unproven.code,
+}
 STATUSES = {
     ExitCode.OK: "The command succeeded.",
     ExitCode.FAILED: "The work failed.",
@@ -50,57 +63,113 @@ Treat any other status as a failure. [Commands](commands.md) lists the statuses 
 ERRORS = """\
 ## Errors
 
-The message of an error gives the details of your case. The remedy follows after `next:` or `hint:`.
+These are the messages as hasteward prints them, with `<name>` for the details of your case. The hint follows
+after `next:` or `hint:`. Of several hints, hasteward prints the one that fits.
 
 In [JSON](json.md), an error also has a `category`, and `retryable` says whether the same command may succeed
 later. An error without a specific code has one of these general codes:
 """
+WARNINGS = """\
+## Warnings
+
+A warning does not change the exit status. Unlike a [gap](#gaps), it does not have to be accepted.
+"""
 
 
 def codes() -> Iterator[str]:
-    """Render the page. Exit if a code has no row, or if a row has no code."""
-    sections = [
-        (part, section)
-        for part in PARTS
-        for section in tomllib.loads((ROOT / f"docs/codes/{part}.toml").read_text("utf-8"))["section"]
-    ]
-    documented = [name for _, section in sections for name in section.get("codes", ())]
-    usages = find_codes(documented)
-    require_one_row_each(usages.keys(), documented)
+    """Render the page. Exit if a code has no row, or if a written row has no code."""
+    gaps, alerts, findings = map(_written_sections, ("gaps", "alerts", "findings"))
+    written = [name for section in (*gaps, *alerts, *findings) for name in section.get("codes", ())]
+    telling = [message for message in messages() if _tells_something(message)]
+    generated = {message.code for message in telling} | _general_codes().keys()
+    in_source = find_codes([*written, *generated]) | {message.code for message in messages()}
+    require_rows(in_source, generated, written)
 
     yield "# Error codes and exit statuses"
     yield INTRODUCTION
     yield from _status_table()
     yield ERRORS
     yield from _category_table()
-    for part, section in sections:
+    yield from _error_tables([message for message in telling if message.status])
+    yield from _written_tables(gaps)
+    yield WARNINGS
+    # A gap is printed as a warning too.
+    gap_codes = {name for section in gaps for name in section.get("codes", ())}
+    warnings = (message for message in telling if not message.status and message.code not in gap_codes)
+    rows = [(code(message.code), _text(message)) for message in _first_wordings(warnings)]
+    yield from table(("code", "message"), dict.fromkeys(rows))
+    yield from _written_tables([*alerts, *findings])
+
+
+def require_rows(in_source: AbstractSet[str], generated: AbstractSet[str], written: Sequence[str]) -> None:
+    """Exit with a list of the codes without a row, and of the written rows that are repeated or left over."""
+    no_row = "has neither a literal message, nor a `#:` comment above its message, nor a row in docs/codes"
+    problems = [f"{name} {no_row}" for name in in_source - generated - set(written)]
+    problems += [f"{name} is in docs/codes, but not in the source" for name in set(written) - in_source]
+    problems += [f"{name} has several rows in docs/codes" for name in set(written) if written.count(name) > 1]
+    if problems:
+        raise SystemExit("\n".join(sorted(problems)))
+
+
+def _tells_something(message: Message) -> bool:
+    """Return whether a message is worth a row."""
+    has_hint = any(map(has_words, message.hints))
+    if message.code in _VAGUE_CODES:
+        return has_hint
+    return has_hint or has_words(message.text) or bool(message.description)
+
+
+def _first_wordings(all_messages: Iterable[Message]) -> Iterator[Message]:
+    shown: Counter[tuple[str, str]] = Counter()
+    for message in all_messages:
+        shown[message.code, message.place] += 1
+        if shown[message.code, message.place] <= MAX_WORDINGS:
+            yield message
+
+
+def _error_tables(all_errors: Sequence[Message]) -> Iterator[str]:
+    """Yield a table for each first part of a code. Equal messages share a row."""
+    groups = itertools.groupby(_first_wordings(all_errors), lambda error: error.code.partition(".")[0])
+    for group, group_errors in groups:
+        hints: dict[tuple[str, str, str], list[str]] = defaultdict(list)
+        for error in group_errors:
+            hints[code(error.code), str(error.status), _text(error)] += error.hints
+        yield f"### {group}\n"
+        rows = [(*cells, _hints(row_hints)) for cells, row_hints in hints.items()]
+        yield from table(("code", "status", "message", "hint"), rows)
+
+
+def _text(message: Message) -> str:
+    return message.description or _escaped(message.text)
+
+
+def _hints(hints: Sequence[str]) -> str:
+    literal = list(dict.fromkeys(filter(has_words, hints)))
+    if hints and not literal:
+        return "*depends on the case*"
+    return " *or* ".join(map(_escaped, literal[:MAX_WORDINGS]))
+
+
+def _escaped(text: str) -> str:
+    """Return a message as one line of Markdown, in which only backticks keep their meaning."""
+    pieces = re.split(r"(`[^`]+`)", " ".join(text.replace("\n", "; ").split()))
+    return "".join(
+        piece if number % 2 else re.sub(r"[\\<*`\[]|(?<![a-zA-Z0-9])_", r"\\\g<0>", piece)
+        for number, piece in enumerate(pieces)
+    )
+
+
+def _written_sections(part: str) -> list[dict[str, Any]]:
+    return tomllib.loads((ROOT / f"docs/codes/{part}.toml").read_text("utf-8"))["section"]
+
+
+def _written_tables(sections: Iterable[dict[str, Any]]) -> Iterator[str]:
+    for section in sections:
         yield section["heading"] + "\n"
         if "text" in section:
             yield section["text"]
-        entries = sorted(section.get("codes", {}).items())
-        if entries and part == "errors":
-            rows = [_error_row(name, usages[name], *texts) for name, texts in entries]
-            yield from table(("code", "status", "cause", "remedy"), rows)
-        elif entries:
+        if entries := sorted(section.get("codes", {}).items()):
             yield from table(("code", "cause", "remedy"), [(code(name), *texts) for name, texts in entries])
-
-
-def require_one_row_each(in_source: AbstractSet[str], documented: Sequence[str]) -> None:
-    """Exit with a list of the codes that have no row or several rows, and of the rows without a code."""
-    problems = [f"{name} has no row" for name in in_source - set(documented)]
-    problems += [f"{name} is not in the source" for name in set(documented) - in_source]
-    problems += [f"{name} has several rows" for name in set(documented) if documented.count(name) > 1]
-    if problems:
-        raise SystemExit("\n".join(f"docs/codes: {problem}" for problem in sorted(problems)))
-
-
-def _error_row(name: str, usage: Usage, cause: str, remedy: str, status: str = "") -> tuple[str, ...]:
-    status = status or ", ".join(map(str, sorted(usage.statuses)))
-    if not status:
-        raise SystemExit(f"docs/codes: {name} needs its exit status as a third value")
-    if usage.is_warning:
-        status += " or warning"
-    return code(name), status, cause, remedy
 
 
 def _status_table() -> Iterator[str]:
@@ -109,11 +178,15 @@ def _status_table() -> Iterator[str]:
     return table(("status", "name", "meaning"), [(str(number), *rows[number]) for number in sorted(rows)])
 
 
-def _category_table() -> Iterator[str]:
+def _general_codes() -> dict[str, errors.HastewardError]:
+    """Return an error of each general class, by its code."""
     classes = [value for value in (BadUsage, *vars(errors).values()) if isinstance(value, type)]
-    by_code = {kind.code: kind("") for kind in classes if issubclass(kind, errors.HastewardError)}
+    return {kind.code: kind("") for kind in classes if issubclass(kind, errors.HastewardError)}
+
+
+def _category_table() -> Iterator[str]:
     rows = [
         (str(error.exit_code), code(error.code), report.category(error), "yes" if error.retryable else "no")
-        for error in sorted(by_code.values(), key=lambda error: error.exit_code)
+        for error in sorted(_general_codes().values(), key=lambda error: error.exit_code)
     ]
     return table(("status", "general code", "category", "retryable"), rows)
