@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -27,6 +28,25 @@ def test_the_reference_is_current() -> None:
     )
 
     assert (done.stdout, done.stderr, done.returncode) == ("", "", 0)
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "get file nothing",
+        "get runs --config /nowhere.toml",
+        "export -e standalone -c db -n shop --backups-path /nowhere --at never",
+        "triage -e nothing -c db -n shop",
+    ],
+)
+def test_an_error_is_in_the_index_as_it_is_printed(command: str, capsys: pytest.CaptureFixture[str]) -> None:
+    status = main([*command.split(), "--output", "json"])
+
+    (error,) = json.loads(capsys.readouterr().out)["errors"]
+    page = (ROOT / "docs/reference/codes.md").read_text(encoding="utf-8")
+    messages = re.findall(rf"^\| `{error['code']}` \| {status} \| (.*?) \|", page, re.MULTILINE)
+    patterns = [".*".join(map(re.escape, re.split(r"\\<\w+>", message))) for message in messages]
+    assert any(re.fullmatch(pattern, error["message"]) for pattern in patterns), (error, messages)
 
 
 def test_a_missing_a_surplus_and_a_repeated_row_of_the_codes_fail() -> None:

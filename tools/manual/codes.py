@@ -64,7 +64,8 @@ ERRORS = """\
 ## Errors
 
 These are the messages as hasteward prints them, with `<name>` for the details of your case. The hint follows
-after `next:` or `hint:`. Of several hints, hasteward prints the one that fits.
+after `next:` or `hint:`. Of several hints, hasteward prints the one that fits. If an error concerns only
+a part of the work, such as one of several repositories, the status is 5.
 
 In [JSON](json.md), an error also has a `category`, and `retryable` says whether the same command may succeed
 later. An error without a specific code has one of these general codes:

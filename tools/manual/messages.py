@@ -99,8 +99,15 @@ def _keywords(call: ast.Call) -> dict[str, ast.expr]:
 def _error(module: Module, call: ast.Call, error_class: ErrorClass) -> Iterator[Message]:
     if call.args:
         parts = {"code": ast.Constant(error_class.code), "text": call.args[0]} | _keywords(call)
-        for message in _Site(module, call, parts, error_class.status).messages():
+        status = ExitCode.PARTIAL if _is_in_result(module, call) else error_class.status
+        for message in _Site(module, call, parts, status).messages():
             yield replace(message, code=message.code or error_class.code)
+
+
+def _is_in_result(module: Module, call: ast.Call) -> bool:
+    """Return whether an error is not raised but put into a result, as it concerns only a part of the work."""
+    functions = (outer for outer in module.ancestors(call) if isinstance(outer, ast.FunctionDef))
+    return any("ErrorData" in ast.unparse(function.returns) for function in functions if function.returns)
 
 
 def _gate_refusals() -> Iterator[Message]:
@@ -139,9 +146,9 @@ class _Site:
         if not {"code", "text"} <= self.parts.keys():
             return
         scope = self._scope(callers)
-        codes = scope.texts(self.parts["code"])
-        texts = scope.texts(self.parts["text"])
-        hints = scope.texts(self.parts["hint"]) if "hint" in self.parts else []
+        codes = scope.branches(self.parts["code"])
+        texts = scope.branches(self.parts["text"])
+        hints = scope.branches(self.parts["hint"]) if "hint" in self.parts else []
         if scope.wanted and len(callers) < _MAX_CALLERS:
             helper = scope.wanted[0]
             further = [_Caller(helper, module, call) for module, call in source_index().callers(helper)]
@@ -156,7 +163,7 @@ class _Site:
                     code=code,
                     status=int(self.status),
                     text=text,
-                    hints=tuple(filter(None, _of_code(hints, number, len(codes)))),
+                    hints=tuple(dict.fromkeys(filter(None, _of_code(hints, number, len(codes))))),
                     description=_description(module, call),
                     place=module.place(call),
                     distribution=module.distribution,

@@ -48,7 +48,11 @@ class Scope:
 
     def texts(self, node: ast.expr) -> list[str]:
         """Return each text that the expression can have."""
-        texts = list(dict.fromkeys(self._read(node)))
+        return list(dict.fromkeys(self.branches(node)))
+
+    def branches(self, node: ast.expr) -> list[str]:
+        """Return the text of each branch of the code that leads to the expression, with repetitions."""
+        texts = self._read(node)
         is_readable = 0 < len(texts) <= _MAX_TEXTS and max(map(len, texts)) <= _MAX_CHARACTERS
         return texts if is_readable else [f"<{_label(node)}>"]
 

@@ -92,8 +92,10 @@ def test_a_file_that_is_written_meanwhile_is_named(walked: Any, site: Path, tmp_
     walked.backup()
 
     assert warned(walked, "files.changed") == [
-        f"changed during the backup, and saved as they were read: {site}/log;"
-        " if they must be consistent, stop their writer for the backup"
+        (
+            f"changed during the backup, and saved as they were read: {site}/log;"
+            " if they must be consistent, stop their writer for the backup"
+        )
     ]
 
 
