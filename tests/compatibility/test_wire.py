@@ -81,6 +81,7 @@ ADDED = {
     "SnapshotFilter.table": "set in the Job",
     "SnapshotTags.branch": "only in results",
     "SnapshotTags.pin": "only in results",
+    "StepDone.waiting": "only in replies, where an older release drops it",
     "StepDone.routine": "only in replies, where an older release drops it",
 }
 

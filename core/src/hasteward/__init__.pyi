@@ -104,6 +104,7 @@ from .kit.processes.orphans import end_orphans as end_orphans
 # Facts that may be unknown
 from .domain.reading import Forbidden as Forbidden
 from .kit.reading import attempt as attempt
+from .kit.kubernetes.waiting import Wait as Wait
 from .domain.reading import why_not as why_not
 
 # More on triage

@@ -6,6 +6,9 @@ from dataclasses import dataclass, field
 
 from hasteward.domain.plan import Plan
 
+#: the seconds after which a wait that goes on is reported again
+WAIT_REPEAT_SECONDS = 15.0
+
 
 @dataclass(frozen=True, slots=True)
 class PhaseStarted:
@@ -36,11 +39,14 @@ class StepDone:
 
     A `routine` step, such as a compared checksum, is part of every successful run. Backups and restores print
     it only with ``--verbose``. A step that explains a wait or changes live data is never routine.
+
+    With `waiting`, the text says what the run is waiting for now. `Wait` repeats it as long as that lasts.
     """
 
     phase: str
     text: str
     routine: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    waiting: bool = field(default=False, compare=False, repr=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

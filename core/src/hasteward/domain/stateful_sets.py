@@ -78,16 +78,21 @@ def _holdup(stateful_set: Mapping[str, Any], workload: Workload, name: str, awai
         return workload.pod_holdup(name)
     if awaited or name not in _declared_pods(stateful_set):
         return None
-    spec = stateful_set["spec"]
-    templates = spec.get("volumeClaimTemplates") or ()
-    claims = {f"{template['metadata']['name']}-{name}": template.get("spec") or {} for template in templates}
-    if quota := workload.quota_holdup(pod=spec["template"]["spec"], claims=claims):
+    if quota := quota_holdup(stateful_set, workload, name):
         return quota
     # The controller creates a pod at once. If that is refused, only its Event FailedCreate says why.
     owner = stateful_set["metadata"]["name"]
     describe = f"kubectl describe statefulset {owner} -n {workload.namespace}"
     text = f"StatefulSet {owner} has not created its pod"
     return workload.with_quota_note(Holdup(HoldupKind.OTHER, text, describe))
+
+
+def quota_holdup(stateful_set: Mapping[str, Any], workload: Workload, name: str) -> Holdup | None:
+    """Return the holdup if a quota has no room for the missing pod `name` of `stateful_set`."""
+    spec = stateful_set["spec"]
+    templates = spec.get("volumeClaimTemplates") or ()
+    claims = {f"{template['metadata']['name']}-{name}": template.get("spec") or {} for template in templates}
+    return workload.quota_holdup(pod=spec["template"]["spec"], claims=claims)
 
 
 def _with_holdup(report: TriageReport, member: Assessment, holdup: Holdup, ids: FindingIds) -> TriageReport:

@@ -425,7 +425,7 @@ def test_a_member_that_does_not_come_back_keeps_its_old_data_until_the_next_repa
     late = ["heal.later", "heal.later", "repair.unfinished"]
     assert world.reporter.warnings() == ["escrow.none", "heal.not_streaming", *late]
     told = [getattr(event, "text", "") for event in world.reporter.events]
-    assert len([text for text in told if "pg-3 does not stream after" in text]) > 10
+    assert len([text for text in told if "waiting for pg-3 to stream: " in text]) > 10
     assert result.after is not None
     assert not result.after.healthy
     assert truth.volumes["pg-3"]["pgdata.hasteward-old-0000000000000001"] == STUCK

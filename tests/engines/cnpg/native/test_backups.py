@@ -109,7 +109,6 @@ def test_every_phase_and_ongoing_progress_are_reported() -> None:
         "not started",
         "pending, 3 s so far",
         "started on pg-2, 41 s so far",
-        "started on pg-2, 101 s so far",
         "completed on pg-2, 121 s so far",
     ]
 

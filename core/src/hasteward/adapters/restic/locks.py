@@ -20,6 +20,7 @@ from hasteward.adapters.restic.failures import Retries
 from hasteward.adapters.restic.lock_holders import EXPIRY_SECONDS, Holder, claimed_holders
 from hasteward.adapters.restic.process import Launcher
 from hasteward.domain.errors import RepositoryLocked, RunFailed
+from hasteward.domain.events import WAIT_REPEAT_SECONDS
 
 #: A restic may have taken its lock this long after its record was last renewed.
 _UNSEEN_SECONDS = 2.0
@@ -168,13 +169,14 @@ def retry_while_locked(
 ) -> T:
     """Call `attempt` until it no longer raises RepositoryLocked, and return its result.
 
-    Every wait for a lock is made here. It is announced, and lasts for `seconds`; by default for the
+    Every wait for a lock is made here. It is reported, and lasts for `seconds`; by default for the
     launcher's `lock_seconds`. No restic runs during a pause, so a wait cannot look like a stall. Even without
     any time to wait, stale locks are removed and a second attempt is made.
     """
     deadline = time.monotonic() + (launcher.lock_seconds if seconds is None else seconds)
     pause = _FIRST_PAUSE_SECONDS
-    is_announced = False
+    announcement = ""
+    next_report = 0.0
     is_last_attempt = False
     while True:
         try:
@@ -186,9 +188,10 @@ def retry_while_locked(
         seconds_left = deadline - time.monotonic()
         # each time, because a dead lock stays for as long as there is a live one
         if not remove_stale(launcher) and seconds_left > 0:
-            if not is_announced:
-                launcher.retries.on_lock_wait(f"waiting for up to {seconds_left:.0f} s: {obstacle}")
-                is_announced = True
+            announcement = announcement or f"waiting for up to {seconds_left:.0f} s: {obstacle}"
+            if time.monotonic() >= next_report:
+                launcher.retries.on_lock_wait(announcement)
+                next_report = time.monotonic() + WAIT_REPEAT_SECONDS
             # A random delay keeps two runs that have blocked each other from colliding again.
             delay = pause * random.uniform(0.5, 1.5)  # noqa: S311 (no secret)
             time.sleep(max(0, min(delay, deadline - time.monotonic())))

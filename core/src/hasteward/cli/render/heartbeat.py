@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from hasteward.cli.render.progress import LiveMeter, format_progress
 from hasteward.cli.render.units import seconds
-from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone
+from hasteward.domain.events import WAIT_REPEAT_SECONDS, Event, PhaseStarted, Planned, Progress, StepDone
 
 if TYPE_CHECKING:
     from hasteward.cli.render.console import Console
@@ -20,6 +21,17 @@ _FIRST_LINE_SECONDS = 30.0
 _NEXT_LINE_SECONDS = 60.0
 #: seconds after which progress is marked as unchanged
 _UNCHANGED_SECONDS = 5.0
+#: A wait that is not reported again within this time has ended. Its polls take some time too.
+_WAIT_ENDED_SECONDS = WAIT_REPEAT_SECONDS + 10
+
+
+@dataclass(slots=True)
+class _CurrentWait:
+    """A wait, with the times of its first and its latest report."""
+
+    step: StepDone
+    since: float
+    reported: float
 
 
 class Heartbeat:
@@ -31,6 +43,7 @@ class Heartbeat:
         self._command = command
         self._monotonic = monotonic
         self._activity: PhaseStarted | Progress
+        self._wait: _CurrentWait | None = None
         self.set_activity("")
         self._delay = _LIVE_SECONDS if isinstance(meter, LiveMeter) else _FIRST_LINE_SECONDS
         self._postpone(self._delay)
@@ -41,11 +54,26 @@ class Heartbeat:
 
     def follow(self, event: Event) -> None:
         """Take note of an event that begins or ends an activity."""
-        if isinstance(event, PhaseStarted | Progress):
+        if isinstance(event, StepDone) and event.waiting:
+            now = self._monotonic()
+            wait = self._lasting_wait()
+            self._wait = _CurrentWait(event, wait.since if wait and wait.step == event else now, now)
+        elif isinstance(event, PhaseStarted | Progress):
+            self._wait = None
             self._activity = event
             self._since = self._monotonic()
         elif isinstance(event, Planned) or (isinstance(event, StepDone) and not event.routine):
             self.set_activity("")
+
+    def is_repeated(self, event: Event) -> bool:
+        """Return whether the event only says that the current wait goes on, which `beat` shows."""
+        wait = self._lasting_wait()
+        return wait is not None and wait.step == event
+
+    def _lasting_wait(self) -> _CurrentWait | None:
+        if self._wait and self._monotonic() - self._wait.reported > _WAIT_ENDED_SECONDS:
+            return None
+        return self._wait
 
     def beat(self) -> None:
         """Redraw the live line, or print a line, if nothing was printed for long enough."""
@@ -53,10 +81,16 @@ class Heartbeat:
             self._postpone(self._delay)
         if self._monotonic() < self._due:
             return
-        if isinstance(self._meter, LiveMeter):
-            self._meter.draw(self._activity.phase, self._describe())
+        if wait := self._lasting_wait():
+            phase = wait.step.phase
+            text = f"{wait.step.text}, {seconds(self._monotonic() - wait.since)}"
         else:
-            self._console.note(f"{self._activity.phase}: {self._describe()}")
+            phase = self._activity.phase
+            text = self._describe()
+        if isinstance(self._meter, LiveMeter):
+            self._meter.draw(phase, text)
+        else:
+            self._console.note(f"{phase}: {text}")
             self._postpone(_NEXT_LINE_SECONDS)
 
     def _postpone(self, delay: float) -> None:

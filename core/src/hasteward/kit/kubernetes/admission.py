@@ -10,6 +10,7 @@ from typing import Any, Self
 
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
 from hasteward.domain.quota import parse_quantity, parse_shortages, side_and_resource
+from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import (
     PERSISTENT_VOLUME_CLAIMS,
@@ -112,14 +113,14 @@ def create_pod(context: EngineContext, namespace: str, body: Json) -> None:
 
     An exceeded quota is retried for a few seconds, because a quota counts a deleted pod for a moment longer.
     """
-    deadline = context.clock.monotonic() + _QUOTA_SECONDS
+    wait = Wait(context, "helper", "room in the quota for a helper pod")
     while True:
         refusal = _create_with_adjustments(context.kubernetes.create, PODS, namespace, body)
         if refusal is None:
             return
-        if not parse_shortages(refusal.message) or context.clock.monotonic() >= deadline:
+        if not parse_shortages(refusal.message) or wait.waited >= _QUOTA_SECONDS:
             raise _not_admitted_error(namespace, body, refusal)
-        context.clock.sleep(1)
+        wait.sleep(1)
 
 
 def create_pod_if_room(context: EngineContext, namespace: str, body: Json) -> bool:

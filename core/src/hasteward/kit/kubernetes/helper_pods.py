@@ -21,6 +21,7 @@ from hasteward.domain.events import PhaseStarted, Warned
 from hasteward.domain.holdups import SCHEDULING_SECONDS, container_error, unschedulable_reason
 from hasteward.kit.kubernetes.admission import Provisions, create_pod, create_pod_if_room
 from hasteward.kit.kubernetes.lease import holder_of, is_dead_here
+from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PODS, ApiNotFound, Json, PodRef
 from hasteward.streams.wrapper import READ_MARK, STREAM_MARK
@@ -376,17 +377,17 @@ def end_helper(context: EngineContext, namespace: str, name: str) -> None:
 
     Raises RunFailed after a timeout.
     """
-    deadline = context.clock.monotonic() + context.tuning.delete_seconds
+    wait = Wait(context, "helper", f"helper pod {name} to be deleted")
     with contextlib.suppress(ApiNotFound):
         context.kubernetes.delete(PODS, namespace, name)
     while _phase(context, namespace, name) is not None:
-        if context.clock.monotonic() >= deadline:
+        if wait.waited >= context.tuning.delete_seconds:
             raise RunFailed(
                 f"helper pod {name} was not deleted in time",
                 hint=f"kubectl delete pod {name} -n {namespace}",
                 code="helper.left",
             )
-        context.clock.sleep(_POLL_SECONDS)
+        wait.sleep(_POLL_SECONDS)
 
 
 def is_helper(body: Mapping[str, Any]) -> bool:
@@ -457,22 +458,21 @@ def _wait_until_running(context: EngineContext, namespace: str, name: str) -> No
 
     An unschedulable pod gets a grace period, because its volume may still be being provisioned.
     """
-    begun = context.clock.monotonic()
-    deadline = begun + context.tuning.delete_seconds
+    wait = Wait(context, "helper", f"helper pod {name} to start")
     while True:
         pod = context.kubernetes.get(PODS, namespace, name)
         status = pod.get("status") or {}
         if status.get("phase") == "Running":
             return
         reason = _failure_reason(status)
-        if not reason and context.clock.monotonic() - begun >= SCHEDULING_SECONDS:
+        if not reason and wait.waited >= SCHEDULING_SECONDS:
             reason = unschedulable_reason(status)
         if reason:
             raise RunFailed(f"the helper pod {name} cannot run: {reason}", code="helper.failed")
-        if context.clock.monotonic() >= deadline:
+        if wait.waited >= context.tuning.delete_seconds:
             text = f"the helper pod {name} was not running after {context.tuning.delete_seconds:.0f} s"
             raise RunFailed(text, hint="--delete-timeout gives it more time", code="helper.slow")
-        context.clock.sleep(_POLL_SECONDS)
+        wait.sleep(_POLL_SECONDS, unschedulable_reason(status))
 
 
 def _failure_reason(status: Mapping[str, Any]) -> str:
@@ -484,6 +484,7 @@ def _failure_reason(status: Mapping[str, Any]) -> str:
 
 def _remove(context: EngineContext, namespace: str, name: str) -> None:
     """Delete a helper pod, with retries. If all attempts fail, only warn: the pod ends at its deadline."""
+    wait = Wait(context, "helper", f"the API server to delete helper pod {name}")
     for attempt in range(1, _DELETE_ATTEMPTS + 1):
         try:
             context.kubernetes.delete(PODS, namespace, name)
@@ -496,6 +497,6 @@ def _remove(context: EngineContext, namespace: str, name: str) -> None:
                 )
                 context.reporter.emit(Warned("helper.left", text))
                 return
-            context.clock.sleep(_POLL_SECONDS * attempt)
+            wait.sleep(_POLL_SECONDS * attempt, error.message)
         else:
             return

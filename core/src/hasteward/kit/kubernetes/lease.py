@@ -23,6 +23,7 @@ from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.lock_holder import describe_holder, holder_facts, work_words
 from hasteward.domain.restore.history import Restores
+from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import LEASES, ApiConflict, ApiForbidden, ApiNotFound, Json, Kubernetes
 
@@ -199,11 +200,12 @@ def _is_abandoned(context: EngineContext, cluster: ClusterRef, lease: Json) -> b
     state = "has expired" if has_expired else "may be that of a killed pod of this Job"
     text = f"the Lease of {describe_holder(holder)} {state}; waiting to see whether it is renewed"
     context.reporter.emit(Warned("lease.expired", text))
-    waits: list[float] = [RENEW_SECONDS + 5]
+    pauses: list[float] = [RENEW_SECONDS + 5]
     if not has_expired:
-        waits.append((duration - age).total_seconds())
-    for seconds in waits:
-        context.clock.sleep(seconds)
+        pauses.append((duration - age).total_seconds())
+    wait = Wait(context, "lease", "a sign of life from the run that holds the Lease")
+    for seconds in pauses:
+        wait.sleep(seconds)
         current = context.kubernetes.get(LEASES, cluster.namespace, lease_name(cluster))
         if _spec_of(current).get("renewTime") != spec.get("renewTime"):
             return False
@@ -353,6 +355,7 @@ def temporary_lease(context: EngineContext, scratch: ClusterRef) -> Iterator[Non
 def _acquire_unless_renewed(context: EngineContext, scratch: ClusterRef) -> Lease:
     """Retry taking the Lease every second. Raise Refused once a renewal shows that its holder is alive."""
     renew_times: set[str] = set()
+    wait = Wait(context, "lease", f"the Lease on {scratch.name} to be renewed or to expire")
     while True:
         try:
             return Lease(context, scratch, _acquire(context, scratch))
@@ -365,4 +368,4 @@ def _acquire_unless_renewed(context: EngineContext, scratch: ClusterRef) -> Leas
                 renew_times.add(current["spec"].get("renewTime"))
             if len(renew_times) > 1:
                 raise
-            context.clock.sleep(1)
+            wait.sleep(1)

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from hasteward.domain.holdups import Workload
+from hasteward.domain.holdups import Holdup, HoldupKind, Workload
 from hasteward.domain.reading import Known
 from hasteward.domain.report import Health, TriageReport
-from hasteward.domain.stateful_sets import FindingIds, with_stateful_set
+from hasteward.domain.stateful_sets import FindingIds, quota_holdup, with_stateful_set
 from hasteward.kit.kubernetes.quota import QUOTAS
 from hasteward.kit.reading import attempt
 from hasteward.ports.context import EngineContext
-from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, Json, Resource
+from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, Json, PodRef, Resource
 
 _STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
 
@@ -36,6 +36,28 @@ def read_workload(context: EngineContext, namespace: str, *, labels: str = "") -
     return Workload(namespace, pods.value, claims.value, known_quotas, context.clock.now())
 
 
+def _read_stateful_set(context: EngineContext, namespace: str, name: str) -> Json | None:
+    sets = attempt("the list of StatefulSets", lambda: context.kubernetes.list(_STATEFUL_SETS, namespace))
+    bodies = sets.value if isinstance(sets, Known) else []
+    return next((body for body in bodies if body["metadata"]["name"] == name), None)
+
+
+def lasting_holdup(context: EngineContext, pod: PodRef) -> Holdup | None:
+    """Return the known cause that keeps a pod from being created or started. None also if a read fails."""
+    workload = read_workload(context, pod.namespace)
+    if workload is None:
+        return None
+    if pod.name in workload.pods:
+        holdup = workload.pod_holdup(pod.name)
+        # An old pod that is Pending without a reason may just have been released by a repair.
+        is_unexplained = holdup is not None and holdup.kind is HoldupKind.OTHER and not holdup.evidence
+        return None if is_unexplained else holdup
+    if not workload.quotas:
+        return None
+    stateful_set = _read_stateful_set(context, pod.namespace, pod.name.rpartition("-")[0])
+    return quota_holdup(stateful_set, workload, pod.name) if stateful_set else None
+
+
 def explain_members(
     context: EngineContext,
     report: TriageReport,
@@ -51,9 +73,7 @@ def explain_members(
     if report.recovering or all(member.health is Health.HEALTHY for member in report.assessments):
         return report
     namespace = report.cluster.namespace
-    sets = attempt("the list of StatefulSets", lambda: context.kubernetes.list(_STATEFUL_SETS, namespace))
-    bodies = sets.value if isinstance(sets, Known) else []
-    body = next((body for body in bodies if body["metadata"]["name"] == stateful_set), None)
+    body = _read_stateful_set(context, namespace, stateful_set)
     workload = None if body is None else read_workload(context, namespace)
     if body is None or workload is None:
         return report

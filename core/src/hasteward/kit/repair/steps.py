@@ -14,6 +14,7 @@ from hasteward.domain.errors import HastewardError, Held, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import RELEASE, Act, ActState, Entry, Record
+from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.ports.context import Direction, EngineContext, HealRequest
 
 #: What `StepHandler.prepare` has noted for the undo. The journal stores it, so it must hold no secret.
@@ -188,6 +189,7 @@ def _undo_act(
     ``hasteward undo`` continues from there.
     """
     entry = request.journal.record.entries[index]
+    wait = Wait(context, "heal", f"another try to undo: {entry.act.text}")
     for attempt in range(1, _TRIES + 1):
         context.check_lease()
         try:
@@ -205,6 +207,6 @@ def _undo_act(
                     hint=f"{fix_first}continue with the same -e, -c and -n: hasteward undo",
                     code="undo.failed",
                 ) from error
-            context.clock.sleep(_PAUSE_SECONDS * attempt)
+            wait.sleep(_PAUSE_SECONDS * attempt, error.message)
         else:
             return

@@ -14,6 +14,7 @@ from dataclasses import replace
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.kit.kubernetes.helper_pods import Helper, Scratch, abandoned_helpers, end_helper, helper_pod
+from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.kit.processes.streaming import capture
 from hasteward.kit.scratch.folder import ScratchLocation
 from hasteward.ports.context import EngineContext
@@ -109,6 +110,7 @@ def _require_isolated(context: EngineContext, pod: PodRef, sources: Sequence[str
     Code in a restored snapshot must not reach the live database. The test is repeated for a few seconds,
     because a NetworkPolicy takes a moment to be enforced.
     """
+    wait = Wait(context, "scratch", f"NetworkPolicy {_POLICY} to isolate {pod}")
     for _ in range(_POLICY_SECONDS):
         answer = capture(context, pod, ["env", "LC_ALL=C", "sh", "-c", _REACH, "sh", *sources])
         reached = answer.stdout.decode("utf-8", "replace").split()
@@ -120,7 +122,7 @@ def _require_isolated(context: EngineContext, pod: PodRef, sources: Sequence[str
                 hint="--scratch-image IMAGE   # one that has bash or nc",
                 code="scratch.network_unread",
             )
-        context.clock.sleep(1)
+        wait.sleep(1)
     raise Refused(
         f"{pod} can reach {', '.join(reached)}, so code in the snapshot could too: the network does not"
         f" enforce the NetworkPolicy {_POLICY}",

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Held, InvalidInput, Refused, RunFailed
-from hasteward.domain.events import StepDone, Warned
+from hasteward.domain.events import Warned
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import (
     CAPTURE,
@@ -26,6 +26,7 @@ from hasteward.domain.repair import (
 )
 from hasteward.domain.report import Authority, Health, Remediation, TriageReport
 from hasteward.kit.kubernetes.helper_pods import abandoned_helpers
+from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.kit.repair.journal import StoredJournal, load_journal
 from hasteward.pipelines.backup import escrow
 from hasteward.pipelines.backup.escrow import EscrowSnapshot
@@ -177,12 +178,10 @@ def _wait_for_recovery(run: RepairRun, report: TriageReport) -> TriageReport:
     members would end undecided, and the user would have to repeat the command. There is no wait if the
     database's operator is ending an outage (`report.recovering`): `watch_recovery` is for that.
     """
-    clock = run.context.clock
-    deadline = clock.monotonic() + _RECOVERY_SECONDS
-    while all_recovering(report) and not report.recovering and clock.monotonic() < deadline:
+    wait = Wait(run.context, "triage", "the members to recover")
+    while all_recovering(report) and not report.recovering and wait.waited < _RECOVERY_SECONDS:
         first = next(member for member in report.assessments if member.remediation is Remediation.WAIT)
-        run.context.reporter.emit(StepDone("triage", f"waiting for {first.member}: {first.reason}"))
-        clock.sleep(_PAUSE_SECONDS)
+        wait.sleep(_PAUSE_SECONDS, f"{first.member}: {first.reason}")
         report = _triage(run)
     return report
 

@@ -8,11 +8,11 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.report import TriageReport
+from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.pipelines.repair.executor import RepairRun
 from hasteward.ports.context import Depth
 
 _PAUSE_SECONDS = 3.0
-_REPORT_SECONDS = 30.0
 
 
 def watch_plan(report: TriageReport) -> Plan:
@@ -31,14 +31,12 @@ def watch_recovery(run: RepairRun, report: TriageReport) -> TriageReport:
     no Lease is held.
     """
     context = run.context
-    clock = context.clock
     triage = run.engine.require(Capability.TRIAGE).triage
-    begun = next_report = clock.monotonic()
-    while report.recovering and clock.monotonic() - begun < context.tuning.heal_seconds:
-        if clock.monotonic() >= next_report:
-            context.reporter.emit(PhaseStarted("triage", f"watching: {report.recovering}"))
-            next_report = clock.monotonic() + _REPORT_SECONDS
-        clock.sleep(_PAUSE_SECONDS)
+    if report.recovering:
+        context.reporter.emit(PhaseStarted("triage", f"watching: {report.recovering}"))
+    wait = Wait(context, "triage", "the operator to end the outage")
+    while report.recovering and wait.waited < context.tuning.heal_seconds:
+        wait.sleep(_PAUSE_SECONDS, report.recovering)
         # A plain triage, because the helper pods of a deep one would hold volumes that the operator needs.
         report = triage(context=replace(context, depth=Depth.PLAIN), cluster=run.cluster)
         if not report.recovering and not report.healthy:

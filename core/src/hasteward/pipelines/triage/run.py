@@ -6,8 +6,9 @@ from collections.abc import Callable
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.events import PhaseStarted, StepDone
+from hasteward.domain.events import PhaseStarted
 from hasteward.domain.report import Authority, TriageReport
+from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 
@@ -35,13 +36,11 @@ def triage_after_start(
     early if `enough` says that the caller can go on with the report, or if waiting cannot help because a
     member's files do not show how recent its data is (`illegible`).
     """
-    deadline = context.clock.monotonic() + _STARTING_SECONDS
+    wait = Wait(context, "triage", "servers that may still be starting")
     report = triage_once(engine, context, cluster)
-    while report.authority is Authority.UNDETERMINABLE and context.clock.monotonic() < deadline:
+    while report.authority is Authority.UNDETERMINABLE and wait.waited < _STARTING_SECONDS:
         if report.illegible or enough(report):
             break
-        again = "a server may still be starting; trying again"
-        context.reporter.emit(StepDone("triage", f"{report.authority_reason}; {again}"))
-        context.clock.sleep(_PAUSE_SECONDS)
+        wait.sleep(_PAUSE_SECONDS, report.authority_reason)
         report = triage_once(engine, context, cluster)
     return report

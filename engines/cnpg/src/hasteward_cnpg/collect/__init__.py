@@ -18,6 +18,7 @@ from hasteward import (
     Known,
     Reading,
     Unread,
+    Wait,
     attempt,
     short,
 )
@@ -100,6 +101,7 @@ def _read_until_settled(context: EngineContext, cluster: ClusterRef) -> _Snapsho
     """
     snapshot = _read_snapshot(context, cluster)
     has_known_trouble: dict[str, bool] = {}
+    wait = Wait(context, "triage", "members that are starting or reconnecting")
     for pause in _PAUSE_SECONDS:
         unsettled = members_in_transition(snapshot.evidence)
         for member in unsettled:
@@ -107,7 +109,7 @@ def _read_until_settled(context: EngineContext, cluster: ClusterRef) -> _Snapsho
                 has_known_trouble[member.name] = _logs_known_trouble(context, cluster, member)
         if all(has_known_trouble[member.name] for member in unsettled):
             break
-        context.clock.sleep(pause)
+        wait.sleep(pause, ", ".join(member.name for member in unsettled))
         latest = _read_snapshot(context, cluster)
         snapshot = replace(latest, evidence=_with_progress(latest.evidence, since=snapshot.evidence))
     return snapshot

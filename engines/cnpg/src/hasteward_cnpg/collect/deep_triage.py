@@ -22,6 +22,7 @@ from hasteward import (
     PodRef,
     Reading,
     Unread,
+    Wait,
     attempt,
     capture,
     helper_pod,
@@ -224,10 +225,10 @@ class MemberFileReader:
 
     def _wait_until_ended(self, name: str) -> Known[_Containers] | Unread:
         """Wait a while until the server's container is known to have ended, and return the last reading."""
-        deadline = self.context.clock.monotonic() + _CRASH_SECONDS
+        wait = Wait(self.context, "triage", f"the container of {name} to end", _CRASH_SECONDS)
         containers = self._container_states(name)
-        while self._writer_may_run(containers) and self.context.clock.monotonic() <= deadline:
-            self.context.clock.sleep(_POLL_SECONDS)
+        while self._writer_may_run(containers) and not wait.is_over:
+            wait.sleep(_POLL_SECONDS)
             containers = self._container_states(name)
         return containers
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward import ClusterRef, EngineContext, Json, Known, read_workload
+from hasteward import ClusterRef, EngineContext, Json, Known, Wait, read_workload
 from hasteward_cnpg.evidence import Evidence, MemberEvidence
 from hasteward_cnpg.evidence.vacancies import UnfinishedJob, Vacancy
 from hasteward_cnpg.facts.objects import parse_cluster
@@ -30,10 +30,11 @@ def with_vacancies(context: EngineContext, cluster: ClusterRef, body: Json, evid
     if is_complete and facts.phase == _SETTLED_PHASE:
         return evidence
     evidence = _look(context, cluster, body, evidence)
+    wait = Wait(context, "triage", "the operator to create the missing members")
     for pause in _PAUSE_SECONDS:
         if not any(vacancy.is_unexplained for vacancy in evidence.vacancies):
             break
-        context.clock.sleep(pause)
+        wait.sleep(pause)
         evidence = _look(context, cluster, body, evidence)
     return evidence
 

@@ -17,6 +17,7 @@ from hasteward import (
     Record,
     Refused,
     RunFailed,
+    Wait,
     is_helper,
     short,
 )
@@ -207,15 +208,15 @@ class ClusterClient:
 
         `member` is the member under repair, which must not be the primary.
         """
-        deadline = context.clock.monotonic() + PATIENCE_SECONDS
+        wait = Wait(context, "heal", "the primary to answer", PATIENCE_SECONDS)
         while True:
             name = self.check_not_primary(context, member).current_primary
             try:
                 return name, read_server(short(context), pod_of(self.cluster, name))
-            except RunFailed:
-                if context.clock.monotonic() > deadline:
+            except RunFailed as error:
+                if wait.is_over:
                     raise
-            context.clock.sleep(POLL_SECONDS)
+                wait.sleep(POLL_SECONDS, error.message)
 
     def planned_donor(self, context: EngineContext, record: Record) -> Donor:
         """Return the primary. Raise Refused if the primary or its timeline has changed since the plan."""
@@ -235,11 +236,11 @@ class ClusterClient:
 
         A repair asks this before it stops the member, which may have recovered by itself since the plan.
         """
-        deadline = context.clock.monotonic() + _RECONNECT_SECONDS
+        wait = Wait(context, "heal", f"{member} to reconnect by itself", _RECONNECT_SECONDS)
         while not self.streams(context, member):
-            if context.clock.monotonic() > deadline or not self.in_recovery(context, member):
+            if wait.is_over or not self.in_recovery(context, member):
                 return False
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS)
         return True
 
     def streams(self, context: EngineContext, member: str) -> bool:
@@ -247,9 +248,10 @@ class ClusterClient:
 
         One check is not enough: a WAL receiver that is rejected each time still streams for an instant.
         """
+        wait = Wait(context, "heal", f"{member} to keep streaming")
         for check in range(_STREAMING_CHECKS):
             if check > 0:
-                context.clock.sleep(POLL_SECONDS)
+                wait.sleep(POLL_SECONDS)
             if self.why_not_streaming(context, member):
                 return False
         return True

@@ -18,6 +18,7 @@ from hasteward import (
     Record,
     RunFailed,
     StepHandler,
+    Wait,
     Warned,
 )
 from hasteward_cnpg.analyse.authority import decide_authority
@@ -276,13 +277,13 @@ class StopServer(Fence):
         The promotion deletes pods, and they only return after the rollback has resumed reconciliation. Return
         the members that still have no pod after `_POD_SECONDS`.
         """
-        deadline = context.clock.monotonic() + _POD_SECONDS
+        wait = Wait(context, "heal", "the operator to recreate pods", _POD_SECONDS)
         missing = members
         while True:
             missing = [name for name in missing if self.client.pod(context, name) is None]
-            if not missing or context.clock.monotonic() > deadline:
+            if not missing or wait.is_over:
                 return missing
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS, ", ".join(missing))
 
 
 class PauseAll(Pause):

@@ -18,6 +18,7 @@ from hasteward import (
     Refused,
     StepDone,
     StepHandler,
+    Wait,
     Warned,
     walk,
 )
@@ -28,14 +29,13 @@ from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient
 from hasteward_cnpg.heal.primary_watch import PrimaryLost, why_no_primary
 from hasteward_cnpg.heal.unpause import can_fail_over, can_unpause, has_paused, unpause
 from hasteward_cnpg.heal.volumes import retry_command
-from hasteward_cnpg.resources import LABEL_INSTANCE_ROLE
+from hasteward_cnpg.resources import LABEL_INSTANCE_ROLE, pod_of
 
 #: a run that loses a primary more often than this leaves the cluster to the operator
 _MAX_LOSSES = 3
 #: after a failover, the operator recreates the pod of the former primary within seconds
 _RECREATE_SECONDS = 30.0
 #: seconds between messages while waiting
-_REPORT_SECONDS = 15.0
 
 
 def walk_forward(
@@ -134,15 +134,11 @@ def await_primary(context: EngineContext, client: ClusterClient, member: str, se
     if is_replica and facts.is_fenced(member) and set(member_pods(context, client.cluster)) == {member}:
         context.check_lease()
         client.delete_pod(context, member)
-    started = last_report = context.clock.monotonic()
+    wait = Wait(context, "heal", "the operator", seconds)
     while why := _why_clients_wait(context, client):
-        now = context.clock.monotonic()
-        if now - started > seconds:
-            return why
-        if now - last_report > _REPORT_SECONDS:
-            last_report = now
-            context.reporter.emit(StepDone("heal", f"waiting for the operator: {why}"))
-        context.clock.sleep(POLL_SECONDS)
+        if wait.is_over:
+            return wait.explain(why)
+        wait.sleep(POLL_SECONDS, why, pod=pod_of(client.cluster, facts.target_primary))
     _await_pods(context, client)
     primary = read_cluster(context, client.cluster).current_primary
     context.reporter.emit(StepDone("heal", f"{primary} is the primary and accepts connections"))
@@ -172,13 +168,13 @@ def _await_pods(context: EngineContext, client: ClusterClient) -> None:
 
     The new primary may need the former primary as its synchronous standby.
     """
-    deadline = context.clock.monotonic() + _RECREATE_SECONDS
-    while context.clock.monotonic() < deadline:
+    wait = Wait(context, "heal", "the operator to recreate pods")
+    while wait.waited < _RECREATE_SECONDS:
         facts = read_cluster(context, client.cluster)
         missing = set(facts.instance_names) - set(member_pods(context, client.cluster))
         if all(facts.is_fenced(name) for name in missing):
             return
-        context.clock.sleep(POLL_SECONDS)
+        wait.sleep(POLL_SECONDS, ", ".join(sorted(missing)))
 
 
 def _end_pause_or_warn(

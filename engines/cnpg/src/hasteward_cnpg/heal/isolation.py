@@ -20,6 +20,7 @@ from hasteward import (
     Record,
     Resource,
     RunFailed,
+    Wait,
     Warned,
     capture,
     short,
@@ -61,6 +62,7 @@ def update_cluster(
     `resource` is what gets patched: the Cluster itself, or its status subresource.
     """
     cluster = client.cluster
+    wait = Wait(context, "heal", "others to stop changing the Cluster")
     for attempt in range(1, _PATCH_ATTEMPTS + 1):
         body = context.kubernetes.get(CLUSTERS, cluster.namespace, cluster.name)
         patch = change(body)
@@ -75,7 +77,7 @@ def update_cluster(
         except ApiConflict:
             if attempt == _PATCH_ATTEMPTS:
                 raise
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS)
         else:
             return
 
@@ -195,9 +197,9 @@ class Fence(BaseStep):
 
         A timeout or a failed check only ends the wait, because later steps verify that it is stopped.
         """
-        deadline = context.clock.monotonic() + _STOP_SECONDS
+        wait = Wait(context, "heal", f"the server of {member} to stop")
         argv = script(SERVES, DATA_DIRECTORY)
-        while context.clock.monotonic() < deadline:
+        while wait.waited < _STOP_SECONDS:
             if not self.client.has_container(context, member):
                 return
             try:
@@ -206,7 +208,7 @@ class Fence(BaseStep):
                 return
             if answer.stdout.decode("ascii", "replace").strip() != "running":
                 return
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Remove only this repair's fence, and give the member time to start again if it had a pod before.
@@ -233,8 +235,8 @@ class Fence(BaseStep):
         waiting container, as in a crash loop, ends the wait too. The next triage reports a member that stays
         down.
         """
-        deadline = context.clock.monotonic() + _RETURN_SECONDS
-        while context.clock.monotonic() < deadline:
+        wait = Wait(context, "heal", f"{member} to start again")
+        while wait.waited < _RETURN_SECONDS:
             with contextlib.suppress(HastewardError):
                 body = self.client.pod(context, member)
                 if body is not None:
@@ -243,7 +245,7 @@ class Fence(BaseStep):
                     has_returned = is_running if fenced else pod.serving
                     if has_returned or pod.container is ContainerState.WAITING:
                         return
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS, pod=pod_of(self.client.cluster, member))
 
 
 class FenceReplica(Fence):
@@ -326,7 +328,7 @@ class Remove(BaseStep):
         """
         del memo
         cluster = self.client.cluster
-        deadline = context.clock.monotonic() + context.tuning.delete_seconds
+        wait = Wait(context, "heal", f"pod {act.member} to be deleted", context.tuning.delete_seconds)
         was_done = any(entry.act == act and entry.state is ActState.DONE for entry in record.entries)
         checks_needed = 1 if was_done else 2
         times_absent = 0
@@ -334,7 +336,7 @@ class Remove(BaseStep):
             body = self.client.pod(context, act.member)
             if body is None:
                 times_absent += 1
-                context.clock.sleep(POLL_SECONDS if times_absent < checks_needed else 0)
+                wait.sleep(POLL_SECONDS if times_absent < checks_needed else 0)
                 continue
             times_absent = 0
             if "deletionTimestamp" not in mapping(body.get("metadata")):
@@ -343,14 +345,14 @@ class Remove(BaseStep):
                 update_annotation(context, self.client, RECONCILIATION, lambda _text: _DISABLED)
                 context.check_lease()
                 self.client.delete_pod(context, act.member, grace=_GRACE_SECONDS)
-            if context.clock.monotonic() > deadline:
+            if wait.is_over:
                 raise RunFailed(
                     f"pod {act.member} cannot be deleted",
                     hint=f"kubectl describe pod {act.member} -n {cluster.namespace}; then: hasteward repair"
                     f" {cluster.flags}",
                     code="heal.pod_stays",
                 )
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Do nothing: the operator recreates the deleted pod once reconciliation resumes."""

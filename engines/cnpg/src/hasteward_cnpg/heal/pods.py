@@ -13,7 +13,7 @@ from hasteward import (
     Memo,
     Record,
     Remediation,
-    StepDone,
+    Wait,
     Warned,
     end_helper,
     start_helper,
@@ -26,10 +26,9 @@ from hasteward_cnpg.facts.objects import mapping, parse_pod
 from hasteward_cnpg.heal.base import BaseStep, claims_of, helper_of
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS
 from hasteward_cnpg.plan.acts import StepKind
-from hasteward_cnpg.resources import UNRECOVERABLE
+from hasteward_cnpg.resources import UNRECOVERABLE, pod_of
 
 #: seconds between messages while waiting
-_REPORT_SECONDS = 15.0
 
 
 class Restart(BaseStep):
@@ -142,20 +141,16 @@ class Rejoin(BaseStep):
         state.
         """
         del memo
-        started = last_report = context.clock.monotonic()
+        wait = Wait(context, "heal", f"{act.member} to stream")
         while True:
             why = self._why_not_rejoined(context, act)
             if not why or self._was_scaled_away(context, act):
                 return None
-            waited = context.clock.monotonic() - started
+            waited = wait.waited
             job = self.client.awaited_job(context, act.member) if waited > PATIENCE_SECONDS else None
             if job is not None and job.holdup is not None:
                 return f"{act.member} gets no pod: {job.text}"
             why = why if job is None else job.text
-            if context.clock.monotonic() - last_report > _REPORT_SECONDS:
-                last_report = context.clock.monotonic()
-                text = f"{act.member} does not stream after {waited:.0f} s: {why}"
-                context.reporter.emit(StepDone("heal", text))
             if waited > PATIENCE_SECONDS and self.client.is_pod_held_up(context, act.member):
                 return f"the operator does not create pod {act.member} while another member is down"
             text = self._diverged_warning(context, record) or self._crash_loop_warning(context, record)
@@ -164,12 +159,13 @@ class Rejoin(BaseStep):
                 return None
             if waited > context.tuning.heal_seconds:
                 text = (
-                    f"{act.member} does not stream after {waited:.0f} s (--heal-timeout): {why}; check again"
+                    f"{act.member} does not stream after {waited:.0f} s (--heal-timeout):"
+                    f" {wait.explain(why)}; check again with"
+                    f" hasteward triage {self.client.cluster.flags} --deep"
                 )
-                text += f" with hasteward triage {self.client.cluster.flags} --deep"
                 context.reporter.emit(Warned("heal.not_streaming", text))
                 return None
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS, why, pod=pod_of(self.client.cluster, act.member))
 
     def _was_scaled_away(self, context: EngineContext, act: Act) -> bool:
         """Return whether a scale-down has removed the member, so that waiting for it to stream is in vain."""

@@ -13,6 +13,7 @@ from hasteward import (
     PodRef,
     Record,
     RunFailed,
+    Wait,
     capture,
     short,
 )
@@ -86,7 +87,7 @@ class PrimaryClient(ClusterClient):
         without a server at several checks in a row. The checks also reveal which digest algorithm the helper
         pod supports; it is returned for the caller's next transfer.
         """
-        deadline = context.clock.monotonic() + _STOP_SECONDS
+        wait = Wait(context, "heal", f"the server of {self.member} to stop", _STOP_SECONDS)
         checks_in_a_row = 0
         while True:
             answer = capture(context, helper, script(SERVES, data))
@@ -94,13 +95,13 @@ class PrimaryClient(ClusterClient):
             checks_in_a_row = checks_in_a_row + 1 if is_stopped else 0
             if checks_in_a_row == _STOPPED_CHECKS:
                 return answer.algorithm
-            if context.clock.monotonic() > deadline:
+            if wait.is_over:
                 raise RunFailed(
                     f"the server of {self.member} does not stop, although it is fenced",
                     hint=f"hasteward repair {self.cluster.flags}",
                     code="heal.not_stopped",
                 )
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS)
 
     def restart_if_stuck(self, context: EngineContext) -> None:
         """Restart the primary's container if it runs without a server after its fence was lifted.

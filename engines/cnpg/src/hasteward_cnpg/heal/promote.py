@@ -18,8 +18,8 @@ from hasteward import (
     Memo,
     Record,
     RunFailed,
-    StepDone,
     StepHandler,
+    Wait,
     short,
 )
 from hasteward_cnpg.collect import cluster_body, read_cluster
@@ -58,7 +58,6 @@ from hasteward_cnpg.resources import (
 )
 
 #: seconds between messages while waiting
-_REPORT_SECONDS = 15.0
 #: how often the new primary's pod is created, if it is deleted while it starts
 _START_ATTEMPTS = 3
 _PRIMARY_FIELDS = ("currentPrimary", "targetPrimary", "currentPrimaryTimestamp", "targetPrimaryTimestamp")
@@ -229,12 +228,18 @@ class StartPrimary:
                 _remove_recreated_pods(context, self.client, record)
             lift_fence(context, self.client, act.member)
             self.pause.undo(context, pause_entry.act, record, pause_entry.memo)
-            self._wait_until(
-                context, f"the operator creates pod {act.member}", lambda: self._why_no_pod(context, act)
+            self._wait_for(
+                context,
+                act,
+                f"the operator to create pod {act.member}",
+                lambda: self._why_no_pod(context, act),
             )
         self.pause.do(context, pause_entry.act, record, pause_entry.memo)
-        self._wait_until(
-            context, f"{act.member} accepts writes", lambda: self._why_still_starting(context, act, record)
+        self._wait_for(
+            context,
+            act,
+            f"{act.member} to accept writes",
+            lambda: self._why_still_starting(context, act, record),
         )
 
     def _why_still_starting(self, context: EngineContext, act: Act, record: Record) -> str:
@@ -264,23 +269,22 @@ class StartPrimary:
             return f"it is {'a standby' if server.in_recovery else 'a primary'} on timeline {server.timeline}"
         return ""
 
-    def _wait_until(self, context: EngineContext, goal: str, why_waiting: Callable[[], str]) -> None:
+    def _wait_for(self, context: EngineContext, act: Act, goal: str, why_waiting: Callable[[], str]) -> None:
         """Wait for one stage of the new primary's start, which `goal` names in the progress messages.
 
         `why_waiting` returns what is still missing, or "" once the goal is reached. Raise RunFailed after
         ``--heal-timeout``.
         """
-        started = last_report = context.clock.monotonic()
+        cluster = self.client.cluster
+        wait = Wait(context, "heal", goal, context.tuning.heal_seconds)
         while why := why_waiting():
-            now = context.clock.monotonic()
-            if now - started > context.tuning.heal_seconds:
+            if wait.is_over:
                 raise RunFailed(
-                    f"after {now - started:.0f} s still waiting until {goal}: {why}", code="heal.start"
+                    f"after {wait.waited:.0f} s still waiting for {goal}: {wait.explain(why)}",
+                    hint=f"kubectl describe pod {act.member} -n {cluster.namespace}",
+                    code="heal.start",
                 )
-            if now - last_report > _REPORT_SECONDS:
-                last_report = now
-                context.reporter.emit(StepDone("heal", f"waiting until {goal}: {why}"))
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS, why, pod=pod_of(cluster, act.member))
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Do nothing: clients may have written to the new primary, so its start cannot be undone."""

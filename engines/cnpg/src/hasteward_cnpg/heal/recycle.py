@@ -14,6 +14,7 @@ from hasteward import (
     Memo,
     PodRef,
     Record,
+    Wait,
     Warned,
     capture,
     short,
@@ -150,11 +151,11 @@ class Recycle(BaseStep):
         repaired by now, so a failure is only a warning.
         """
         del record, memo
-        deadline = context.clock.monotonic() + _CONFIRMS_SECONDS
+        wait = Wait(context, "heal", f"checkpoints to free space on {act.member}")
         try:
             why_full = self._try_checkpoint(context, act)
-            while why_full and context.clock.monotonic() < deadline:
-                context.clock.sleep(4 * POLL_SECONDS)
+            while why_full and wait.waited < _CONFIRMS_SECONDS:
+                wait.sleep(4 * POLL_SECONDS, why_full)
                 why_full = self._try_checkpoint(context, act)
         except (HastewardError, ValueError) as error:
             why_full = str(error)

@@ -27,6 +27,7 @@ from hasteward import (
     RunFailed,
     StepDone,
     StepHandler,
+    Wait,
     Warned,
 )
 from hasteward_cnpg.capture.wal import save_wal
@@ -55,6 +56,7 @@ from hasteward_cnpg.plan.space import SpaceStepKind
 from hasteward_cnpg.resources import (
     FENCED_INSTANCES,
     WAL_DIRECTORY,
+    pod_of,
 )
 from hasteward_sql.postgresql.facts.quoting import literal
 
@@ -131,9 +133,9 @@ class FencePrimary(Fence):
             # without the fence, the operator would fail over instead of recreating the pod
             pause = entry_of(record, StepKind.PAUSE)
             Pause(self.client).undo(context, pause.act, record, pause.memo)
-            deadline = context.clock.monotonic() + _POD_SECONDS
-            while not self.client.pod_uid(context, act.member) and context.clock.monotonic() < deadline:
-                context.clock.sleep(POLL_SECONDS)
+            wait = Wait(context, "heal", f"the operator to recreate pod {act.member}")
+            while not self.client.pod_uid(context, act.member) and wait.waited < _POD_SECONDS:
+                wait.sleep(POLL_SECONDS)
         super().undo(context, act, record, memo)
         self.client.restart_if_stuck(context)
 
@@ -325,7 +327,7 @@ class AwaitWrites(BaseStep):
         that.
         """
         del memo
-        deadline = context.clock.monotonic() + context.tuning.heal_seconds
+        wait = Wait(context, "heal", f"{act.member} to accept writes", context.tuning.heal_seconds)
         has_reported_back_off = False
         while not self.client.accepts_writes(context):
             body = self.client.pod(context, act.member)
@@ -335,7 +337,7 @@ class AwaitWrites(BaseStep):
                 has_reported_back_off = True
                 text = f"Kubernetes starts the container of {act.member} after its back-off"
                 context.reporter.emit(StepDone("heal", f"{text}, within five minutes"))
-            if context.clock.monotonic() > deadline:
+            if wait.is_over:
                 text = (
                     f"{act.member} has free space, but does not accept writes after"
                     f" {context.tuning.heal_seconds:.0f} s (--heal-timeout)"
@@ -345,5 +347,5 @@ class AwaitWrites(BaseStep):
                     context.reporter.emit(Warned("heal.not_serving", text))
                     return
                 hint = f"hasteward triage {self.client.cluster.flags} --deep"
-                raise RunFailed(text, hint=hint, code="heal.not_serving")
-            context.clock.sleep(POLL_SECONDS)
+                raise RunFailed(wait.explain(text), hint=hint, code="heal.not_serving")
+            wait.sleep(POLL_SECONDS, pod=pod_of(self.client.cluster, act.member))

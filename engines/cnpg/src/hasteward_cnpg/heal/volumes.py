@@ -24,6 +24,7 @@ from hasteward import (
     Refused,
     RunFailed,
     StepHandler,
+    Wait,
     Warned,
     capture,
     download,
@@ -252,6 +253,7 @@ class VerifyData(_VolumeStep):
         """
         del memo
         pod = self.volumes.isolate(context, record)
+        wait = Wait(context, "heal", f"the files of {act.member} to be readable")
         for _ in range(_READ_ATTEMPTS):
             evidence = reread(
                 context, self.volumes.client.cluster, act.member, DataLocation(pod, act.args["data"])
@@ -261,7 +263,7 @@ class VerifyData(_VolumeStep):
             # Only a failed read is retried. "Illegible" files were read, but give no WAL position.
             if standing is not Standing.UNKNOWN or decision.illegible:
                 break
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS)
         illegible = act.member in decision.illegible  # also the case after an interrupted rewind
         if (standing in CONTAINED or illegible) and record.preconditions.get("diverged") == "yes":
             text = f"{act.member} has lost its own commits since the plan was made, so no capture has them"
@@ -542,9 +544,9 @@ class DiscardOldData(BaseStep):
         It is made only once if the REJOIN step was postponed, because the member is then known to lack a pod.
         """
         was_postponed = entry_of(record, StepKind.REJOIN).state is ActState.POSTPONED
-        deadline = context.clock.monotonic() + (0 if was_postponed else PATIENCE_SECONDS)
+        wait = Wait(context, "heal", f"{act.member} to stream", 0 if was_postponed else PATIENCE_SECONDS)
         while True:
             why = self.client.why_not_streaming(context, act.member)
-            if not why or context.clock.monotonic() > deadline:
+            if not why or wait.is_over:
                 return why
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS, why)

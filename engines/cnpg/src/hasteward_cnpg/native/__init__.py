@@ -21,6 +21,7 @@ from hasteward import (
     Refused,
     RunFailed,
     StepDone,
+    Wait,
     Warned,
     attempt,
 )
@@ -44,7 +45,6 @@ from hasteward_cnpg.resources import BACKUPS, BARMAN_PLUGIN, HIBERNATION
 
 _POLL_SECONDS = 1.0
 #: seconds between progress messages
-_REPORT_SECONDS = 60.0
 
 
 def native(context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
@@ -177,13 +177,13 @@ class _BackupWatcher:
         self._reported_status = ""
         now = context.clock.monotonic()
         self._started_at = now
-        self._reported_at = now
         self._answered_at = now
 
     def until_completed(self) -> BackupState:
         """Poll until the Backup is completed, and return its state. Raise RunFailed if it fails or is
         stuck.
         """
+        wait = Wait(self._context, "native", f"the operator to complete Backup {self._name}")
         while True:
             state = self._read()
             if state is not None:
@@ -199,7 +199,7 @@ class _BackupWatcher:
                         self._check_start_timeout(state)
                     case Phase.WORKING:
                         pass
-            self._context.clock.sleep(_POLL_SECONDS)
+            wait.sleep(_POLL_SECONDS, f"it is {state.status}" if state else "the API server does not answer")
 
     def _read(self) -> BackupState | None:
         """Return the Backup's state, or None during an outage of the API server that is still tolerated."""
@@ -224,12 +224,11 @@ class _BackupWatcher:
         return parse_backup(body)
 
     def _report_progress(self, state: BackupState) -> None:
-        """Report the Backup's status when it changes, and otherwise once a minute."""
+        """Report the Backup's status when it changes."""
         now = self._context.clock.monotonic()
-        if state.status == self._reported_status and now - self._reported_at < _REPORT_SECONDS:
+        if state.status == self._reported_status:
             return
         self._reported_status = state.status
-        self._reported_at = now
         where = f" on {state.member}" if state.member else ""
         since = f", {now - self._started_at:.0f} s so far" if now > self._started_at else ""
         self._context.reporter.emit(

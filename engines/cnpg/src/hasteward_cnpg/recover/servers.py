@@ -26,6 +26,7 @@ from hasteward import (
     RunFailed,
     StepDone,
     Untried,
+    Wait,
     Warned,
     attempt,
     require_listed,
@@ -47,6 +48,7 @@ from hasteward_cnpg.resources import (
     LABEL_KEPT,
     LABEL_RECOVERY_OF,
     all_pods_selector,
+    pod_of,
 )
 
 
@@ -110,17 +112,19 @@ def _remove_unless_kept(context: EngineContext, cluster: ClusterRef, name: str) 
 def _remove(context: EngineContext, namespace: str, name: str) -> None:
     """Delete a scratch Cluster, and wait until its PVCs are gone, which Kubernetes removes after its pods."""
     api = context.kubernetes
-    deadline = context.clock.monotonic() + context.tuning.delete_seconds
+    wait = Wait(
+        context, "recover", f"the PVCs of Cluster {name} to be deleted", context.tuning.delete_seconds
+    )
     with contextlib.suppress(ApiNotFound):
         api.delete(CLUSTERS, namespace, name)
     while claims := api.list(PERSISTENT_VOLUME_CLAIMS, namespace, labels=all_pods_selector(name)):
-        if context.clock.monotonic() > deadline:
+        if wait.is_over:
             raise RunFailed(
                 f"PVC {name_of(claims[0])} of the deleted Cluster still exists",
                 hint=f"kubectl describe pvc {name_of(claims[0])} -n {namespace}",
                 code="recovery.left",
             )
-        context.clock.sleep(0.5)
+        wait.sleep(0.5)
     context.reporter.emit(StepDone("recover", f"scratch Cluster {name} and its volumes are removed"))
 
 
@@ -134,7 +138,8 @@ def await_recovery(context: EngineContext, scratch: ClusterRef) -> tuple[str, da
     clock = context.clock
     namespace = scratch.namespace
     commit = None
-    reported_state = ""
+    context.reporter.emit(PhaseStarted("recover", f"recovering in scratch Cluster {scratch.name}"))
+    wait = Wait(context, "recover", "the scratch Cluster")
     last_active = clock.monotonic()
     while True:
         pods, state = _read_progress(context, scratch)
@@ -145,16 +150,14 @@ def await_recovery(context: EngineContext, scratch: ClusterRef) -> tuple[str, da
                     last_active = clock.monotonic()
             if parse_pod(pod).ready:
                 return name_of(pod), commit
-        if state != reported_state:
-            context.reporter.emit(PhaseStarted("recover", f"waiting for the scratch Cluster: {state}"))
-            reported_state = state
         if clock.monotonic() - last_active > context.tuning.stall_seconds:
             raise Untried(
-                f"Cluster {scratch.name} made no progress for {context.tuning.stall_seconds:.0f} s: {state}",
+                f"Cluster {scratch.name} made no progress for {context.tuning.stall_seconds:.0f} s:"
+                f" {wait.explain(state)}",
                 hint=f"kubectl get resourcequota,events -n {namespace}   # --stall-timeout waits longer",
                 code="recovery.scratch",
             )
-        clock.sleep(1)
+        wait.sleep(1, state, pod=pod_of(scratch, name_of(pods[-1])) if pods else None)
 
 
 def _read_progress(context: EngineContext, scratch: ClusterRef) -> tuple[Sequence[Json], str]:

@@ -26,8 +26,8 @@ from hasteward import (
     Reading,
     Resource,
     RunFailed,
-    StepDone,
     Unread,
+    Wait,
     attempt,
     capture_each,
     short,
@@ -130,20 +130,17 @@ def collect(
     evidence = _collect_once(context, cluster, facts or read_cluster(context, cluster), watch)
     if context.depth < Depth.DEEP:
         return evidence
-    deadline = context.clock.monotonic() + _FILES_IN_USE_SECONDS
+    wait = Wait(context, "triage", "a pause between restarts", _FILES_IN_USE_SECONDS)
     for tries in itertools.count(1):
         restarting = [member.name for member in evidence.members if _was_restarting(member)]
         if not restarting or not _can_wait_for_restarts(evidence):
             break
         files_in_use = any(_needs_stop(member) for member in evidence.members)
         # Beyond the usual number of tries, wait only for files that are in use, and only until the deadline.
-        if tries >= _TRIES and (not files_in_use or context.clock.monotonic() > deadline):
+        if tries >= _TRIES and (not files_in_use or wait.is_over):
             break
         verb = "were" if len(restarting) > 1 else "was"
-        context.reporter.emit(
-            StepDone("triage", f"{listed(restarting)} {verb} being restarted; reading again")
-        )
-        context.clock.sleep(_RESTART_SECONDS)
+        wait.sleep(_RESTART_SECONDS, f"{listed(restarting)} {verb} being restarted")
         evidence = _collect_once(context, cluster, read_cluster(context, cluster), watch)
     return evidence
 
@@ -377,7 +374,7 @@ def _with_servers(
     report that a little later. So the queries are also repeated for a while if no server is Primary and a
     container did not answer.
     """
-    started_at = context.clock.monotonic()
+    wait = Wait(context, "triage", "the servers to give consistent answers", _EXIT_REPORT_SECONDS)
     tries = 0
     while True:
         tries += 1
@@ -386,11 +383,10 @@ def _with_servers(
         if not _answers_agree(evidence):
             is_done = tries >= _TRIES
         else:
-            is_timed_out = context.clock.monotonic() - started_at > _EXIT_REPORT_SECONDS
-            is_done = is_timed_out or not isinstance(secret, Known) or not _writer_may_have_exited(evidence)
+            is_done = wait.is_over or not isinstance(secret, Known) or not _writer_may_have_exited(evidence)
         if is_done:
             return evidence
-        context.clock.sleep(1)
+        wait.sleep(1)
 
 
 def _with_stalls(
@@ -400,10 +396,10 @@ def _with_stalls(
 
     Pausing commits is normal under load, as long as the server makes progress.
     """
-    started_at = context.clock.monotonic()
+    wait = Wait(context, "triage", "the servers that pause all commits to make progress")
     stuck = _throttling_seqnos(evidence.members)
-    while stuck and context.clock.monotonic() - started_at < _STALL_SECONDS:
-        context.clock.sleep(1)
+    while stuck and wait.waited < _STALL_SECONDS:
+        wait.sleep(1)
         evidence = _with_servers(context, cluster, evidence, secret)
         stuck &= _throttling_seqnos(evidence.members)  # A member whose seqno has advanced drops out.
     members = []

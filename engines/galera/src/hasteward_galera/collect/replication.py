@@ -14,6 +14,7 @@ from hasteward import (
     Known,
     Reading,
     Unread,
+    Wait,
     attempt,
     noted,
 )
@@ -51,7 +52,7 @@ def collect_replication(
     evidence = _read_evidence(context, cluster, facts, secret)
     transient_faults = {ReplicaFault.CONNECTING, ReplicaFault.LAGGING}
     if any(state_of(evidence, member).fault in transient_faults for member in evidence.members):
-        context.clock.sleep(_GRACE_SECONDS)
+        Wait(context, "triage", "the replicas to connect and catch up").sleep(_GRACE_SECONDS)
         evidence = _read_evidence(context, cluster, facts, secret)
     latest_facts = read_cluster(context, cluster)  # a switchover may have begun, or ended
     if latest_facts.primary != facts.primary:

@@ -23,6 +23,7 @@ from hasteward import (
     Record,
     RunFailed,
     StepHandler,
+    Wait,
     Warned,
     helper_pod,
     short,
@@ -186,6 +187,7 @@ class RecordPositions(ClusterStep):
         confirm_target = confirm_chosen if was_serving else confirm_bootstrap
         watch = partial(Fence(self.client).check, context, record)
         why = ""
+        wait = Wait(context, "heal", "the final positions of the members")
         for _ in range(_READ_ATTEMPTS):
             evidence = collect(replace(context, depth=Depth.DEEP), self.client.cluster, watch=watch)
             decision = analyse(evidence).verdict
@@ -193,7 +195,7 @@ class RecordPositions(ClusterStep):
             if isinstance(start, BootstrapChoice):
                 return _positions_memo(decision, start)
             why = start.reason
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS, why)
         text = (
             f"now that all servers are stopped, the cluster is not started from {record.target.member}: {why}"
         )
@@ -336,7 +338,8 @@ class AwaitBootstrap(ClusterStep):
             context,
             lambda: why_not_started(read_now(context, self.client.cluster), act.member),
             context.tuning.heal_seconds,
-            what=f"{act.member} does not serve yet",
+            what=f"{act.member} to serve",
+            pod=pod_of(self.client.cluster, act.member),
         )
         if not why:
             return
@@ -359,7 +362,8 @@ class JoinFirst(Rejoin):
             context,
             lambda: self._why_unscheduled(context, act.member) or _why_down(context, self.client),
             _PATIENCE_SECONDS,
-            what=f"{act.member} cannot join",
+            what=f"{act.member} to be able to join",
+            pod=pod_of(self.client.cluster, act.member),
         )
         if why:
             context.reporter.emit(Warned("heal.not_joined", f"{act.member} has not joined: {why}"))
@@ -391,7 +395,7 @@ class RemoveBootstrapFiles(ClusterStep):
                     context,
                     partial(_remove_bootstrap_files, context, self.client, member.name, record.run),
                     _PATIENCE_SECONDS if member.name == act.member else 0,
-                    what=f"1-bootstrap.cnf is still on {member.name}",
+                    what=f"1-bootstrap.cnf to be removed from {member.name}",
                 )
                 if why:
                     text = f"bootstrap files were not removed from {member.name}: {why}"
@@ -446,7 +450,7 @@ class UnlatchStarted(ClusterStep):
             context,
             lambda: _why_down(context, self.client),
             _PATIENCE_SECONDS,
-            what="GaleraReady stays False",
+            what="GaleraReady to become True",
         )
         if why:
             text = f"{why}, so GaleraReady stays False; repair it again"
@@ -466,7 +470,7 @@ class UnlatchStarted(ClusterStep):
             context,
             lambda: _why_not_ready(read_now(context, self.client.cluster)),
             seconds,
-            what="clients cannot connect yet",
+            what="the cluster to accept clients",
         )
         if why:
             text = f"after {seconds:.0f} s, {why}; if no pod is ready, the operator stops all members again"

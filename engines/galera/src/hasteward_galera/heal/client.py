@@ -22,6 +22,7 @@ from hasteward import (
     Refused,
     Resource,
     RunFailed,
+    Wait,
     Warned,
     end_helper,
     is_helper,
@@ -41,6 +42,7 @@ _KEPT_METADATA = ("name", "namespace", "labels", "annotations", "ownerReferences
 _SWITCH_SECONDS = 60.0
 #: an idle operator confirms a suspension within ten seconds
 _ADVICE_SECONDS = 15.0
+_SHOW_OPERATOR = "kubectl get pods -A -l app.kubernetes.io/name=mariadb-operator"
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +72,7 @@ class ClusterClient:
 
         Return False if nothing was patched, because `change` returned None or the StatefulSet does not exist.
         """
+        wait = Wait(context, "heal", f"others to stop changing {self.cluster.name}")
         for attempt in range(1, _TRIES + 1):
             body = self.stateful_set(context) if resource is STATEFUL_SETS else self.mariadb(context)
             if body is None:
@@ -85,7 +88,7 @@ class ClusterClient:
             except ApiConflict:
                 if attempt == _TRIES:
                     raise
-                context.clock.sleep(POLL_SECONDS)
+                wait.sleep(POLL_SECONDS)
             else:
                 break
         return True
@@ -139,9 +142,10 @@ class ClusterClient:
         advise_at = context.clock.monotonic() + _ADVICE_SECONDS
 
         def busy() -> str:
-            """Return why the wait goes on, or "". During a long recovery, advise a restart once."""
+            """Return why the wait goes on, or "". During a long wait, advise once how to end it."""
             nonlocal advise_at
-            why = _why_busy(self.mariadb(context))
+            body = self.mariadb(context)
+            why = _why_busy(body)
             if not why:
                 return ""
             meanwhile()
@@ -150,13 +154,20 @@ class ClusterClient:
             if context.clock.monotonic() > advise_at and self.is_latched(context):
                 self._advise_restart(context)
                 advise_at = math.inf
+            elif (
+                context.clock.monotonic() > advise_at
+                and _condition(body, "Ready").get("reason") == "Suspending"
+            ):
+                text = f"the operator does not react; if it is not running, start it: {_SHOW_OPERATOR}"
+                context.reporter.emit(Warned("heal.operator_busy", text))
+                advise_at = math.inf
             return why
 
-        why = poll_until_done(context, busy, context.tuning.heal_seconds, what="the operator is not idle yet")
+        why = poll_until_done(context, busy, context.tuning.heal_seconds, what="the operator to become idle")
         if why and suspended_by_us:
             raise RunFailed(
                 f"the operator has not confirmed that the MariaDB is suspended: {why}",
-                hint="kubectl get pods -A -l app.kubernetes.io/name=mariadb-operator",
+                hint=_SHOW_OPERATOR,
                 code="heal.not_suspended",
             )
 
@@ -254,7 +265,7 @@ class ClusterClient:
             return "" if now != old else f"the primary is still {self.cluster.name}-{now}"
 
         self.name_primary(context, old, new)
-        why = poll_until_done(context, missing, _SWITCH_SECONDS, what="the primary is not switched")
+        why = poll_until_done(context, missing, _SWITCH_SECONDS, what="the operator to switch the primary")
         if why:
             raise RunFailed(
                 f"the operator has not made {self.cluster.name}-{new} the primary: {why}",
@@ -392,7 +403,7 @@ class ClusterClient:
             context,
             lambda: "it is still being deleted" if exists() else "",
             context.tuning.delete_seconds,
-            what=f"{what} is not gone",
+            what=f"{what} to be gone",
         )
         if why:
             kind, _, name = what.partition(" ")

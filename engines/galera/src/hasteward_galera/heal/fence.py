@@ -114,7 +114,7 @@ class StopAll(ClusterStep):
             context,
             lambda: "" if act.kind == StepKind.HOLD else self._why_may_serve(context),
             _PATIENCE_SECONDS,
-            what="no server is stopped yet",
+            what="proof that no server serves clients",
         )
         if why:
             raise self.client.refused("unasked", f"no server of {self.client.cluster} is stopped: {why}")

@@ -70,7 +70,7 @@ class Gate:
             spec = mapping((self.client.stateful_set(context) or {}).get("spec"))
             return "" if len(self.waiting(context)) >= spec.get("replicas", 0) else "not all are created"
 
-        poll_until_done(context, missing, _REPLACEMENT_SECONDS, what="the pods are not replaced")
+        poll_until_done(context, missing, _REPLACEMENT_SECONDS, what="the pods to be replaced")
 
     def _waiting_servers(self, context: EngineContext) -> frozenset[str]:
         """Return the pods, by UID, whose servers only wait for a Primary component or have not started.
@@ -103,7 +103,7 @@ class Gate:
             ]
 
         cluster = self.client.cluster
-        what = "the operator has left a recovery Job"
+        what = "the operator's recovery Jobs to end"
         timed_out = poll_until_done(context, lambda: _still_exist(jobs()), _JOB_SECONDS, what=what)
         if not timed_out:
             return
@@ -165,7 +165,7 @@ class Gate:
             return _still_exist(pods)
 
         seconds = context.tuning.delete_seconds
-        if why := poll_until_done(context, left, seconds, what=what):
+        if why := poll_until_done(context, left, seconds, what="the pods to be deleted"):
             raise RunFailed(
                 f"{what} after {seconds:.0f} s: {why}",
                 hint=f"kubectl get pods -n {self.client.cluster.namespace} -o wide",

@@ -23,6 +23,7 @@ from hasteward_galera.heal.client import ClusterClient, manifest_of
 from hasteward_galera.heal.gate import ungated
 from hasteward_galera.heal.members import donors_are_gone, others_of, read_now, serving_donors, why_not_joined
 from hasteward_galera.heal.polling import poll_until_done
+from hasteward_galera.resources import pod_of
 
 #: a StatefulSet recreates a pod within seconds, unless something prevents it
 _RETURN_SECONDS = 30.0
@@ -129,7 +130,8 @@ class Orphan(ClusterStep):
                 context,
                 lambda: "" if self.client.pod(context, act.member) else "its pod has not been created yet",
                 _RETURN_SECONDS,
-                what=f"{act.member} is not back",
+                what=f"{act.member} to come back",
+                pod=pod_of(self.client.cluster, act.member),
             )
 
 

@@ -65,7 +65,11 @@ class Rejoin(ClusterStep):
         previous: _TransferProgress | None = None
         while True:
             why = poll_until_done(
-                context, watcher.poll, context.tuning.heal_seconds, what=f"{act.member} is not Synced"
+                context,
+                watcher.poll,
+                context.tuning.heal_seconds,
+                what=f"{act.member} to be Synced",
+                pod=pod_of(self.client.cluster, act.member),
             )
             if not why:
                 return
@@ -195,7 +199,7 @@ class Tidy(ClusterStep):
             context,
             lambda: why_not_joined(read_now(context, self.client.cluster), act.member, others_of(record)),
             0 if was_postponed else _PATIENCE_SECONDS,
-            what=f"{act.member} is not Synced",
+            what=f"{act.member} to be Synced",
         )
         if why:
             old = f", and its old data in {DATA}/{act.args['aside']}" if act.args["aside"] else ""

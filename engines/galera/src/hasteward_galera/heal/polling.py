@@ -1,27 +1,30 @@
-"""The polling loop of the repair steps, which reports what it is waiting for."""
+"""The polling loop of the repair steps."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
-from hasteward import EngineContext, HastewardError, Refused, StepDone
+from hasteward import EngineContext, HastewardError, PodRef, Refused, Wait
 
 #: polling interval, which grows with the time
 POLL_SECONDS = 0.5
 _SLOWEST_SECONDS = 5.0
-#: seconds between messages
-_REPORT_SECONDS = 15.0
 
 
 def poll_until_done(
-    context: EngineContext, why_waiting: Callable[[], str], seconds: float, *, what: str
+    context: EngineContext,
+    why_waiting: Callable[[], str],
+    seconds: float,
+    *,
+    what: str,
+    pod: PodRef | None = None,
 ) -> str:
     """Poll `why_waiting` until it returns "". Return "" on success, or its last reason after `seconds`.
 
-    An error in a poll counts as a reason to keep waiting, except for Refused. Every 15 seconds the reason is
-    reported in a message that begins with `what`.
+    An error in a poll counts as a reason to keep waiting, except for Refused. `what` is the goal of the
+    `Wait`, and `pod` a pod that has to start for it.
     """
-    started = reported = context.clock.monotonic()
+    wait = Wait(context, "heal", what, seconds)
     while True:
         try:
             why = why_waiting()
@@ -31,12 +34,8 @@ def poll_until_done(
             why = error.message
         if not why:
             return ""
-        now = context.clock.monotonic()
-        if now - started > seconds:
-            return why
-        if now - reported > _REPORT_SECONDS:
-            reported = now
-            context.reporter.emit(StepDone("heal", f"{what} after {now - started:.0f} s: {why}"))
+        if wait.is_over:
+            return wait.explain(why)
         # Poll less often over time: each poll queries all servers, which should not slow a long transfer.
-        interval = max(POLL_SECONDS, (now - started) / 20)
-        context.clock.sleep(min(interval, _SLOWEST_SECONDS))
+        interval = max(POLL_SECONDS, wait.waited / 20)
+        wait.sleep(min(interval, _SLOWEST_SECONDS), why, pod=pod)

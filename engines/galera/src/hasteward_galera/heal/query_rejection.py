@@ -51,7 +51,7 @@ class Reject(ClusterStep):
             previous_seqnos = seqnos
             return "" if is_drained else "transactions are still being committed"
 
-        if why := poll_until_done(context, moving, _DRAIN_SECONDS, what="no server is stopped yet"):
+        if why := poll_until_done(context, moving, _DRAIN_SECONDS, what="the last writes to end"):
             raise self.client.refused("running", f"no server of {self.client.cluster} is stopped: {why}")
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:

@@ -16,6 +16,7 @@ from hasteward import (
     PodRef,
     Record,
     RunFailed,
+    Wait,
     Warned,
     capture,
     end_helper,
@@ -105,6 +106,7 @@ class RecheckPosition(VolumeStep):
         self.client.free_volumes(context, {claim_of(act.member)})
         standing = Standing.UNKNOWN
         reason = "it could not be read"
+        wait = Wait(context, "heal", f"the files of {act.member} to be readable")
         for _ in range(_READ_ATTEMPTS):
             evidence = collect(replace(context, depth=Depth.DEEP), self.client.cluster)
             decision = analyse(evidence).verdict
@@ -118,7 +120,7 @@ class RecheckPosition(VolumeStep):
             )
             if standing is not Standing.UNKNOWN:
                 break
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS, reason)
         raise self.client.refused(
             "holds_more",
             f"{act.member} has more data than the plan gives up, as its stopped server shows: {reason}",

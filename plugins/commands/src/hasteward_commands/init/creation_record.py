@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.kit.kubernetes import lease
+from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiConflict, ApiForbidden, ApiNotFound, Resource
 
 if TYPE_CHECKING:
@@ -88,7 +89,7 @@ class CreationRecord:
         context = self._run.reading(self._access, {})
         # Leases are named after clusters, so a made-up cluster stands for this location
         subject = ClusterRef("init", self._namespace, self._location_key[:12])
-        deadline = context.clock.monotonic() + 2 * lease.DURATION_SECONDS
+        wait = Wait(context, "init", "another run that creates this repository", 2 * lease.DURATION_SECONDS)
         with ExitStack() as stack:
             while True:
                 try:
@@ -97,7 +98,7 @@ class CreationRecord:
                 except ApiForbidden:  # `init` needs only the Secret; the chart's account may take Leases
                     break
                 except Refused:  # another run holds the Lease
-                    if context.clock.monotonic() > deadline:
+                    if wait.is_over:
                         raise
-                    context.clock.sleep(1)
+                    wait.sleep(1)
             yield

@@ -17,6 +17,7 @@ from hasteward.config.resolve import resolve_job
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, RunFailed
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.option import Kind as OptionKind
+from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.ports.kubernetes import (
     PERSISTENT_VOLUME_CLAIMS,
     ApiForbidden,
@@ -44,7 +45,7 @@ _ANY_ACCOUNT = re.compile(r"--serviceaccount=NAMESPACE:NAME(?: +# .*)?")
 _CLUSTER_ROLE = re.compile(r"--clusterrole=hasteward-\S+")
 #: on the operator's Deployment: what the chart has appended to the names of its ClusterRoles
 ROLE_SUFFIX = f"{PREFIX}role-suffix"
-#: after this time, the user is told that the pod has not started
+#: after this time, a pod that has not started is probably held up
 _SLOW_SECONDS = 15.0
 
 
@@ -85,10 +86,9 @@ class WorkerJob:
 
     def _wait_for_pod(self, job: Json) -> PodRef:
         """Wait until the Job's container runs. Raise DependencyError if it has ended or cannot start."""
-        clock = self._run.clock
-        pending = PendingJobs(self._api, self._namespace, clock)
-        slow_after = clock.monotonic() + _SLOW_SECONDS
-        is_slow = False
+        pending = PendingJobs(self._api, self._namespace, self._run.clock)
+        context = self._run.reading(self._pvc_repository.access, {})
+        wait = Wait(context, "claim", f"the pod of Job {self._name} to start")
         while True:
             pod, state = self._container_state()
             if "running" in state:
@@ -98,10 +98,11 @@ class WorkerJob:
             if stuck := pending.stuck(job):
                 reason, _ = stuck
                 raise DependencyError(f"{reason}; nothing was done", code="job.pending")
-            if not is_slow and clock.monotonic() > slow_after:
-                is_slow = True
-                self._report_progress("waiting for its pod; the volume may be in use on another node")
-            clock.sleep(1.0 if is_slow else _POLL_SECONDS)
+            if wait.waited <= _SLOW_SECONDS:
+                wait.sleep(_POLL_SECONDS)
+            else:
+                slow_pod = PodRef(self._namespace, pod, self._container) if pod else None
+                wait.sleep(1, "the volume may be in use on another node", pod=slow_pod)
 
     def remove(self) -> None:
         """Delete the Job, if it was created.
@@ -147,7 +148,7 @@ class WorkerJob:
         self._run.recorder.emit(PhaseStarted("claim", text))
 
     def _container_state(self) -> tuple[str, Json]:
-        """Return the name of the Job's newest pod and its container's state; ``("", {})`` until it starts.
+        """Return the name of the Job's newest pod and its container's state, which is {} until it starts.
 
         A pod that has failed without starting the container counts as terminated.
         """
@@ -162,7 +163,7 @@ class WorkerJob:
                 return newest["metadata"]["name"], container["state"]
         if status.get("phase") == "Failed":
             return "", {"terminated": status}
-        return "", {}
+        return newest["metadata"]["name"], {}
 
     def _termination_reason(self) -> str:
         """Return why the worker's container has terminated; "" if it has not, or if that is unknown."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from hasteward import EngineContext, Refused
+from hasteward import EngineContext, Refused, Wait
 from hasteward_sql.postgresql.collect.client import Login, query, run_script
 from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.recovery.history import WalHistory, in_utc, parse_lsn
@@ -99,6 +99,7 @@ def await_archived(context: EngineContext, login: Login, segment: str, *, failur
     failed_before = failures
     archived_before = None
     last_progress = clock.monotonic()
+    wait = Wait(context, "recover", f"the archiver to archive WAL file {segment}")
     while True:
         done, archived, failed, failed_segment = query(context, login, sql)
         if done:
@@ -116,4 +117,6 @@ def await_archived(context: EngineContext, login: Login, segment: str, *, failur
                 hint=f"fix the archiver\n{hint}",
                 code="recovery.archiver",
             )
-        clock.sleep(min(0.05 + waited / 4, 2))
+        wait.sleep(
+            min(0.05 + waited / 4, 2), f"it fails on {failed_segment}" if failed > failed_before else ""
+        )

@@ -11,7 +11,7 @@ import contextlib
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from hasteward import EngineContext, HastewardError, RunFailed, Warned
+from hasteward import EngineContext, HastewardError, RunFailed, Wait, Warned
 from hasteward_sql.mysql.collect.client import Server, as_hex
 from hasteward_sql.mysql.facts.quoting import script
 
@@ -158,6 +158,7 @@ class LockRetry:
         self.schemas = set(schemas)
         self._context = context
         self._server = server
+        self._wait = Wait(context, "restore", "a lock on the live tables")
         self._attempts = 0
         self._seen: set[tuple[str, str | None]] = set()
         timeout = context.tuning.lock_seconds
@@ -187,7 +188,7 @@ class LockRetry:
         # Waiting longer helps against short transactions. Behind a lasting one it stalls the application.
         if self._attempts > 1 and (newcomers or not blockers):
             self.seconds = min(self.seconds * 2, longest_attempt(context))
-        context.clock.sleep(pause)
+        self._wait.sleep(pause, cause)
 
     def run(self, *statements: str, what: str) -> None:
         """Run statements that can be repeated after a failure, until they get their locks."""

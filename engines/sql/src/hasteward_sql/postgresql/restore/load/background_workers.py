@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from hasteward import EngineContext, RunFailed, StepDone, Warned
+from hasteward import EngineContext, RunFailed, StepDone, Wait, Warned
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.names import CRON
@@ -97,7 +97,7 @@ def _resume_subscriptions(context: EngineContext, login: Login, item: DatabaseRe
         try:
             with_timeout = f"SET statement_timeout = '{_WAIT_SECONDS}s';\n{script}\n"
             run_as_superuser(context, login, with_timeout, "its start", database=item.name)
-            if _wait_for_row(context, login, item, receiving):
+            if _wait_for_row(context, login, item, receiving, f"{what} to receive changes"):
                 failure = ""
         except RunFailed as error:
             failure = error.message
@@ -121,14 +121,17 @@ def _check_cron(context: EngineContext, login: Login, item: DatabaseRestore) -> 
     if not query(context, login, _CRON_IS_SET_UP, database=item.name):
         setting = f"cron.database_name = {literal(item.name)}"
         yield f"jobs of pg_cron in {item.name}: preload pg_cron, set {setting}, and restart the server"
-    elif not _wait_for_row(context, login, item, _CRON_RUNS):
+    elif not _wait_for_row(context, login, item, _CRON_RUNS, "the scheduler of pg_cron to start"):
         yield f"jobs of pg_cron in {item.name}: restart the server, because their scheduler has ended"
 
 
-def _wait_for_row(context: EngineContext, login: Login, item: DatabaseRestore, from_clause: str) -> bool:
+def _wait_for_row(
+    context: EngineContext, login: Login, item: DatabaseRestore, from_clause: str, goal: str
+) -> bool:
     """Poll the database once a second until `from_clause` matches a row. Return False on a timeout."""
+    wait = Wait(context, "restore", goal)
     for _ in range(_WAIT_SECONDS):
         if query(context, login, f"SELECT count(*) {from_clause}", database=item.name):
             return True
-        context.clock.sleep(1)
+        wait.sleep(1)
     return False

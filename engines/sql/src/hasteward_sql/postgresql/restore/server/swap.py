@@ -10,6 +10,7 @@ from hasteward import (
     HastewardError,
     RunFailed,
     StepDone,
+    Wait,
     Warned,
     counted,
     short,
@@ -187,9 +188,10 @@ def was_committed(context: EngineContext, swap_context: SwapContext) -> bool | N
     read_record = f"SELECT to_json(coalesce({OWN_RECORD}, ''))"
     # The helper session that ends other sessions lingers for seconds if the swap was too quick for it to see.
     queries = (terminate + swapper, terminate + literal(application_name(context, _ENDER)), read_record)
+    wait = Wait(context, "restore", "the server to tell whether the swap was committed")
     for attempt in range(_CHECK_TRIES):
         if attempt:
-            context.clock.sleep(min(2.0**attempt / 8, 5.0))
+            wait.sleep(min(2.0**attempt / 8, 5.0))
         try:
             swap_sessions, _, record = query_all(
                 short(context), login, queries, database=swap_context.session_database
@@ -297,7 +299,7 @@ def wait_for_standbys(context: EngineContext, login: Login) -> str:
 
     Returns the reported line, or "" if there are no standbys. A timeout or an error is only a warning.
     """
-    deadline = context.clock.monotonic() + _STANDBY_SECONDS
+    wait = Wait(context, "restore", "the replicas to replay the restore")
     position = "pg_current_wal_lsn()"
     while True:
         try:
@@ -316,10 +318,10 @@ def wait_for_standbys(context: EngineContext, login: Login) -> str:
             text = f"{replicas} {have} replayed the restore up to {status['position']}"
             context.reporter.emit(StepDone("restore", text))
             return text
-        if context.clock.monotonic() >= deadline:
-            behind = ", ".join(status["behind"])
+        behind = ", ".join(status["behind"])
+        if wait.waited >= _STANDBY_SECONDS:
             text = f"{behind} had not replayed the restore up to {status['position']} after a minute"
             break
-        context.clock.sleep(0.5)
+        wait.sleep(0.5, f"behind: {behind}; a paused replay goes on with SELECT pg_wal_replay_resume()")
     context.reporter.emit(Warned("restore.standbys", text))
     return text
