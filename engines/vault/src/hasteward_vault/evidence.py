@@ -108,12 +108,13 @@ class Lifetime:
     """The time to live of a token.
 
     `left` is the seconds until it expires, or None if it never does. `full` is the seconds it was created
-    with.
+    with. `at_most` is the seconds until its explicit maximum, which no renewal moves; None if it has none.
     """
 
     left: int | None
     full: int
     renewable: bool
+    at_most: int | None = None
 
     @property
     def due(self) -> bool:

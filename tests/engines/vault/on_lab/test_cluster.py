@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import base64
+import shlex
 import threading
 import zlib
 from pathlib import Path
 
 import pytest
 
+from hasteward import split_answers
 from hasteward.domain.check import CheckStatus
 from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.report import Authority, Health, TriageReport
@@ -17,6 +19,9 @@ from hasteward.pipelines.discard.run import discard
 from hasteward.testing import load_engine
 from hasteward.testing.repository import FakeRepository
 from hasteward_lab import rights
+from hasteward_vault.collect.scripts import script
+from hasteward_vault.facts.answers import document, parse_peers
+from hasteward_vault.facts.shell import RAFT
 from hasteward_vault.plugin import plugin
 
 from tests.engines.vault.support.vault_kit import CLUSTER
@@ -24,6 +29,7 @@ from tests.engines.vault.support.vault_real import Bao
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(240)]
 DEPLOY = Path(__file__).parents[4] / "deploy"
+SECRET = "/api/v1/namespaces/vault/secrets/hasteward-vault"
 
 
 def health(report: TriageReport) -> list[Health]:
@@ -31,6 +37,8 @@ def health(report: TriageReport) -> list[Health]:
 
 
 def test_triage_backup_and_restore_by_content_with_the_shipped_roles_and_policies(bao: Bao) -> None:
+    # Triage reports the pre-restore copies that other tests have left.
+    discard(load_engine(plugin), bao.context(), CLUSTER, Unwanted())
     bao.lab.clear_audit()
     bao.put("kept", "old")
     store = FakeRepository()
@@ -53,7 +61,9 @@ def test_triage_backup_and_restore_by_content_with_the_shipped_roles_and_policie
     assert (bao.get("kept"), bao.get("added")) == ("old", None)
     assert bao.triage().authority is Authority.PROVABLE
     path = outcome.kept[0].partition(":")[2]
-    back = ["sh", "-c", f"export BAO_TOKEN=$(cat); exec bao operator raft snapshot restore {path}"]
+    (kept,) = plugin.kept(bao.context(), CLUSTER)
+    back = shlex.split(kept.way_back.partition(" -- ")[2])
+    assert kept.way_back.startswith(f"kubectl exec -it {result.member} ")
     root = bao.lab.client.call("GET", "/api/v1/namespaces/vault/secrets/bao-unseal")["data"]["root-token"]
     undone = bao.lab.exec(result.member, back, base64.b64decode(root))
     assert undone.returncode == 0, undone.stderr
@@ -84,7 +94,7 @@ def test_doctor_says_what_the_token_is_enough_for(key: str, words: str, bao: Bao
 
 @pytest.mark.long
 def test_the_token_shows_in_no_process_and_no_file_of_the_pod(bao: Bao) -> None:
-    data = bao.lab.client.call("GET", "/api/v1/namespaces/vault/secrets/hasteward-vault")["data"]
+    data = bao.lab.client.call("GET", SECRET)["data"]
     token = base64.b64decode(data["token"])
     # Small files only: the checkout, with the server binary, may be mounted under these folders.
     look = (
@@ -143,6 +153,15 @@ def test_a_wrong_token_is_told_apart(bao: Bao, tmp_path: Path) -> None:
     report = bao.triage(token=f"file:{wrong}")
 
     assert (report.authority, report.diagnoses[0].id) == (Authority.UNDETERMINABLE, "vault-token-refused")
+
+
+def test_the_variables_of_the_container_do_not_change_the_token_or_the_server(bao: Bao) -> None:
+    token = base64.b64decode(bao.lab.client.call("GET", SECRET)["data"]["token"])
+    variables = ("BAO_TOKEN_PATH=/etc/hostname", "BAO_AGENT_ADDR=http://127.0.0.1:1", "VAULT_WRAP_TTL=1m")
+
+    answer = bao.lab.exec(bao.leader(), ["env", *variables, *script(RAFT, "given", "0")], token)
+
+    assert parse_peers(document(split_answers(answer.stdout.decode())["peers"]))
 
 
 def test_a_standby_is_not_dumped(bao: Bao) -> None:

@@ -51,6 +51,15 @@ def test_a_backup_renews_its_token_and_tells_when_it_has_ended(bao: Bao, tmp_pat
     assert failed.value.hint == NEW_TOKEN
 
 
+def test_a_token_at_its_explicit_maximum_is_not_called_renewable(bao: Bao, tmp_path: Path) -> None:
+    file = tmp_path / "token"
+    create(bao, file, bao.leader(), period="768h", explicit_max_ttl="100h")
+
+    checks = {check.id: check.what for check in plugin.checks(bao.context(f"file:{file}"), CLUSTER)}
+
+    assert checks["expiry"] == "the token expires in 4 days, and cannot be renewed beyond that"
+
+
 @pytest.mark.long
 def test_triage_renews_a_periodic_token(bao: Bao, tmp_path: Path) -> None:
     file, leader = tmp_path / "token", bao.leader()

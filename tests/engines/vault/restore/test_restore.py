@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from hasteward.domain.errors import HastewardError, Refused, RunFailed, Unproven
-from hasteward.domain.events import Warned
+from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
@@ -121,7 +121,17 @@ def test_another_clusters_snapshot_is_refused_with_the_difference_named(
     assert caught.value.code == "restore.other_cluster"
     assert (stage.world.installed, stage.world.kept, stage.api.writes) == ([], {}, [])
 
-    run(stage.fresh(), store, force=True)
+    run(stage, store, force=True)
+    assert stage.approval.plans[0].notes[-2:] == (
+        (
+            "hasteward's token (key token of Secret hasteward-vault) and this cluster's root token will stop"
+            " working; those of the backup's cluster apply"
+        ),
+        (
+            "the members will seal themselves; you must unseal them with 3 of the unseal keys that the"
+            " backup's cluster had at 2026-11-25T03:00:00+00:00"
+        ),
+    )
     assert [forced for _, forced in stage.world.installed] == [True]
 
 
@@ -226,7 +236,25 @@ def test_members_that_stay_sealed_are_told_with_what_opens_them(stage: Stage, st
     with pytest.raises(RunFailed, match="is installed, but the cluster is not healthy") as caught:
         run(stage, store)
     assert caught.value.code == "restore.not_standing"
-    assert "unseal the members with the unseal keys of the snapshot" in caught.value.hint
+    advice = "unseal with 3 of the unseal keys that the backup's cluster had at 2026-11-25T03:00:00+00:00"
+    advice += ", one key for each call"
+    commands = [
+        f"kubectl exec -it {name} -n vault -c openbao -- bao operator unseal" for name in world.servers
+    ]
+    assert caught.value.hint.splitlines() == [
+        "the data is restored; do not restore it again",
+        advice,
+        *commands,
+        f"hasteward triage {CLUSTER.flags}",
+    ]
+    events = stage.reporter.events
+    installed = events.index(StepDone("restore", "the server has installed the snapshot"))
+    assert events[installed + 1] == Warned(
+        "wait.needs_help",
+        "waiting for the restored cluster, which needs your help: bao-0, bao-1, bao-2 are sealed;"
+        f" {advice}: {'; '.join(commands)}",
+    )
+    assert stage.reporter.warnings() == ["wait.needs_help"]
 
 
 def test_a_restored_cluster_that_does_not_know_our_token_is_told(stage: Stage, store: FakeRepository) -> None:

@@ -34,7 +34,8 @@ class KeptData:
     """A database, table or folder that a restore has left. `name` is unique in its target.
 
     `of` says whose data it is (``database shop``). `run` and `job` are those of the run that left it, "" if
-    they are not known. `size` is in bytes, None if it could not be measured.
+    they are not known. `size` is in bytes, None if it could not be measured. An engine without `put_back`
+    gives in `way_back` the command that makes the data live again.
     """
 
     name: str
@@ -43,6 +44,7 @@ class KeptData:
     job: str
     kind: KeptKind = KeptKind.REPLACED
     size: int | None = field(default=None, compare=False)
+    way_back: str = field(default="", compare=False, repr=False)
 
     @property
     def database(self) -> str:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -10,6 +11,7 @@ from hasteward import (
     Absent,
     Answer,
     ClusterRef,
+    DependencyError,
     EngineContext,
     Forbidden,
     HastewardError,
@@ -18,6 +20,7 @@ from hasteward import (
     PodRef,
     Reading,
     Unread,
+    Wait,
     attempt,
 )
 from hasteward_vault.analyse.leadership import claims_to_lead, leads
@@ -61,6 +64,8 @@ from hasteward_vault.resources import LABEL_INSTANCE, STATEFUL_SETS, pod_of
 _DENIED = "permission denied"
 #: how long a server with damaged files needs to start and exit
 _CRASH_SECONDS = 2.0
+#: how runc and crun report that a container lacks the program of an exec
+_NO_PROGRAM = re.compile(r"executable file (\S+ )?not found in \$PATH")
 _LOOPBACK = ("127.0.0.1", "::1", "localhost")
 
 
@@ -68,12 +73,12 @@ def collect(context: EngineContext, cluster: ClusterRef, *, deep: bool = False) 
     """Read the StatefulSet, its pods, every server's status, and the Raft configuration of claimed leaders.
 
     With `deep`, helper pods read the files of crashed servers. Raises InvalidInput if the cluster does not
-    exist.
+    exist, and DependencyError if its image has no shell.
     """
     evidence = _read_servers(context, cluster)
     if any(map(_may_be_crashing, evidence.members)):
         # Between two crashes a container runs for a moment, in which nothing about it can be read.
-        context.clock.sleep(_CRASH_SECONDS)
+        Wait(context, "triage", "a restarted server to answer or to crash").sleep(_CRASH_SECONDS)
         evidence = _read_servers(context, cluster)
     has_leader = any(_may_lead(member) for member in evidence.members)
     return with_files(context, cluster, evidence, has_leader=has_leader, deep=deep)
@@ -86,8 +91,26 @@ def _read_servers(context: EngineContext, cluster: ClusterRef) -> Evidence:
     if isinstance(pods, Known):
         names += sorted(set(pods.value) - set(names), key=ordinal_of)
     members = tuple(_read_member(context, cluster, stateful_set, name, pods) for name in names)
+    _require_shell(cluster, stateful_set, members)
     inventory = Known(len(pods.value), pods.source) if isinstance(pods, Known) else pods
     return Evidence(stateful_set, inventory, members)
+
+
+def _require_shell(cluster: ClusterRef, stateful_set: SetFacts, members: Sequence[MemberEvidence]) -> None:
+    """Raise DependencyError if no running member has a shell, without which nothing can be read."""
+    statuses = [
+        member.status for member in members if isinstance(member.pod, Known) and member.pod.value.alive
+    ]
+    if statuses and all(
+        isinstance(status, Unread) and _NO_PROGRAM.search(status.reason) for status in statuses
+    ):
+        raise DependencyError(
+            f"container {stateful_set.container} of {cluster.namespace}/{stateful_set.name} has no shell,"
+            " as in a distroless image; hasteward needs one to run the server's CLI",
+            hint="use the image openbao/openbao in the same version (Helm value server.image.repository),"
+            " and restart the pods one by one",
+            code="vault.no_shell",
+        )
 
 
 def _may_be_crashing(member: MemberEvidence) -> bool:

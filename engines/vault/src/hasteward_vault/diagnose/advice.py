@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import json
 import math
+import shlex
 
 from hasteward import ClusterRef, Known, Remediation
-from hasteward_vault.analyse import Analysis
+from hasteward_vault.analyse import Analysis, status_of
 from hasteward_vault.analyse.leadership import claims_to_lead, is_capturable
 from hasteward_vault.evidence import Evidence, MemberEvidence
 
@@ -29,6 +30,27 @@ def cli_command(cluster: ClusterRef, evidence: Evidence, member: str, arguments:
     return (
         f"kubectl exec -it {member} -n {cluster.namespace} -c {container} -- {cli_name(evidence)} {arguments}"
     )
+
+
+def needs_keys(member: MemberEvidence | None) -> bool:
+    """Whether the member is known to be sealed, and has no auto-unseal."""
+    status = status_of(member)
+    return status is not None and status.sealed and status.seal == "shamir"
+
+
+def way_back_command(cluster: ClusterRef, evidence: Evidence, member: str, path: str) -> str:
+    """Return the command that installs the snapshot at `path` on a member's volume.
+
+    It asks for a token, because the restored data may not know hasteward's.
+    """
+    cli = cli_name(evidence)
+    variable = f"{cli.upper()}_TOKEN"
+    script = (
+        f"echo Token:; stty -echo; read -r {variable}; export {variable};"
+        f" {cli} operator raft snapshot restore -force {shlex.quote(path)}"
+    )
+    container = evidence.stateful_set.container
+    return f"kubectl exec -it {member} -n {cluster.namespace} -c {container} -- sh -c {shlex.quote(script)}"
 
 
 def logs_command(cluster: ClusterRef, evidence: Evidence, member: str) -> str:

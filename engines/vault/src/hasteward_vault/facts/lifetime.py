@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
+from datetime import datetime
 
 from hasteward import Answer, Check, CheckStatus, Known, Reading, Unread
 from hasteward_vault.evidence import Lifetime
@@ -12,8 +14,8 @@ NEW_TOKEN = (
     "store a new token in its place: vault token create -orphan -period=768h -policy=hasteward-repair"  # noqa: S105  a command
     "   # or hasteward-backup; for OpenBao, the program is bao"
 )
-_FIELD = re.compile(r'"(\w+)": (\w+)')
-_HOUR, _DAY = 3600, 86400
+_FIELD = re.compile(r'"(\w+)": "?([\w:.+-]+)')
+_MINUTE, _HOUR, _DAY = 60, 3600, 86400
 #: Warnings begin this long before the token expires, so that a weekly backup warns twice.
 _SOON = 14 * _DAY
 
@@ -28,7 +30,16 @@ def parse_lifetime(answer: Answer) -> Lifetime:
         raise ValueError(error_message(answer))
     full = int(fields.get("creation_ttl", 0))
     left = int(fields["ttl"]) if full else None  # A token that was created without a TTL never expires.
-    return Lifetime(left, full, renewable=fields.get("renewable") == "true")
+    return Lifetime(left, full, renewable=fields.get("renewable") == "true", at_most=_until_maximum(fields))
+
+
+def _until_maximum(fields: Mapping[str, str]) -> int | None:
+    """Return the seconds until the token's explicit maximum by the server's clock; None if it has none."""
+    maximum = int(fields.get("explicit_max_ttl", 0))
+    if not maximum:
+        return None
+    now = datetime.fromisoformat(fields["expire_time"]).timestamp() - int(fields["ttl"])
+    return round(int(fields["creation_time"]) + maximum - now)
 
 
 def expiry(reading: Reading[Lifetime]) -> Check | None:
@@ -39,8 +50,11 @@ def expiry(reading: Reading[Lifetime]) -> Check | None:
     match reading:
         case Known(Lifetime(left=int(left)) as token) if left < _SOON:
             # A token that is still due after its renewal has reached its maximum lifetime.
-            if token.renewable and not token.due:
+            is_at_maximum = token.due or (token.at_most is not None and token.at_most < left + _MINUTE)
+            if token.renewable and not is_at_maximum:
                 text = f"the token expires unless hasteward uses it again within {_span(left)}"
+                if token.at_most is not None:
+                    text += f", and in {_span(token.at_most)} at the latest"
             else:
                 text = f"the token expires in {_span(left)}, and cannot be renewed beyond that"
             return Check("expiry", text, CheckStatus.WARNING, NEW_TOKEN)
@@ -56,4 +70,4 @@ def expiry(reading: Reading[Lifetime]) -> Check | None:
 def _span(seconds: int) -> str:
     if seconds >= 2 * _DAY:
         return f"{seconds // _DAY} days"
-    return f"{seconds // _HOUR} h" if seconds >= 2 * _HOUR else f"{seconds // 60} min"
+    return f"{seconds // _HOUR} h" if seconds >= 2 * _HOUR else f"{seconds // _MINUTE} min"

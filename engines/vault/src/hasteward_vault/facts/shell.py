@@ -7,7 +7,7 @@ file. A killed run leaves only that folder, which the next run removes. Its shel
 server that is process 1 reaps none.
 
 The CLI uses the address in the container's environment. It is reported, because it may belong to another
-server.
+server. Variables that would choose another token, token helper, server or form of answer are unset.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if [ -z "$b" ]; then echo 'neither bao nor vault is in this container' >&2; exit
 if [ -z "${BAO_ADDR:-$VAULT_ADDR}" ]; then
   BAO_ADDR=https://127.0.0.1:8200 VAULT_ADDR=https://127.0.0.1:8200; export BAO_ADDR VAULT_ADDR
 fi
-unset BAO_TOKEN VAULT_TOKEN BAO_NAMESPACE VAULT_NAMESPACE BAO_CONFIG_PATH VAULT_CONFIG_PATH
+for v in TOKEN TOKEN_PATH CONFIG_PATH NAMESPACE AGENT_ADDR WRAP_TTL FORMAT; do unset "BAO_$v" "VAULT_$v"; done
 say() { s=$1; shift; o=$("$@" 2>&1); r=$?; printf '@@ %s %s\n%s\n' "$s" "$r" "$o"; }
 """
 
@@ -96,7 +96,8 @@ exec ls -lnL "$1/vault.db"
 # The answers about a token hold the token itself, so only its times and errors leave the container.
 _LIFETIME = r"""
 lifetime() {
-  w read -format=json auth/token/lookup-self 2>&1 | grep -E '^    "(ttl|creation_ttl|renewable)":|^[^ {}]'
+  w read -format=json auth/token/lookup-self 2>&1 |
+    grep -E '^    "(ttl|creation_ttl|explicit_max_ttl|creation_time|expire_time|renewable)":|^[^ {}]'
 }
 """
 

@@ -22,6 +22,7 @@ from hasteward import (
     Remediation,
     RunFailed,
     StepHandler,
+    Wait,
     capture,
     walk,
 )
@@ -210,15 +211,15 @@ class _Wipe(ClusterStep):
 
     def _wait_until_deleted(self, context: EngineContext, claim: str, uid: str) -> None:
         """Wait until the PVC with this uid is gone; `uid` is "" if there was no PVC."""
-        deadline = context.clock.monotonic() + context.tuning.delete_seconds
+        wait = Wait(context, "heal", f"PVC {claim} to be deleted", context.tuning.delete_seconds)
         while uid and uid_of(context, PERSISTENT_VOLUME_CLAIMS, self.cluster, claim) == uid:
-            if context.clock.monotonic() > deadline:
+            if wait.is_over:
                 raise RunFailed(
                     f"PVC {claim} is still being deleted",
                     hint=f"kubectl describe pvc {claim} -n {self.cluster.namespace}",
                     code="heal.claim",
                 )
-            context.clock.sleep(POLL_SECONDS)
+            wait.sleep(POLL_SECONDS)
 
 
 class _Rejoin(AwaitMember):
@@ -236,6 +237,8 @@ class _Rejoin(AwaitMember):
             self.wait(
                 context,
                 lambda analysis: act.member in analysis.reached,
+                member=act.member,
+                goal="get its vote",
                 hopeless=lambda analysis: act.member not in analysis.following,
             )
 

@@ -19,11 +19,14 @@ from hasteward import (
     Resource,
     RunFailed,
     StepHandler,
+    Wait,
     Warned,
 )
 from hasteward_vault.analyse import Analysis, analyse, status_of
 from hasteward_vault.collect import collect
+from hasteward_vault.diagnose.advice import cli_command, needs_keys
 from hasteward_vault.evidence import Evidence, Status
+from hasteward_vault.resources import pod_of
 
 POLL_SECONDS = 1.0
 
@@ -55,20 +58,27 @@ class ClusterStep(StepHandler):
         context: EngineContext,
         is_done: Callable[[Analysis], bool],
         *,
+        member: str,
+        goal: str,
         hopeless: Callable[[Analysis], bool] = lambda _analysis: False,
     ) -> ClusterState | None:
-        """Poll the cluster until `is_done` is true, and return None.
+        """Poll the cluster until `is_done` is true, and return None. `goal` is what `member` is to do.
 
         On a timeout, or as soon as `hopeless` is true, give up and return the last state that was read.
         """
-        deadline = context.clock.monotonic() + context.tuning.heal_seconds
+        wait = Wait(context, "heal", f"{member} to {goal}", context.tuning.heal_seconds)
         while True:
             evidence, analysis = self.read(context)
             if is_done(analysis):
                 return None
-            if hopeless(analysis) or context.clock.monotonic() > deadline:
+            if hopeless(analysis) or wait.is_over:
                 return ClusterState(evidence, analysis)
-            context.clock.sleep(POLL_SECONDS)
+            if needs_keys(evidence.member(member)):
+                unseal = cli_command(self.cluster, evidence, member, "operator unseal")
+                wait.sleep(POLL_SECONDS, "it is sealed", remedy=f"run once for each unseal key: {unseal}")
+            else:
+                pod = pod_of(self.cluster, member, evidence.stateful_set.container)
+                wait.sleep(POLL_SECONDS, describe_member(analysis, member), pod=pod)
 
     def read_with_leader(self, context: EngineContext) -> ClusterState:
         """Read the cluster. Raises Refused if no member is proven to lead."""
@@ -100,7 +110,12 @@ class AwaitMember(ClusterStep):
         A timeout raises the error from `failure`, but only warns if the member just needs to be unsealed.
         """
         del record, memo
-        failed_state = self.wait(context, lambda analysis: leads_or_follows(analysis, act.member))
+        failed_state = self.wait(
+            context,
+            lambda analysis: leads_or_follows(analysis, act.member),
+            member=act.member,
+            goal="lead or follow",
+        )
         if failed_state is None:
             return
         evidence, analysis = failed_state
@@ -111,7 +126,10 @@ class AwaitMember(ClusterStep):
         status = status_of(evidence.member(act.member))
         if status is None or not status.sealed or not self.only_needs_unsealing(status, analysis):
             raise self.failure(analysis, act.member)
-        context.reporter.emit(Warned("heal.sealed", f"{act.member} is sealed; {self.once_unsealed}"))
+        unseal = cli_command(self.cluster, evidence, act.member, "operator unseal")
+        context.reporter.emit(
+            Warned("heal.sealed", f"{act.member} is sealed; {self.once_unsealed}: {unseal}")
+        )
 
     def only_needs_unsealing(self, status: Status, analysis: Analysis) -> bool:
         """Whether a sealed member only needs to be unsealed."""

@@ -148,6 +148,8 @@ class AwaitFollower(ClusterStep):
         failed_state = self.wait(
             context,
             lambda analysis: act.member in analysis.reached,
+            member=act.member,
+            goal="join as a voter",
             hopeless=lambda analysis: not analysis.leader,
         )
         if failed_state is not None:

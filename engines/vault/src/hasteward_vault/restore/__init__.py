@@ -25,7 +25,6 @@ from hasteward import (
     RestoreSource,
     RunFailed,
     StepDone,
-    Warned,
     capture,
     end_orphans,
     outdated,
@@ -33,19 +32,15 @@ from hasteward import (
     restores_on_lease,
     upload,
 )
-from hasteward_vault.analyse import Analysis, analyse, lacks_token, status_of
-from hasteward_vault.collect import collect
 from hasteward_vault.collect.scripts import script
 from hasteward_vault.collect.spool import temporary_spool
-from hasteward_vault.evidence import Evidence
 from hasteward_vault.facts.archive import Archive, unproven_if_damaged
-from hasteward_vault.facts.lifetime import NEW_TOKEN
 from hasteward_vault.facts.shell import KEEP, RESTORE
+from hasteward_vault.restore.health import wait_until_healthy
 from hasteward_vault.restore.kept_data import delete_file
 from hasteward_vault.restore.preconditions import RestoreTarget, prepare
 
 _SECTION = "raft"
-_POLL_SECONDS = 0.5
 _CLI_FAILED = "load.failed"
 #: how the CLI reports the server's refusal: a bad snapshot, no permission, too large. After any other
 #: failure the server may install the snapshot, for it goes on without the client.
@@ -74,7 +69,7 @@ def restore(
         context.reporter.emit(PhaseStarted("restore", f"installing the snapshot through {target.leader}"))
         _install(context, target, snapshot)
     context.reporter.emit(StepDone("restore", "the server has installed the snapshot"))
-    check = _wait_until_healthy(context, cluster, target)
+    check = wait_until_healthy(context, cluster, target)
     return RestoreOutcome(
         restored=(f"Raft entry {target.index}",),
         kept=kept,
@@ -210,50 +205,3 @@ def _gzip_wrapped(chunks: Iterable[bytes | memoryview]) -> Iterator[bytes]:
         if packed:
             yield packed
     yield packer.flush()
-
-
-def _wait_until_healthy(context: EngineContext, cluster: ClusterRef, target: RestoreTarget) -> str:
-    """Wait until every member that was healthy before is unsealed and follows the leader.
-
-    Returns a sentence for the outcome's list of checks. If the restored data does not know our token, no
-    leader can be proven; that is only a warning.
-    """
-    deadline = context.clock.monotonic() + context.tuning.heal_seconds
-    while True:
-        evidence = collect(context, cluster)
-        analysis = analyse(evidence)
-        problem = _why_unhealthy(evidence, analysis, target)
-        # The two texts are equal if the members are unsealed, but no leader is proven.
-        if problem == analysis.reason and lacks_token(evidence):
-            text = "the restored cluster does not accept the token, so its leader is unknown"
-            context.reporter.emit(Warned("restore.token", f"{text}; its members are unsealed; {NEW_TOKEN}"))
-            return text
-        if not problem:
-            return f"{analysis.leader} leads, and every member that was healthy before follows it"
-        if context.clock.monotonic() > deadline:
-            raise RunFailed(
-                f"the snapshot is installed, but the cluster is not healthy: {problem}",
-                hint=f"unseal the members with the unseal keys of the snapshot, then: hasteward triage"
-                f" {cluster.flags}",
-                code="restore.not_standing",
-            )
-        context.clock.sleep(_POLL_SECONDS)
-
-
-def _why_unhealthy(evidence: Evidence, analysis: Analysis, target: RestoreTarget) -> str:
-    """Return why the cluster is not yet as healthy as before the restore, or "" if it is."""
-    sealed = []
-    for member in evidence.members:
-        status = status_of(member)
-        if member.name in target.healthy_before and (status is None or status.sealed):
-            sealed.append(member.name)
-    if sealed:
-        return f"{', '.join(sealed)} {'is' if len(sealed) == 1 else 'are'} sealed or cannot be read"
-    if not analysis.leader:
-        return analysis.reason
-    behind = [
-        assessment.member
-        for assessment in analysis.assessments
-        if assessment.member in target.healthy_before and assessment.health.value != "healthy"
-    ]
-    return f"{', '.join(behind)} does not follow {analysis.leader}" if behind else ""

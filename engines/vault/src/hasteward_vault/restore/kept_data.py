@@ -17,6 +17,7 @@ from hasteward import (
 )
 from hasteward_vault.collect import collect
 from hasteward_vault.collect.scripts import ask_server
+from hasteward_vault.diagnose.advice import way_back_command
 from hasteward_vault.facts.shell import FORGET
 from hasteward_vault.resources import KEPT_PREFIX, pod_of
 
@@ -49,7 +50,9 @@ def find_kept(context: EngineContext, cluster: ClusterRef) -> dict[KeptData, Pod
             name = f"{member.name}:{file['path']}"
             run = file["run"] or runs.get(file["job"], "")
             kind = KeptKind.LEFTOVER if file["part"] else KeptKind.REPLACED
-            data = KeptData(name, f"cluster {cluster.name}", run, file["job"], kind, int(file["size"]))
+            way_back = "" if file["part"] else way_back_command(cluster, evidence, member.name, file["path"])
+            size = int(file["size"])
+            data = KeptData(name, f"cluster {cluster.name}", run, file["job"], kind, size, way_back=way_back)
             kept[data] = pod_of(cluster, member.name, evidence.stateful_set.container)
     return kept
 

@@ -40,7 +40,7 @@ class RestoreTarget:
 
     `flags` select the cluster in commands. `index` is the snapshot's last Raft entry. `kept` is the file for
     the live data; "" if that is not kept. `differences` between the snapshot's cluster and the live cluster
-    were accepted with ``--force``.
+    were accepted with ``--force``. `keys` says in words which unseal keys open the snapshot.
     """
 
     leader: str
@@ -50,6 +50,7 @@ class RestoreTarget:
     index: int
     kept: str
     differences: tuple[str, ...]
+    keys: str
     healthy_before: tuple[str, ...]
     plan: Plan
 
@@ -78,6 +79,7 @@ def prepare(
     _check_space(cluster, leader, manifest, kept_bytes)
     _check_temporary(context, pod, manifest)
     index = int(manifest.catalog.get("index") or 0)
+    token_access = access(context, cluster)
     facts = RestoreFacts(
         snapshot=source.snapshot_id,
         taken=manifest.started,
@@ -87,16 +89,17 @@ def prepare(
         size=manifest.size,
         kept=kept_file,
         differences=mismatches,
-        notes=tuple(_plan_notes(manifest, analysis, raft)),
+        notes=(*_plan_notes(manifest, analysis, raft), *_access_notes(manifest, status, token_access)),
     )
     return RestoreTarget(
         leader=leader.name,
         flags=cluster.flags,
         pod=pod,
-        access=access(context, cluster),
+        access=token_access,
         index=index,
         kept=kept_file,
         differences=mismatches,
+        keys=_describe_keys(manifest),
         healthy_before=tuple(
             assessment.member for assessment in analysis.assessments if assessment.health is Health.HEALTHY
         ),
@@ -177,6 +180,31 @@ def _plan_notes(manifest: Manifest, analysis: Analysis, raft: Raft) -> list[str]
     if unhealthy:
         notes.append(f"not healthy now, and not waited for: {', '.join(unhealthy)}")
     notes.append("leases and tokens issued since the snapshot will be lost")
+    return notes
+
+
+def _describe_keys(manifest: Manifest) -> str:
+    """Say which unseal keys open the snapshot, and how many of them it takes."""
+    threshold = (manifest.catalog.get("identity") or {}).get("threshold")
+    keys = f"{threshold} of the unseal keys" if threshold else "the unseal keys"
+    return f"{keys} that the backup's cluster had at {manifest.started}"
+
+
+def _access_notes(manifest: Manifest, status: Status, token_access: Access) -> list[str]:
+    """Return the plan's notes on the keys and the token that the user needs after the restore."""
+    identity = manifest.catalog.get("identity") or {}
+    token = f"hasteward's token ({token_access.source})"
+    if identity.get("cluster_id") == status.cluster_id:
+        if not token_access.lasting:
+            return []
+        return [
+            f"{token} will stop working if it is newer than the snapshot, or the snapshot older than its TTL"
+        ]
+    notes = [f"{token} and this cluster's root token will stop working; those of the backup's cluster apply"]
+    if identity.get("seal_type") == "shamir":
+        notes.append(
+            f"the members will seal themselves; you must unseal them with {_describe_keys(manifest)}"
+        )
     return notes
 
 

@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 class KeptRow(Result):
     """Data that the run `run` has set aside at `time`.
 
-    `of` names the data that it came from. `size` is in bytes. Unknown values are null.
+    `of` names the data that it came from. `size` is in bytes. Unknown values are null. `way_back` is the
+    command that makes the data live again, if `undo` cannot.
     """
 
     name: str
@@ -35,11 +36,13 @@ class KeptRow(Result):
     time: datetime | None
     age_seconds: int | None
     size: int | None
+    way_back: str = ""
 
 
 def _rows(kept: Iterable[KeptData], now: datetime) -> tuple[KeptRow, ...]:
     return tuple(
-        KeptRow(data.name, data.of, data.kind, data.run, data.time, data.age(now), data.size) for data in kept
+        KeptRow(data.name, data.of, data.kind, data.run, data.time, data.age(now), data.size, data.way_back)
+        for data in kept
     )
 
 

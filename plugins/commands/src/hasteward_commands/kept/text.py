@@ -21,7 +21,7 @@ def listing(
 ) -> Iterable[str]:
     """Yield a table of the kept data, and the commands that remove it or resolve an unfinished restore.
 
-    An engine that cannot undo a restore has no pre-restore copies in the server.
+    An engine that cannot undo a restore may have its pre-restore copies in the repository.
     """
     if not data.kept and not can_undo:
         yield "Restores have left nothing in the server. To list the pre-restore copies in the repository:"
@@ -39,6 +39,10 @@ def listing(
         if row.run and can_undo:
             yield "To undo that restore:"
             yield f"next: {cluster.command('undo', row.run)}"
+    for row in data.kept:
+        if row.way_back:
+            yield f"To replace all live data by {row.name}, without keeping it:"
+            yield f"next: {row.way_back}"
     if len(incomplete) < len(data.kept):
         yield "To free the space:"
         yield f"next: {cluster.command('discard')}"

@@ -28,7 +28,8 @@ def _work(inputs: Inputs) -> Work:
         owner=inputs.settings.text(OBJECT.name),
         force=inputs.settings.flag("force"),
     )
-    return Work(request, partial(undo, has_triage=inputs.has_triage(cluster)))
+    can_undo = inputs.execution.plugins.engine(cluster.cluster.engine).supports("put_back")
+    return Work(request, partial(undo, has_triage=inputs.has_triage(cluster), can_undo=can_undo))
 
 
 COMMAND = Command(
