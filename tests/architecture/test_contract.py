@@ -17,6 +17,7 @@ BESIDE_CAPABILITIES = {
     "promises",
     "evidence",
     "restore_guard",
+    "restore_reporter",
     "store_protection",
     "configured_retention",
     "cluster_retention",

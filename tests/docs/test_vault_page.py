@@ -16,6 +16,14 @@ ROOT = Path(__file__).parents[2]
 TIMEOUT = 600
 #: stands for the administrator's own CLI
 VAULT = 'vault() { kubectl exec -i vault-0 -n vault -- env BAO_TOKEN="$(cat root-token)" bao "$@"; }'
+#: what the page says in words about the way back
+AFTER_THE_RESTORE = (
+    Step(
+        "hasteward undo -e vault -c vault -n vault",
+        shown=["Nothing was undone: no repair is unfinished, and this engine cannot undo a restore."],
+    ),
+    Step("hasteward get kept -e vault -c vault -n vault | grep 'next: kubectl exec .* snapshot restore '"),
+)
 
 
 def page_steps() -> list[Step]:
@@ -43,7 +51,13 @@ def test_the_vault_page_runs_as_it_is_written(tmp_path: Path) -> None:
             "HASTEWARD_BACKUPS_PATH": str(tmp_path / "backups"),
             "RESTIC_PASSWORD": "test",
         }
-        found = [Step(VAULT), Step(f"ln -s {ROOT}/deploy"), Step("hasteward init"), *page_steps()]
+        found = [
+            Step(VAULT),
+            Step(f"ln -s {ROOT}/deploy"),
+            Step("hasteward init"),
+            *page_steps(),
+            *AFTER_THE_RESTORE,
+        ]
         commands = [step.command for step in found]
 
         statuses, outputs = run_in_shell(commands, tmp_path, environment, seconds=TIMEOUT)

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import NoReturn
+
 import pytest
 
-from hasteward import SECRETS, CheckStatus, testing
+from hasteward import SECRETS, CheckStatus, DependencyError, PodRef, testing
 from hasteward.testing import HEALTHY
 from hasteward.testing.conformance import ChecksConformance, DiscoverConformance
 from hasteward_vault.plugin import plugin
@@ -19,6 +22,27 @@ class TestVault(ChecksConformance, DiscoverConformance):
     def world(self, state: str = HEALTHY) -> testing.World:
         truth = World()
         return testing.World(CLUSTER, truth.kubernetes(), lambda: truth.snapshot, damage=lambda: None)
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        'exec: "sh": executable file not found in $PATH',
+        "executable file `sh` not found in $PATH: No such file",
+    ],
+)
+def test_an_image_without_a_shell_is_named(message: str) -> None:
+    stage = Stage()
+
+    def refuse(_pod: PodRef, _argv: Sequence[str], _stdin: bytes) -> NoReturn:
+        raise DependencyError(f"OCI runtime exec failed: {message}")
+
+    stage.api.program = refuse
+
+    for hook in (plugin.checks, plugin.triage):
+        with pytest.raises(DependencyError, match="has no shell") as caught:
+            hook(stage.context, CLUSTER)
+        assert "openbao/openbao" in caught.value.hint
 
 
 def checked(stage: Stage) -> dict[str, tuple[CheckStatus, str]]:

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from hasteward.domain.events import PhaseStarted
     from hasteward.domain.option import OptionSpec, Value
     from hasteward.domain.run import RunInfo, RunOutcome, RunPart
+    from hasteward.ports.context import Reporter
     from hasteward.ports.discovery import FoundCluster, NamedCluster
     from hasteward.ports.kubernetes import Kubernetes
     from hasteward.ports.protection import StoreProtection
@@ -116,6 +117,14 @@ class PluginSpec:
         of one, replaces live data; it may be called often, and from several threads.
 
         Both raise `Refused` to stop the run. Unlike in `before_run`, any other error stops it too.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def restore_reporter(self, run: Execution, cluster: ClusterRequest, owner: str) -> Reporter | None:
+        """Called like `restore_guard`. Return a reporter that also gets the events of the engine.
+
+        The engine waits for its `emit`, which MUST NOT raise, and may be called from several threads.
         """
         raise NotImplementedError
 

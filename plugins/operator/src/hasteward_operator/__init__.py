@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from hasteward.app.output.promises import Promises
     from hasteward.app.output.repositories import NamedRepository
     from hasteward.domain.backups.retention_policy import ConfiguredRetention
+    from hasteward.ports.context import Reporter
     from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.request import Access, ClusterRequest
 
@@ -36,6 +37,16 @@ def restore_guard(run: Execution, cluster: ClusterRequest, owner: str) -> Callab
         # refuse early if the object is taken, finished or gone
         target.read()
     return target.take
+
+
+@hookimpl
+def restore_reporter(run: Execution, cluster: ClusterRequest, owner: str) -> Reporter | None:
+    """Return the reporter that shows the run's waits in the status of the DatabaseRestore `owner`."""
+    if not owner or run.dry_run:
+        return None
+    from hasteward_operator.restore_waits import WaitReporter
+
+    return WaitReporter(run.kubernetes(cluster.access), cluster.cluster.namespace, owner, run.recorder.clean)
 
 
 # under another name, because importing the module `repositories` would replace the function

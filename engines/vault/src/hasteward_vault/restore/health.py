@@ -57,7 +57,7 @@ def _remaining_steps(cluster: ClusterRef, target: RestoreTarget, unseal_commands
     if unseal_commands:
         lines += [_unseal_advice(target), *unseal_commands]
     if target.differences and target.access.lasting:
-        lines.append(f"put a token of the restored cluster into {target.access.source}")
+        lines.append(f"replace hasteward's token ({target.access.source}) by one of the restored cluster")
     lines.append(f"hasteward triage {cluster.flags}")
     return "\n".join(lines)
 

@@ -4,19 +4,31 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from hasteward.domain.errors import InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.domain.events import Event
     from hasteward.domain.plan import Plan
-    from hasteward.ports.context import EngineContext
+    from hasteward.ports.context import EngineContext, Reporter
     from hasteward.ports.request import ClusterRequest
 
 #: The messages of these errors reveal which backups other users have in the repository.
 _REVEALING = frozenset({"snapshot.none", "snapshot.other", "snapshot.unknown"})
+
+
+@dataclass(frozen=True, slots=True)
+class _Reporters:
+    """Passes each event to several reporters."""
+
+    reporters: tuple[Reporter, ...]
+
+    def emit(self, event: Event) -> None:
+        for reporter in self.reporters:
+            reporter.emit(event)
 
 
 @contextlib.contextmanager
@@ -38,6 +50,8 @@ def guarded_context(owner: str, run: Execution, request: ClusterRequest) -> Iter
             guard()
 
     context = replace(run.context(request), check_lease=check)
+    if reporters := run.plugins.collect("restore_reporter", run=run, cluster=request, owner=owner):
+        context = replace(context, reporter=_Reporters((context.reporter, *reporters)))
     if not owner:
         yield context
         return

@@ -31,6 +31,7 @@ from hasteward_operator.policies.kinds import BACKUPS, OBJECTS, RESTORES
 from hasteward_operator.policies.objects import read
 from hasteward_operator.publishing.statuses import condition
 from hasteward_operator.restore_lock import TAKEN
+from hasteward_operator.restore_waits import WAIT_SEPARATOR
 
 Tasks = Mapping[Task, Outcome | None]
 
@@ -228,7 +229,8 @@ def _started_state(body: Json, runs: Tasks) -> ObjectState:
     task, outcome = _deciding_run(runs)
     fields = _stored_plan_fields(body) | _task_fields(task, outcome)
     if outcome is None:
-        return ObjectState(Phase.RUNNING, "Running", f"the {task.kind} runs as {task.name}", fields)
+        message = running_message(body, f"the {task.kind} runs as {task.name}")
+        return ObjectState(Phase.RUNNING, "Running", message, fields)
     fields["startTime"] = stamp(outcome.begun.replace(microsecond=0))
     fields["completionTime"] = stamp(outcome.ended.replace(microsecond=0))
     if outcome.succeeded:
@@ -248,6 +250,12 @@ def _started_state(body: Json, runs: Tasks) -> ObjectState:
         why += ". No live data was replaced"
     reason = "PlanChanged" if outcome.error == "gate.token" else "Failed"
     return ObjectState(Phase.FAILED, reason, why, fields)
+
+
+def running_message(body: Json, message: str) -> str:
+    """Return the `message` for a running object, with the wait that its run has appended to it, if any."""
+    current = str((body.get("status") or {}).get("message", ""))
+    return current if current.startswith(message + WAIT_SEPARATOR) else message
 
 
 def _deciding_run(runs: Tasks) -> tuple[Task, Outcome | None]:
