@@ -19,6 +19,7 @@ from hasteward_lab.postgres.archived import archived_lab
 
 from tests.console.support.running_console import OPERATE, Console, started, tokens
 from tests.engines.sql.mysql.support.binlog_kit import LoggedSite, logged_site, moment
+from tests.engines.sql.postgresql.support.postgres_kit import Postgres, debian
 
 pytestmark = pytest.mark.servers
 
@@ -190,3 +191,26 @@ def test_a_cluster_without_a_dump_is_restored_from_its_archive(tmp_path: Path) -
             assert ("not a backup; expires" in page, "No backup of this cluster" in page) == (True, True)
             assert "Point-in-time recovery from " in page
             assert console.clusters()[key]["protection"]["lastProven"] is None
+
+
+def test_a_plain_server_without_an_archive_has_neither_the_button_nor_a_health(
+    console: Console, wiki: LoggedSite, tmp_path: Path
+) -> None:
+    assert "/restore/time" in console.page("/cluster?name=wiki")
+    server = Postgres(debian() or pytest.skip("PostgreSQL is not installed"), hba="local all all trust\n")
+    (config := tmp_path / "config.toml").write_text(f"""
+        [clusters.plain]
+        engine = "standalone"
+        db_type = "postgres"
+        via = {json.dumps(" ".join(server.prefix))}
+    """)
+    try:
+        with started(wiki.tool.environment, "--config", str(config), *tokens(tmp_path)) as running:
+            running.clusters()
+            cluster, comparison = running.page("/cluster?name=plain"), running.page("/compare?source=plain")
+            overview = running.page("/")
+    finally:
+        server.stop()
+
+    assert ("Restore to a time" in cluster, "give a point in time" in comparison) == (False, False)
+    assert (">Health<" in cluster, "No triage" in overview) == (False, False)

@@ -47,6 +47,11 @@ def uncovered_in(status: hw.Json, common: Sequence[str]) -> list[Uncovered]:
     return [Uncovered(row["name"], row["message"], _with_common_flags(row["next"], common)) for row in rows]
 
 
+def without_archive(status: hw.Json) -> set[str]:
+    """Return the full names of the clusters that have no WAL archive or binary log, and need none."""
+    return {full_name(note["cluster"]) for note in status["notes"] if note["code"] == "recovery.off"}
+
+
 def _with_common_flags(command: str, common: Sequence[str]) -> str:
     """Append `common`, the console's own ``--config FILE``, to a suggested command, so that it can be pasted.
 

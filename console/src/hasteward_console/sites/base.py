@@ -88,6 +88,8 @@ class Site(ABC):
         self.behind = False
         #: rises whenever an open page may have become outdated
         self.edition = 0
+        #: the full names of the clusters whose point-in-time recovery is not set up
+        self._without_archive: set[str] = set()
         self._changed = asyncio.Event()
         #: the id and start of each run that is known to have ended
         self._ended_runs: set[tuple[str, datetime]] = set()
@@ -178,6 +180,10 @@ class Site(ABC):
         engine = self._inputs.execution.plugins.engine(cluster.engine)
         supported = {"time": engine.supports(hw.Capability.RECOVER), "before": engine.supports("changes")}
         return [target for target in layout.recovers if supported.get(target)]
+
+    def offered_recoveries(self, cluster: Cluster) -> list[str]:
+        """Return the kinds of point-in-time recovery that pages link to; none if it is not set up."""
+        return [] if cluster.full_name in self._without_archive else self.recovers(cluster)
 
     def compares_rows(self, cluster: Cluster) -> bool:
         """Whether ``diff --rows`` can compare the cluster's live data."""

@@ -51,7 +51,8 @@ def _only_named_clusters(status: hw.Json) -> hw.Json:
     named = [row["cluster"] for row in rows]
     reasons = [reason for reason in status["reasons"] if reason["cluster"] in named]
     uncovered = [data for data in status["uncovered"] if data["name"] in map(full_name, named)]
-    return {"clusters": rows, "reasons": reasons, "uncovered": uncovered}
+    notes = [note for note in status["notes"] if note["cluster"] in named]
+    return {"clusters": rows, "reasons": reasons, "uncovered": uncovered, "notes": notes}
 
 
 def _contradicts(triage: Answer, health: Health) -> bool:
@@ -159,7 +160,7 @@ class LocalSite(Site):
             other_namespaces = {request.cluster.namespace for request in self._named.values()} - {
                 own_namespace
             }
-        status = answer.data or {"clusters": [], "reasons": [], "uncovered": []}
+        status = answer.data or {"clusters": [], "reasons": [], "uncovered": [], "notes": []}
         problem = answer.problem
         if problem and problem.code == "kubeconfig.missing":
             problem = None
@@ -193,6 +194,7 @@ class LocalSite(Site):
         self._readings["status"] = answer.time, [answer.problem] if answer.problem else []
         if triage:
             self._store_health(rows, begun, answer.problem)
+            self._without_archive = assessment.without_archive(answer.data)
         self._rebuild_overview()
 
     def _store_health(self, rows: Mapping[str, hw.Json], time: datetime, problem: Problem | None) -> None:

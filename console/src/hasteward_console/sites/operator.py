@@ -79,6 +79,7 @@ class PublishedSite(Site):
         self._annotations = {key: row["annotations"] for key, row in cluster_rows.items()}
         reasons = assessment.reasons_in(status.data, self.processes.common)
         by_cluster = assessment.by_cluster(reasons)
+        self._without_archive = assessment.without_archive(status.data)
         today = status.time.date()
         self.overview = assessment.overview_of(
             status.time,

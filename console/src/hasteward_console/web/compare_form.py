@@ -41,7 +41,7 @@ async def compare_form(
         source=source,
         fields=fields | {"repository": lists.repository},
         lists=lists,
-        recovers=site.recovers(source),
+        recovers=site.recovers(source) if "zone" in fields else site.offered_recoveries(source),
         changes=site.processes.line(site.words("get changes", source)),
         command=site.processes.line(words),
         local="compare" in site.acts,

@@ -192,7 +192,7 @@ def _cluster_page_values(site: Site, cluster: Cluster) -> dict[str, Any]:
         "behind": site.behind,
         "edition": site.edition,
         "acts": site.acts,
-        "recovers": site.recovers(cluster),
+        "recovers": site.offered_recoveries(cluster),
         "compares_rows": site.compares_rows(cluster),
         "hint": site.hint,
         "commands": {
