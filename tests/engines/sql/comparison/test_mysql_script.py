@@ -103,10 +103,41 @@ def test_a_damaged_file_changes_nothing(shop: Shop, script: str) -> None:
     assert shop.sql(CONTENT) == DAMAGED
 
 
+@pytest.mark.parametrize("stride", [7, pytest.param(1, marks=pytest.mark.long)])
+def test_a_cut_file_fails_and_changes_nothing(shop: Shop, script: str, stride: int) -> None:
+    """It is cut after each line, and at each character of the rows."""
+    line_ends = [match.end() for match in re.finditer("\n", script)][:-1]
+    rows = script.index("(2, 'lost'")
+    for end in [*line_ends[::-stride], *range(rows, script.index("*/", rows), stride)]:
+        done = shop.server.client(script[:end].encode(), DATABASE)
+        assert done.returncode != 0, script[:end][-200:]
+
+    assert shop.sql(CONTENT) == DAMAGED
+
+
+def test_an_overview_and_the_rows_come_first(script: str) -> None:
+    first_screen = script.splitlines()[:40]
+
+    assert {"-- notes: inserts 1 row", "-- notes: updates body in 1 row"} <= set(first_screen)
+    assert any(line.startswith("(") for line in first_screen)
+
+
+def test_a_limit_on_the_time_of_statements_is_lifted_and_comes_back(shop: Shop, script: str) -> None:
+    name = "max_execution_time" if shop.server.kind == "mysql" else "max_statement_time"
+    query = f"SELECT CONCAT('limit ', ROUND(@@{name}))"
+    watched = script.replace("-- Put the rows back.", f"{query} */; /*!")
+
+    done = shop.server.client(f"SET {name} = 9000; {watched}{query};".encode(), "-N", DATABASE)
+
+    assert re.findall(rb"limit \d+", done.stdout) == [b"limit 0", b"limit 9000"]
+
+
 @pytest.mark.parametrize("stride", [15, pytest.param(1, marks=pytest.mark.long)])
 def test_a_lost_connection_or_transaction_changes_nothing(shop: Shop, script: str, stride: int) -> None:
-    ends = [match.end() for match in re.finditer(r";\n", script)]
-    ends = [end for end in ends if script.index("SET @hasteward_database") < end < len(script)]
+    ends = [match.end() for match in re.finditer(r"\*/;", script)]
+    ends = [end for end in ends if script.index("SET @hasteward_database") < end < script.rindex("EXECUTE")]
+    ends.remove(script.index("*/; USE") + len("*/;"))  # that may be inside a string
+    ends.remove(script.index("*/;", script.index("*/; USE") + 1) + len("*/;"))  # and that inside a comment
     for end in ends[::stride]:
         faults = ["connect;"]
         if script.index("SAVEPOINT") < end <= script.index("RELEASE SAVEPOINT"):
@@ -137,7 +168,7 @@ def test_only_the_named_database_is_written_to(shop: Shop, script: str) -> None:
 @pytest.mark.long
 def test_a_session_can_try_again_with_other_settings_and_keeps_its_variables(shop: Shop, script: str) -> None:
     shop.sql(f"UPDATE notes SET author = 'y'; {OBSTACLES[-1][0]}")
-    lenient = script.replace("rows = TRUE;", "rows = FALSE;").replace("changes = FALSE;", "changes = TRUE;")
+    lenient = script.replace("rows = TRUE", "rows = FALSE").replace("changes = FALSE", "changes = TRUE")
     variables = "SELECT @@sql_mode, @@time_zone, @@autocommit, @@foreign_key_checks, @@sql_safe_updates;\n"
     session = variables + script + lenient + lenient + variables
 

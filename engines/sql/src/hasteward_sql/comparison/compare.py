@@ -14,6 +14,7 @@ from hasteward import (
     RestoreSource,
     RowComparison,
     TableNote,
+    counted,
 )
 from hasteward_sql.comparison import report
 from hasteward_sql.comparison.conflicts import Conflicts
@@ -67,10 +68,11 @@ def compare_rows(
         comparison = Comparison(dialect, rows, scope, older=older, newer=newer)
         result = comparison.result()
         if options.script is not None:
+            tables = comparison.table_scripts()
             script = Script(
                 database=options.database,
-                comments=tuple(_comments(context, source, options, result.tables)),
-                tables=comparison.table_scripts(),
+                comments=(*_comments(context, source, options, result.tables), *_overview(dialect, tables)),
+                tables=tables,
                 # rows go on changing after a second backup, and comparing again would not help
                 checks_whole_rows=options.against is None,
             )
@@ -241,3 +243,15 @@ def _comments(
     for table in tables:
         for note in table.notes:
             yield f"{table.name}: {note.text}"
+
+
+def _overview(dialect: Dialect, tables: Sequence[TableScript]) -> Iterator[str]:
+    """Yield the comments that tell a reviewer what the script does to each table."""
+    if tables:
+        yield ""
+    for table in tables:
+        name = dialect.shown(table.table.name)
+        if table.insert_count:
+            yield f"{name}: inserts {counted(table.insert_count, 'row')}"
+        for group in table.updates:
+            yield f"{name}: updates {', '.join(group.columns)} in {counted(group.count, 'row')}"

@@ -221,12 +221,21 @@ def test_the_file_stops_in_the_wrong_place(shop: Shop, intact: str) -> None:
 
 def test_a_damaged_file_changes_nothing(shop: Shop, intact: str) -> None:
     text = shop.file.read_text()
-    cut = [text[: text.index(place)] for place in ("-- Step 3", "ink'", "DO $apply$", "END $apply$")]
+    cut = [
+        text[: text.index(place)] for place in ("BEGIN;", "-- Step 3", "ink'", "DO $apply$", "END $apply$")
+    ]
     mangled = [text.replace("'ink', ", damage) for damage in ("'ink, ", "", "'ink', '1', ")]
 
     for damaged in cut + mangled:
         shop.file.write_text(damaged)
         shop.stop_message("-1", "-f", "-")
+
+
+def test_an_overview_and_the_rows_come_first(shop: Shop, intact: str) -> None:
+    first_screen = shop.file.read_text().splitlines()[:40]
+
+    assert "-- public.orders: inserts 3 rows" in first_screen
+    assert any(line.startswith("(") for line in first_screen)
 
 
 def test_any_row_can_be_struck_out(shop: Shop, intact: str) -> None:

@@ -18,30 +18,43 @@ from hasteward_sql.mysql.comparison.checks import (
 from hasteward_sql.mysql.comparison.sequences import fed_sequences
 from hasteward_sql.mysql.comparison.server_checks import check_server
 from hasteward_sql.mysql.comparison.staging import StagedRows
-from hasteward_sql.mysql.comparison.steps import LENIENT_MODE, STRICT_MODE, UTC, StepChain, comment, saved
+from hasteward_sql.mysql.comparison.steps import (
+    END,
+    LENIENT_MODE,
+    STRICT_MODE,
+    UTC,
+    StepChain,
+    comment,
+    on_one_line,
+    save_session,
+    saved,
+)
 from hasteward_sql.mysql.facts.look import MysqlLook
 from hasteward_sql.mysql.facts.quoting import identifier
 from hasteward_sql.mysql.restore.rows.definition import DumpedTable
 from hasteward_sql.mysql.restore.rows.values import text_sql
 
-#: Unlike SET NAMES, this also tells the client, which must know where a string ends.
-_CHARSET = "/*!\\C utf8mb4 */;\nSET NAMES utf8mb4;\n"
-#: A client exits with status 0 at the end of a file that was cut between two statements.
+#: Unlike SET NAMES, ``\\C`` also tells the client, which must know where a string ends.
+_FIRST_LINE = (
+    f"/*!\\C utf8mb4{END} SET NAMES utf8mb4{END}"
+    " -- These marks are executed, and make a cut file fail. Keep them.\n"
+)
+#: The server's error for a file that was cut does not say so.
 _ANNOUNCEMENT = (
-    "SELECT 'If neither a count of rows nor an error follows, the file is cut short, and nothing is"
-    " committed. In an open session, type ROLLBACK then.' AS started;\n"
+    "SELECT 'If no count of rows follows, but a syntax error or no error, the file is cut short or damaged."
+    f" In an open session, type ROLLBACK then.' AS started{END}\n"
 )
 _SETTINGS = """
 -- The file stops in any other database. To try it on a copy, put the name of the copy here.
-SET @hasteward_database = {database};
+SET @hasteward_database = {database},
 -- FALSE lets the other columns of an updated row change after the comparison.
-SET @hasteward_check_whole_rows = {checks_whole_rows};
+    @hasteward_check_whole_rows = {checks_whole_rows},
 -- TRUE commits even if triggers store other values than those below.
-SET @hasteward_accept_trigger_changes = FALSE;
+    @hasteward_accept_trigger_changes = FALSE,
 -- TRUE writes to a replica or a read-only server, for example to one of two primaries.
-SET @hasteward_accept_replica = FALSE;
+    @hasteward_accept_replica = FALSE,
 -- TRUE writes to a server that does not share the history of the compared server.
-SET @hasteward_accept_other_server = FALSE;
+    @hasteward_accept_other_server = FALSE{end}
 
 """
 
@@ -59,11 +72,12 @@ def write_script(
     The rows go into temporary tables first, and are then checked and applied in one transaction. `run_id`
     keeps apart the temporary tables of two files in one session. `compared` is the live server, if any.
     """
-    yield "".join(map(comment, script.comments)).encode()
+    header = "".join(map(comment, script.comments))
     staged = _staged_rows(script, tables, run_id)
     if not staged:
-        yield b"SELECT 'no rows to put back' AS result;\n"
+        yield f"{header}SELECT 'no rows to put back' AS result;\n".encode()
         return
+    yield f"{_FIRST_LINE}{header}".encode()
     steps = StepChain()
     yield "".join(_opening(steps, script, staged, flavour, compared)).encode()
     for rows in staged:
@@ -105,18 +119,20 @@ def _opening(
     flavour: Flavour,
     compared: MysqlLook | None,
 ) -> Iterator[str]:
-    """Yield the start of the script: settings, session setup, temporary tables, and the transaction."""
-    yield _CHARSET
+    """Yield the start of the script: settings, session setup, temporary tables, and the transaction.
+
+    Only the settings are meant to be read. The rest takes few lines, so that the rows come soon.
+    """
     checks_whole_rows = "TRUE" if script.checks_whole_rows else "FALSE"
-    yield _SETTINGS.format(database=text_sql(script.database), checks_whole_rows=checks_whole_rows)
-    yield comment('Prepare the session. The rows to review follow, each part under a line "-- Table".')
-    yield steps.open_session(script.database)
-    yield from check_server(steps, flavour, compared)
-    yield steps.fail_if_stopped()
-    yield _ANNOUNCEMENT
+    yield _SETTINGS.format(database=text_sql(script.database), checks_whole_rows=checks_whole_rows, end=END)
+    yield comment("The long lines check the server and prepare the session. The rows to review follow them.")
+    yield save_session(script.database)
+    yield on_one_line(
+        steps.open_session(), *check_server(steps, flavour, compared), steps.fail_if_stopped(), _ANNOUNCEMENT
+    )
     for rows in staged:
         yield steps.run(rows.create(), f"table {rows.table.name}: its temporary table could not be created")
-    yield steps.begin(locks_absent_keys=any(rows.filler_count for rows in staged))
+    yield on_one_line(steps.begin(locks_absent_keys=any(rows.filler_count for rows in staged)))
 
 
 def _heading(rows: StagedRows) -> str:

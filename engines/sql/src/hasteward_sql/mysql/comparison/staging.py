@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from hasteward_sql.comparison.dialect import TableScript, UpdateGroup
+from hasteward_sql.mysql.comparison.steps import END, only_where
 from hasteward_sql.mysql.facts.quoting import identifier
 from hasteward_sql.mysql.restore.rows.column_types import NUMBERS, base_type
 from hasteward_sql.mysql.restore.rows.definition import DumpedTable
@@ -113,12 +114,12 @@ class StagedRows:
                 # as TEXT or BLOB, which do not count towards the largest size of a row
                 value = f"REPEAT({value}, 1000)"
             selected.append(f"{value} AS {identifier(staged)}")
+        lenient = only_where("/*M!", "SET STATEMENT innodb_strict_mode = 0 FOR")
         return (
-            "/*M! SET STATEMENT innodb_strict_mode = 0 FOR */ "
-            f"CREATE TEMPORARY TABLE IF NOT EXISTS {self.name}"
-            " (hasteward_row BIGINT AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB\n"
-            f"  SELECT * FROM (SELECT {', '.join(selected)}\n"
-            f"  FROM (SELECT 1) AS one LEFT JOIN {identifier(self.table.name)} AS live ON FALSE LIMIT 0)"
+            f"{lenient} CREATE TEMPORARY TABLE IF NOT EXISTS {self.name}"
+            " (hasteward_row BIGINT AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB"
+            f" SELECT * FROM (SELECT {', '.join(selected)}"
+            f" FROM (SELECT 1) AS one LEFT JOIN {identifier(self.table.name)} AS live ON FALSE LIMIT 0)"
             " AS types"
         )
 
@@ -130,7 +131,7 @@ class StagedRows:
         """
         sources = self._sources()
         head = f"INSERT INTO {self.name} ({', '.join(map(identifier, sources))}) VALUES\n"
-        end = f"/* keep this line */ ({', '.join(['NULL'] * len(sources))});\n"
+        end = f" ({', '.join(['NULL'] * len(sources))}){END} -- keep this line\n"
         for lines in _batched(self._lines()):
             self.statement_count += 1
             yield b"".join([head.encode(), *lines, end.encode()])

@@ -10,11 +10,11 @@ from hasteward import InvalidInput, Manifest, RestoreOptions, ServerLook
 from hasteward_sql.comparison.dialect import DumpReader, Script, TakeRows
 from hasteward_sql.comparison.tables import Column, TableName
 from hasteward_sql.postgresql.collect.client import Login
+from hasteward_sql.postgresql.comparison.money import MoneyReader
 from hasteward_sql.postgresql.comparison.script import row_literals, write_script
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.quoting import conninfo, identifier
 from hasteward_sql.postgresql.restore.gates import check_source
-from hasteward_sql.postgresql.restore.rows.reader import RowReader
 from hasteward_sql.postgresql.restore.rows.values import keeps_values
 
 
@@ -30,7 +30,7 @@ class PostgresDialect:
         self._database = database
         self._login = login
         #: the first has read the snapshot, and the last what it is compared with
-        self._readers: list[RowReader] = []
+        self._readers: list[MoneyReader] = []
 
     def sections(self, manifest: Manifest) -> Collection[str]:
         """Return the key of the section with the database's content. Raises if the backup lacks it."""
@@ -42,7 +42,9 @@ class PostgresDialect:
 
         It calls `take_rows` with the rows of each table for which `wants_rows` is true.
         """
-        self._readers.append(RowReader(self._database, take_rows, wants_rows))
+        user = self._login.user if self._login else ""
+        snapshot = self._readers[0] if self._readers else None
+        self._readers.append(MoneyReader(self._database, take_rows, wants_rows, user=user, snapshot=snapshot))
         return self._readers[-1]
 
     def shown(self, table: TableName) -> str:
@@ -85,7 +87,10 @@ class PostgresDialect:
 
         The dump that was read last gives the encoding of the database that the script will change.
         """
-        return map(str.encode, write_script(script, self._readers[-1].encoding, self._compared))
+        snapshot, newer = self._readers[0], self._readers[-1]
+        # The live server has the newer locale under this name. If the two differ, no money is put back.
+        locale = (newer.locale or snapshot.locale) if snapshot.has_money else ""
+        return map(str.encode, write_script(script, newer.encoding, self._compared, money_locale=locale))
 
     def literals(self, table: TableName, columns: Sequence[str], values: Sequence[bytes]) -> bytes:  # noqa: ARG002 - every type is written as a string
         """Return the `values` of a row as SQL literals on one line."""

@@ -1,20 +1,9 @@
--- Make an empty temporary table for each step, with the types of the live table.
+-- The rows end here. Work out the statements of each step, and find the triggers that may interfere.
 DO $prepare$
 DECLARE
-    step record;
-    selected text;
     skipped_names text[] := regexp_split_to_array(trim(current_setting('hasteward.skip_triggers')), ' *, *');
     unknown_names text;
 BEGIN
-    IF current_database() <> current_setting('hasteward.database') THEN
-        RAISE 'Nothing was changed. This file is for database %, but this is database %.',
-            current_setting('hasteward.database'), current_database()
-            USING HINT = 'To apply it here, change hasteward.database at the top of the file.';
-    END IF;
-    IF (SELECT setting FROM pg_settings WHERE name = 'session_replication_role') = 'replica' THEN
-        RAISE 'Nothing was changed. This session has the replication role "replica", which checks no foreign keys.';
-    END IF;
-
     -- One row for each value in a line of a step.
     CREATE TEMPORARY TABLE hasteward_fields ON COMMIT DROP AS
     SELECT number, place, name, format('live.%I', name) AS live, format('staged.c%s', place) AS staged,
@@ -53,21 +42,6 @@ BEGIN
                     live, staged, fields.name), ', ') FILTER (WHERE is_written)) AS differing_columns
         FROM pg_temp.hasteward_fields AS fields WHERE fields.number = steps.number
     ) AS parts;
-
-    FOR step IN SELECT * FROM pg_temp.hasteward_plan ORDER BY number LOOP
-        BEGIN
-            IF step.relation IS NULL OR step.relkind NOT IN ('r', 'p') THEN
-                RAISE 'it is gone, or is no longer an ordinary table';
-            END IF;
-            -- coalesce removes domains and lengths, so that no value is rounded before it is compared.
-            SELECT string_agg(format('coalesce(%s, NULL) AS c%s', live, place), ', ' ORDER BY place) INTO selected
-            FROM pg_temp.hasteward_fields WHERE number = step.number;
-            EXECUTE format('CREATE TEMPORARY TABLE hasteward_step_%s ON COMMIT DROP AS SELECT %s FROM %s LIMIT 0',
-                step.number, selected, step.live);
-        EXCEPTION WHEN OTHERS THEN
-            RAISE 'Nothing was changed. Table %: %.', step.name, SQLERRM USING ERRCODE = SQLSTATE;
-        END;
-    END LOOP;
 
     -- Each step's table with its partitions, and the server's count of the rows that this session has added.
     CREATE TEMPORARY TABLE hasteward_members ON COMMIT DROP AS

@@ -1,8 +1,9 @@
 """Writes the file for psql that puts rows back.
 
 The file has settings, a list of steps, and the rows of each step. The code that acts on them is the same in
-every file (``prepare.sql`` and ``apply.sql``), so names and values from a dump are only ever string
-constants. Rows are not given to COPY: after an error, an interactive psql would run them as statements.
+every file (``stage.sql``, ``prepare.sql`` and ``apply.sql``), so names and values from a dump are only ever
+string constants. The code that must precede the rows takes few lines, so that a reviewer soon reaches them.
+Rows are not given to COPY: after an error, an interactive psql would run them as statements.
 """
 
 from __future__ import annotations
@@ -24,16 +25,12 @@ from hasteward_sql.postgresql.restore.rows.values import unescaped
 _STATEMENT_SIZE = 256 * 1024
 _NOT_PLAIN = re.compile(r"[^ -\[\]-~]")
 _ESCAPES = {"\\": r"\\", "\n": r"\n", "\r": r"\r", "\t": r"\t"}
-_OPENING = r"""
-\set ON_ERROR_STOP on
-\set ON_ERROR_ROLLBACK off
-\set QUIET on
-\set VERBOSITY default
-\set SHOW_CONTEXT never
-\set hasteward_report 'Nothing was changed.'
+#: The last line closes the block.
+_FIRST_LINE = r"\set ON_ERROR_STOP on \if true \\ -- This line makes a cut file fail. Keep it." + "\n"
+_SETTINGS = r"""
+\set ON_ERROR_ROLLBACK off \set QUIET on \set VERBOSITY default \set SHOW_CONTEXT never
 BEGIN;
-SET LOCAL client_encoding = 'UTF8';
-SET LOCAL standard_conforming_strings = on;
+SET LOCAL client_encoding = 'UTF8'; SET LOCAL standard_conforming_strings = on;
 
 -- The file stops in any other database. Change the name to try it on a copy.
 SET LOCAL hasteward.database = {database};
@@ -46,8 +43,10 @@ SET LOCAL hasteward.skip_triggers = '';
 -- on: write to another cluster than the compared one, or to its former primary.
 SET LOCAL hasteward.accept_other_server = off;
 
--- The last line closes this block, so psql reports a file that was cut short.
-\if true
+-- The long lines prepare the session and check the server. The rows to review follow them.
+"""
+_SESSION = r"""
+\set hasteward_report 'Nothing was changed.' \\
 SET LOCAL DateStyle = 'ISO';
 SET LOCAL IntervalStyle = 'postgres';
 SET LOCAL extra_float_digits = 3;
@@ -62,15 +61,18 @@ SELECT pg_catalog.set_config('search_path', pg_catalog.concat_ws(', ', 'pg_catal
     (SELECT pg_catalog.string_agg(pg_catalog.quote_ident(name), ', ')
         FROM pg_catalog.unnest(pg_catalog.current_schemas(false)) AS name), 'public',
     (SELECT pg_catalog.string_agg(extnamespace::pg_catalog.regnamespace::pg_catalog.text, ', ')
-        FROM pg_catalog.pg_extension)), true) AS hasteward_search_path \gset
-{check_server}
-
+        FROM pg_catalog.pg_extension)), true) AS hasteward_search_path,
+-- Only PostgreSQL 17 and newer have this setting.
+    (SELECT pg_catalog.set_config(name, '0', true) FROM pg_catalog.pg_settings
+        WHERE name OPERATOR(pg_catalog.=) 'transaction_timeout') AS hasteward_transaction_timeout \gset
+"""
+_STEPS_TABLE = """
 CREATE TEMPORARY TABLE hasteward_steps (
     number int, batch int, action text, schema_name text, table_name text,
     key text[], columns text[], restored text[]
 ) ON COMMIT DROP;
 """
-_REVIEW = 'The rows follow the lines that begin with "-- Step". To leave out a row, remove its line.'
+_REVIEW = "To leave out a row, remove its line."
 _TWIN = " -- twin: a new row differs from this row only in its key"
 
 
@@ -139,29 +141,36 @@ class _Literals:
         return "".join(f"\\x{byte:02x}" for byte in stored)
 
 
-def write_script(script: Script, encoding: str, compared: ServerLook | None = None) -> Iterator[str]:
+def write_script(
+    script: Script, encoding: str, compared: ServerLook | None = None, *, money_locale: str = ""
+) -> Iterator[str]:
     """Yield the psql script in pieces. `encoding` is the encoding of the database that it will change.
 
-    `compared` is the server that the script is meant for, as far as it is known.
+    `compared` is the server that the script is meant for, as far as it is known. `money_locale` is the
+    ``lc_monetary`` in which the rows spell amounts of money, or "" if they have none.
     """
-    yield from map(_comment, script.comments)
+    header = "".join(map(_comment, script.comments))
     steps = _steps(script.tables)
     if not steps:
-        yield "\\echo There is nothing to put back.\n"
+        yield f"{header}\\echo There is nothing to put back.\n"
         return
     literals = _Literals(encoding)
-    yield _comment(_REVIEW)
-    yield _OPENING.format(
+    yield _FIRST_LINE + header
+    yield _SETTINGS.format(
         database=literals.text(script.database),
         check_whole_rows="on" if script.checks_whole_rows else "off",
-        check_server=check_server(compared),
     )
+    yield _on_one_line(_SESSION)
+    if money_locale:
+        yield f"SET LOCAL lc_monetary = {literals.text(money_locale)};\n"
+    yield _on_one_line(check_server(compared) + _STEPS_TABLE)
     for step in steps:
         yield _declaration(step, literals)
-    yield _read_sql_file("prepare.sql")
+    yield _on_one_line(_read_sql_file("stage.sql"))
     for step in steps:
         yield _heading(step)
         yield from _staging_inserts(step, _row_lines(step, literals))
+    yield _read_sql_file("prepare.sql")
     yield sequences.for_staged_rows()
     yield _read_sql_file("apply.sql")
 
@@ -215,7 +224,7 @@ def _heading(step: _Step) -> str:
     else:
         title = f"rows to update in {table} ({step.group.count})"
         columns += f" as they are now; then the values to put back in {', '.join(step.restored)}"
-    return "\n" + _comment(f"Step {step.number}: {title}") + _comment(f"Columns: {columns}")
+    return "\n" + _comment(f"Step {step.number}: {title}. {_REVIEW}") + _comment(f"Columns: {columns}")
 
 
 def _row_lines(step: _Step, literals: _Literals) -> Iterator[str]:
@@ -257,6 +266,12 @@ def _comment(text: str) -> str:
     """Return `text` as an SQL comment, escaped so that a line break in a name cannot end the comment."""
     visible = "".join(character if character.isprintable() else ascii(character)[1:-1] for character in text)
     return f"-- {visible}".rstrip() + "\n"
+
+
+def _on_one_line(sql: str) -> str:
+    """Join the lines of our own SQL, and leave out those that are comments."""
+    lines = map(str.strip, sql.splitlines())
+    return " ".join(line for line in lines if line and not line.startswith("--")) + "\n"
 
 
 def _read_sql_file(name: str) -> str:

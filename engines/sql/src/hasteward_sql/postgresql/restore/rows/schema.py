@@ -29,8 +29,10 @@ _ALTER_COLUMN = _pattern(rb"ALTER COLUMN ({name}) (SET NOT NULL|SET DEFAULT|ADD 
 _KEY = _pattern(
     rb"ADD CONSTRAINT {name} (PRIMARY KEY|UNIQUE)(?: NULLS NOT DISTINCT)? \(({names})(?: WITHOUT OVERLAPS)?\)"
 )
+#: A PERIOD need not equal that of any parent, so a child counts as that of all parents with its other values.
 _FOREIGN_KEY = _pattern(
-    rb"ADD CONSTRAINT {name} FOREIGN KEY \((?P<columns>{names})\) REFERENCES {table}\((?P<parents>{names})\)"
+    rb"ADD CONSTRAINT {name} FOREIGN KEY \((?P<columns>{names})(?:, PERIOD {name})?\)"
+    rb" REFERENCES {table}\((?P<parents>{names})(?:, PERIOD {name})?\)"
 )
 _NOT_FIRING = _pattern(rb"(?:DISABLE|ENABLE REPLICA) (TRIGGER|RULE) ({name});")
 #: a column of an index, with its collation, operator class and order

@@ -1,0 +1,90 @@
+"""Amounts of the type ``money``, which a dump spells according to its session's ``lc_monetary``. Pure.
+
+In another locale the same text is another amount, or none: ``$12.34`` is ``12,34 €`` and ``￥1,234``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any
+
+from hasteward_sql.comparison.dialect import TakeRows
+from hasteward_sql.comparison.tables import Column, Table, TableName
+from hasteward_sql.postgresql.restore.rows.reader import RowReader
+
+_SETTING = "lc_monetary"
+_TYPES = frozenset({"money", "money[]"})
+_SPELLED_LIKE_C = frozenset({"C", "POSIX", "en_US"})
+
+
+class MoneyReader(RowReader):
+    """A `RowReader` that knows the `locale` of its dump; "" if that is unknown.
+
+    If it is not that of the `snapshot`, columns of money get another type, and so are not compared.
+    """
+
+    def __init__(
+        self,
+        database: str,
+        take_rows: TakeRows,
+        wants_rows: Callable[[TableName], bool],
+        *,
+        user: str,
+        snapshot: MoneyReader | None,
+    ) -> None:
+        """`user` is the role that makes the dumps, as far as it is known."""
+        super().__init__(database, take_rows, wants_rows)
+        self.locale = ""
+        self._user = user
+        self._snapshot = snapshot
+
+    @property
+    def has_money(self) -> bool:
+        """Whether a table or a composite type has a column of money."""
+        columns = [column for table in self.schema.relations.values() for column in table.columns.values()]
+        return any(column.type in _TYPES for column in columns)
+
+    def finish(self, catalog: Mapping[str, Any]) -> Mapping[TableName, Table]:
+        """End the dump, and return its tables."""
+        tables = super().finish(catalog)
+        self.locale = dump_locale(catalog, self._database, self._user)
+        earlier = self._snapshot.locale if self._snapshot else ""
+        if not (earlier and self.locale) or _spelling(earlier) == _spelling(self.locale):
+            return tables
+        return {
+            name: replace(table, columns=tuple(map(self._with_locale, table.columns)))
+            for name, table in tables.items()
+        }
+
+    def _with_locale(self, column: Column) -> Column:
+        if column.type in _TYPES:
+            return replace(column, type=f"{column.type} in {_SETTING} {self.locale}")
+        return column
+
+
+def dump_locale(catalog: Mapping[str, Any], database: str, user: str) -> str:
+    """Return ``lc_monetary`` in a session of `user` in `database`, or "" if the `catalog` does not tell."""
+    entry = catalog.get("databases", {}).get(database, {})
+    in_database = {setting["role"]: setting["config"] for setting in entry.get("settings") or ()}
+    of_roles = {role["name"]: role["settings"] for role in catalog.get("roles", ())}
+    by_precedence = (
+        in_database.get(user),
+        of_roles.get(user),
+        in_database.get(None),
+        catalog.get("settings"),
+    )
+    for assignments in by_precedence:
+        for assignment in assignments or ():
+            name, _, value = assignment.partition("=")
+            if name == _SETTING:
+                return str(value)
+    if "configuration" not in catalog:
+        return ""
+    return str(catalog["configuration"].get(_SETTING, "C"))
+
+
+def _spelling(locale: str) -> str:
+    """Return a name that is equal for locales which spell amounts alike."""
+    territory = locale.partition(".")[0]
+    return "C" if territory in _SPELLED_LIKE_C else territory
