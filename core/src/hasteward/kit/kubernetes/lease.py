@@ -156,7 +156,11 @@ class Lease:
             self._write(renewTime=_format_time(self._context.clock.now()))
             self._renewed_at = self._context.clock.monotonic()
         except HastewardError as error:
-            self._context.reporter.emit(Warned("lease.renew", f"the Lease was not renewed: {error.message}"))
+            self._context.reporter.emit(
+                Warned(
+                    "lease.renew", f"the Lease was not renewed: {error.message}; the run stops if it expires"
+                )
+            )
 
     def release(self) -> None:
         """Release the Lease. If that fails, the next run only has to wait longer."""

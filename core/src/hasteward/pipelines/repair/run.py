@@ -435,7 +435,9 @@ def _check_plan(plan: RepairPlan, targets: tuple[Target, ...]) -> None:
     """
     if tuple(treatment.target for treatment in plan.treatments) != targets:
         raise RunFailed(
-            "the engine's plan does not cover the members that passed the safety checks", code="plan.other"
+            "the engine's plan does not cover the members that passed the safety checks",
+            hint="report this as a bug of the engine",
+            code="plan.other",
         )
     for treatment in plan.treatments:
         captured = _captured_in_time(treatment)
@@ -445,6 +447,7 @@ def _check_plan(plan: RepairPlan, targets: tuple[Target, ...]) -> None:
         if missing:
             raise RunFailed(
                 f"the engine's plan would overwrite {', '.join(missing)} before its branch is captured",
+                hint="report this as a bug of the engine",
                 code="plan.no_capture",
             )
 

@@ -199,7 +199,9 @@ class ClusterClient:
         pod = mapping(self.pod(context, name))
         address = str(mapping(pod.get("status")).get("podIP") or "")
         if not address:
-            raise RunFailed(f"pod {name} has no address", code="heal.no_address")
+            raise RunFailed(
+                f"pod {name} has no address", hint="repair again when the pod runs", code="heal.no_address"
+            )
         return Donor(name, address, server)
 
     def _read_primary(self, context: EngineContext, member: str) -> tuple[str, ServerFacts]:

@@ -262,7 +262,7 @@ class StopServer(Fence):
         still_missing = self._await_recreated_pods(context, [act.member])
         if still_missing:
             text = f"the operator has not recreated pod {act.member} yet, so it stays fenced"
-            raise RunFailed(text, code="heal.no_pod")
+            raise RunFailed(text, hint="check that the operator runs, then repair again", code="heal.no_pod")
         super().undo(context, act, record, memo)
         # "own" means that the member to promote was a primary when it last ran.
         if record.preconditions["own"] == "yes":
@@ -345,7 +345,9 @@ class RemovePod(Remove):
             self.helper.undo(context, helper_step, record, memo={})
         except HastewardError as error:
             text = f"{act.member} may lose commits when its server starts: {error.message}"
-            context.reporter.emit(Warned("undo.not_marked", text))
+            context.reporter.emit(
+                Warned("undo.not_marked", f"{text}; save it with `hasteward backup -i` before that")
+            )
 
 
 class ClusterStep(BaseStep):

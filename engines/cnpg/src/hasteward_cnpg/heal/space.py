@@ -259,7 +259,11 @@ class MoveWal(_WalStep):
             # These steps have dropped the slots of any replicas that the user agreed to give up.
             if record.target.gives_up:
                 context.reporter.emit(
-                    Warned("undo.given_up", f"lost despite the undo: {record.target.gives_up}")
+                    Warned(
+                        "undo.given_up",
+                        f"lost despite the undo: {record.target.gives_up}"
+                        "; repair the replicas when they return",
+                    )
                 )
             self.run(context, record, MOVE_BACK, act)
 

@@ -270,7 +270,11 @@ class VerifyData(_VolumeStep):
             if illegible:
                 text = f"the files of {act.member} no longer show its commits, so its capture may lack them"
             context.reporter.emit(
-                Warned("heal.branch_gone", f"{text}; the operator rewinds a former primary")
+                Warned(
+                    "heal.branch_gone",
+                    f"{text}; the operator rewinds a former primary"
+                    "; `hasteward get backups` may list an earlier copy",
+                )
             )
         agreed = bool(record.target.gives_up)  # a loss was confirmed; a capture alone is no consent
         # A member that cannot be compared may be overwritten if that was confirmed and it is captured first.

@@ -92,7 +92,8 @@ def _keep_live_data(context: EngineContext, target: RestoreTarget) -> tuple[str,
     if answer.exit_status != 0:
         raise RunFailed(
             f"the live data could not be saved on {target.leader}: {' '.join(answer.stderr.split())}",
-            hint="nothing was restored; --no-keep-old restores without keeping it",
+            hint="nothing was restored; --no-keep-old restores without keeping it"
+            ", so that the restore cannot be undone",
             code="restore.keep",
         )
     context.reporter.emit(StepDone("restore", f"the live data is kept in {target.kept}"))
