@@ -172,7 +172,8 @@ class MysqlScratch:
         """Restore every schema and account into the scratch server.
 
         Raise Untried if the scratch server may be the cause of a failure, and another error if the backup is
-        at fault. With `may_skip`, the backup's broken objects are only listed in the outcome.
+        at fault. With `may_skip`, the backup's broken objects are only listed in the outcome, and an account
+        that the server refuses is only warned of.
         """
         context, server = self.context, self.server
         manifest = source.manifest
@@ -197,7 +198,7 @@ class MysqlScratch:
             name for name in manifest.catalog.get("accounts", ()) if split_account_name(name)[0] != _USER
         ]
         refused = [name for name in wanted if name not in existing]
-        if refused:
+        if refused and not may_skip:
             raise Untried(
                 f"the scratch server did not accept the accounts {', '.join(refused)}", hint=_PLUGIN_HINT
             )

@@ -8,10 +8,11 @@ from dataclasses import dataclass
 from hasteward import EngineContext
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.facts.quoting import account
-from hasteward_sql.mysql.facts.session_settings import CONNECTIONS
+from hasteward_sql.mysql.facts.session_settings import BINLOG_ENGINE, CONNECTIONS
 
 #: older logs have no commit times
 OLDEST = (8, 0)
+IN_INNODB = "hasteward cannot read a binary log that is kept in InnoDB (binlog_storage_engine)"
 #: the server's lock, the session that watches the log, the dump, and one that is just ending
 _CONNECTIONS_NEEDED = 4
 _SHOWS_KEYS = "show_gipk_in_create_table_and_information_schema"
@@ -36,6 +37,11 @@ def status_sql(server: Server) -> str:
     """Return the statement that shows the binary log's end and filters. MySQL 8.2 has renamed it."""
     renamed = server.flavour is Flavour.MYSQL and server.release >= (8, 2)
     return "SHOW BINARY LOG STATUS" if renamed else "SHOW MASTER STATUS"
+
+
+def is_in_innodb(server: Server) -> bool:
+    """Return whether MariaDB 12.3 or newer keeps its binary log in InnoDB, where events have no offsets."""
+    return server.found.get(BINLOG_ENGINE, "").lower() == "innodb"
 
 
 def filter_option(status: Sequence[str]) -> str:

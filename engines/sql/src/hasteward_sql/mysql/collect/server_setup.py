@@ -130,6 +130,11 @@ def server_options(catalog: Catalog, settings: Iterable[tuple[str, str]]) -> lis
     return options
 
 
+def has_time_zones(context: EngineContext, server: Server) -> bool:
+    """Return whether the server's time zone tables are filled."""
+    return server.lines(context, "SELECT CONVERT_TZ('2020-01-01', 'UTC', 'Europe/Paris') IS NULL") == ["0"]
+
+
 def needs_time_zones(catalog: Catalog) -> bool:
     """Return whether a scratch server needs its time zone tables filled to load this snapshot.
 

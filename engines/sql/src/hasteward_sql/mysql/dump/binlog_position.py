@@ -11,7 +11,13 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from hasteward import EngineContext, some_of
-from hasteward_sql.mysql.collect.binlog_status import LogEnd, position_obstacle, status_sql
+from hasteward_sql.mysql.collect.binlog_status import (
+    IN_INNODB,
+    LogEnd,
+    is_in_innodb,
+    position_obstacle,
+    status_sql,
+)
 from hasteward_sql.mysql.collect.catalog import Schema
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.dump.snapshot_position import SnapshotSearch
@@ -107,6 +113,8 @@ def read_log(
     """Return the state of the binary log, or the reason why a dump of `schemas` can get no position in it."""
     if server.found.get(LOG_BIN) != "ON":
         return NoPosition("the server writes none")
+    if is_in_innodb(server):
+        return NoPosition(IN_INNODB)
     if server.flavour is Flavour.MARIADB:
         # Only MariaDB's own dump program reads the position without a lock.
         if b"MariaDB" not in server.dumper_help:

@@ -73,7 +73,8 @@ _TIMEOUTS = (
 #: With annotations, a write-set also carries the text of its statement. For a table with a default from a
 #: sequence, it even carries the text of all earlier statements of the session.
 _IN_GALERA = _Setting("binlog_annotate_row_events", "OFF", SessionPurpose.WRITING)
-# The next three variables are read, but never set.
+# The next four variables are read, but never set.
+BINLOG_ENGINE = "binlog_storage_engine"
 CONNECTIONS = "max_user_connections"
 LOG_BIN = "log_bin"
 #: If this is on, MySQL takes % and _ in a grant literally.
@@ -82,6 +83,7 @@ PARTIAL_REVOKES = "partial_revokes"
 NAMES = (
     *dict.fromkeys(setting.name for setting in _WANTED + _TIMEOUTS),
     _IN_GALERA.name,
+    BINLOG_ENGINE,
     CONNECTIONS,
     LOG_BIN,
     PARTIAL_REVOKES,

@@ -1,7 +1,8 @@
-"""Point-in-time recovery of MariaDB and MySQL: a dump of all schemas, then all that was logged since.
+"""Point-in-time recovery of MariaDB and MySQL: a dump, then all that was logged since.
 
-The plan reads the logs once, to prove them and to find the last transaction. Nothing is filtered, because a
-statement can change any schema, and no error is skipped, except on the tables that are named as in doubt.
+The plan reads the logs once, to prove them and to find the last transaction. Only the changes of what the
+backup does not hold are left out, because a statement can change any schema. No error is skipped, except on
+accounts and on the tables that are named as in doubt.
 """
 
 from __future__ import annotations
@@ -45,11 +46,18 @@ from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.facts.doubtful_tables import check_doubts, describe_doubt, skipped_objects
 from hasteward_sql.mysql.facts.manifest import catalog_of, position_of
 from hasteward_sql.mysql.recovery.accidents import changes
-from hasteward_sql.mysql.recovery.base_backups import dump_time, earliest_recovery_time, usable_dumps
+from hasteward_sql.mysql.recovery.base_backups import (
+    describe_partial,
+    dump_time,
+    earliest_recovery_time,
+    usable_dumps,
+)
 from hasteward_sql.mysql.recovery.base_choice import (
     check_format,
+    check_left_out,
     choose_base,
     events_after,
+    log_format,
     revised_route,
     selected_doubts,
 )
@@ -94,6 +102,12 @@ def window(
     start = read_start(logs, bases[0])
     doubts = sorted(start.tracker.doubts.items())
     notes = [f"{table} may need --force: {doubt.reason}" for table, doubt in doubts]
+    if lacking := describe_partial(bases[0].manifest):
+        notes += lacking
+        if log_format(logs) != "ROW":
+            notes.append(
+                "a recovery needs --force if statements write there; binlog_format=ROW prevents that"
+            )
     newest = next(iter(options.backups()), bases[0])
     if reason := catalog_of(newest.manifest).get("no_position"):
         notes.append(f"the newest backup has no position, so an older one and its logs are needed: {reason}")
@@ -130,6 +144,7 @@ def recover(
     doubts = check_format(logs, force=force)
     base, route = choose_base(logs, options)
     route.doubts += doubts
+    route.doubts += check_left_out(route, force=restore.explicit_force if restore else force)
     plan = Plan("", ())
     if options.saves:
         names = _schemas_at_target(server, route, options)
@@ -151,6 +166,7 @@ def recover(
     notes = [
         *map(describe_doubt, route.tables_in_doubt()),
         *route.doubts,
+        *([] if options.saves else describe_partial(base.manifest)),
         "what a session has changed under sql_log_bin=0 is not in the binary log, and is missing",
     ]
     if target.time and server.flavour is Flavour.MARIADB:
@@ -263,7 +279,7 @@ def _run_recovery(
         last = LastCommit(datetime.fromtimestamp(started, UTC), position_of(catalog)["gtid"])
         if route.gtid:
             context.reporter.emit(PhaseStarted("replay", f"replaying the binary logs up to {route.gtid}"))
-            replay(context, scratch.server, route)
+            route = replace(route, doubts=[*route.doubts, *replay(context, scratch.server, route)])
             check_no_restore_in_progress(scratch, options.selection)
             last = LastCommit(max(last.time, datetime.fromtimestamp(route.time, UTC)), route.gtid)
         empty_after_restart(context, scratch.server, route.tracker)

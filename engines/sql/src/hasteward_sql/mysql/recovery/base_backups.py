@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
-from hasteward import Manifest, RecoveryOptions, RecoveryTarget, Refused, RestoreSource
+from hasteward import Manifest, RecoveryOptions, RecoveryTarget, Refused, RestoreSource, Selection
 from hasteward_sql.mysql.collect.client import Flavour
 from hasteward_sql.mysql.collect.identity import read_identifiers
 from hasteward_sql.mysql.facts.manifest import ServerTime, catalog_of, has_position, position_of
@@ -41,29 +41,17 @@ def earliest_recovery_time(logs: BinaryLogs, manifest: Manifest) -> int:
 def usable_dumps(logs: BinaryLogs, options: RecoveryOptions) -> Iterator[RestoreSource]:
     """Yield the backups from which the binary logs lead to the target, newest first by the client's clock.
 
-    The search ends at backups older than the oldest log. Raise Refused, with the reasons, if none is usable.
+    Backups that leave out schemas serve only if no other does: a statement may need any schema. Raise
+    Refused, with the reasons, if none is usable.
     """
-    search = _BaseSearch(logs, options, read_identifiers(logs.context, logs.server))
-    logs_start = logs.created_at(next(file for file, size in logs.sizes.items() if size))
-    for source in options.backups():
-        if search.accepts(source):
-            yield source
-        elif (
-            earliest_recovery_time(logs, source.manifest) <= logs_start
-            and source.snapshot_id not in search.too_late
-        ):
-            break
-    reasons = list(search.reasons)
-    # a client whose clock is ahead dates a backup after a moment that the backup precedes
-    for source in options.later_backups():
-        if search.accepts(source):
-            yield source
-        elif options.target.time and options.target.time.timestamp() < earliest_recovery_time(
-            logs, source.manifest
-        ):
-            break
+    identifiers = read_identifiers(logs.context, logs.server)
+    search = _BaseSearch(logs, options, identifiers)
+    yield from _accepted_dumps(search)
+    if not search.has_found and search.has_passed_partial:
+        search = _BaseSearch(logs, options, identifiers, takes_partial=True)
+        yield from _accepted_dumps(search)
     if not search.has_found:
-        first_and_last_two = reasons[:1] + reasons[1:][-2:]
+        first_and_last_two = search.first_reasons[:1] + search.first_reasons[1:][-2:]
         why = "; ".join(first_and_last_two) or "there is none from before that moment"
         hint = "back up the whole server; recovery is possible from then on"
         if options.target.time or options.target.before:
@@ -73,6 +61,29 @@ def usable_dumps(logs: BinaryLogs, options: RecoveryOptions) -> Iterator[Restore
         )
 
 
+def _accepted_dumps(search: _BaseSearch) -> Iterator[RestoreSource]:
+    """Yield the backups that `search` accepts. It ends at backups older than the oldest log."""
+    logs, options = search.logs, search.options
+    logs_start = logs.created_at(next(file for file, size in logs.sizes.items() if size))
+    for source in options.backups():
+        if search.accepts(source):
+            yield source
+        elif (
+            earliest_recovery_time(logs, source.manifest) <= logs_start
+            and source.snapshot_id not in search.too_late
+        ):
+            break
+    search.first_reasons = list(search.reasons)
+    # a client whose clock is ahead dates a backup after a moment that the backup precedes
+    for source in options.later_backups():
+        if search.accepts(source):
+            yield source
+        elif options.target.time and options.target.time.timestamp() < earliest_recovery_time(
+            logs, source.manifest
+        ):
+            break
+
+
 @dataclass(slots=True)
 class _BaseSearch:
     """Judges backups, and tells core on which side of the target they are."""
@@ -80,7 +91,12 @@ class _BaseSearch:
     logs: BinaryLogs
     options: RecoveryOptions
     identifiers: dict[str, str]
+    #: whether a backup that leaves out schemas may serve
+    takes_partial: bool = False
     reasons: list[str] = field(default_factory=list)
+    #: the `reasons` of the backups that are dated before the target
+    first_reasons: list[str] = field(default_factory=list)
+    has_passed_partial: bool = False
     too_late: set[str] = field(default_factory=set)
     has_found: bool = False
 
@@ -92,6 +108,9 @@ class _BaseSearch:
         """
         manifest, target = source.manifest, self.options.target
         unfit = why_unfit(manifest, target)
+        if is_partial(manifest) and not (self.takes_partial and _holds_wanted(manifest, self.options)):
+            self.has_passed_partial = True
+            unfit = "leaves out schemas"
         reason = unfit or why_not_continued(self.logs, manifest, self.identifiers)
         if target.time and self._is_after(manifest, target.time.timestamp(), is_in_logs=not reason):
             self.too_late.add(source.snapshot_id)
@@ -127,11 +146,31 @@ class _BaseSearch:
         return cursor.time >= int(moment)
 
 
+def is_partial(manifest: Manifest) -> bool:
+    """Return whether the backup's selection leaves out schemas."""
+    return bool(manifest.selected.databases or manifest.selected.exclude_databases)
+
+
+def describe_partial(manifest: Manifest) -> list[str]:
+    """Return a note on the schemas that no recovery from this backup brings back, if there are any."""
+    if not is_partial(manifest):
+        return []
+    return [f"not recoverable from this backup: {', '.join(_lacking_schemas(manifest, Selection()))}"]
+
+
+def _holds_wanted(manifest: Manifest, options: RecoveryOptions) -> bool:
+    """Return whether the backup has all schemas that are dumped after the recovery."""
+    return not options.saves or not _lacking_schemas(manifest, options.selection)
+
+
+def _lacking_schemas(manifest: Manifest, wanted: Selection) -> tuple[str, ...]:
+    """Describe the `wanted` schemas that the backup's selection leaves out."""
+    return replace(manifest.selected, exclude_table_data=()).lacks(wanted)
+
+
 def why_unfit(manifest: Manifest, target: RecoveryTarget) -> str:
     """Return why the manifest alone rules this backup out as the base of a recovery, or ""."""
     catalog = catalog_of(manifest)
-    if manifest.selected.databases or manifest.selected.exclude_databases:
-        return "leaves out schemas"
     if not has_position(catalog):
         reason = catalog.get("no_position")
         return "has no position in the binary log" + (f" ({reason})" if reason else "")

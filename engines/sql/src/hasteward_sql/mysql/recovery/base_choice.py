@@ -12,11 +12,20 @@ from hasteward import (
     Refused,
     RestoreSource,
     SkippedObject,
+    some_of,
 )
+from hasteward_sql.mysql.collect.catalog import SYSTEM
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.foreign_keys import read_parents
+from hasteward_sql.mysql.collect.server_setup import has_time_zones, needs_time_zones
 from hasteward_sql.mysql.facts.doubtful_tables import restored_doubts
-from hasteward_sql.mysql.facts.manifest import DoubtEntry, catalog_of, lacks_rows, position_of
+from hasteward_sql.mysql.facts.manifest import (
+    DoubtEntry,
+    catalog_of,
+    lacks_rows,
+    position_of,
+    tables_without_rows,
+)
 from hasteward_sql.mysql.recovery.base_backups import usable_dumps
 from hasteward_sql.mysql.recovery.binlog.log_events import LogEvent
 from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs
@@ -26,6 +35,7 @@ from hasteward_sql.mysql.recovery.missing_keys import doubt_owners
 from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
 from hasteward_sql.mysql.recovery.relatives import doubted_relatives
 from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route
+from hasteward_sql.mysql.recovery.scope import TIME_ZONE_TABLES, ReplayScope
 from hasteward_sql.mysql.restore.server.checks import read_global_variables
 
 
@@ -90,7 +100,7 @@ def _assess_base(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions
     first_doubts = set(start.tracker.doubts)
     route = _read_route(logs, base, options, start)
     # with MIXED, the server logs a statement only if its programs give the same values again
-    is_suspect = route.tracker.ever_doubted or log_format(logs) != "MIXED"
+    is_suspect = route.tracker.ever_doubted or route.left_out or log_format(logs) != "MIXED"
     if start.needs_programs or (route.tracker.has_statements and is_suspect):
         route = _read_route(logs, base, options, read_start(logs, base, with_programs=True))
     doubts = selected_doubts(route, options, only_of_base=True)
@@ -175,8 +185,51 @@ def _read_route(
             catalog_of(base.manifest)["schemas"],
             logs.now,
             start.tracker,
+            scope=_first_scope(logs, base),
             exact=logs.server.flavour is Flavour.MYSQL,
         )
+
+
+def _first_scope(logs: BinaryLogs, base: RestoreSource) -> ReplayScope:
+    """Return what the scratch server holds when the backup is loaded."""
+    catalog = catalog_of(base.manifest)
+    # Time zones that it has loaded from its own files have other ids than those in the log.
+    has_own_zones = needs_time_zones(catalog) or has_time_zones(logs.context, logs.server)
+    unread = set()
+    for schema, entry in catalog["schemas"].items():
+        names = tables_without_rows(catalog, schema) - entry["tables"].keys()
+        unread.update(ObjectName(schema, name) for name in names)
+    return ReplayScope(
+        schemas={name.lower() for name in catalog["schemas"]},
+        tables=set() if has_own_zones else set(TIME_ZONE_TABLES),
+        parents={crossing["target"].lower() for crossing in catalog.get("crossings", ())},
+        unread=unread,
+        selection=base.manifest.selected,
+    )
+
+
+def check_left_out(route: ReplayRoute, *, force: bool) -> list[str]:
+    """Return warnings about the changes that the replay leaves out, in schemas that the backup lacks.
+
+    Without `force`, raise Refused if statements have made them: the log does not have what their triggers
+    wrote, and that may be rows of the schemas that are recovered.
+    """
+    changed = {table.schema for table in route.left_out}.difference(SYSTEM)
+    schemas = sorted(name for name in changed if not route.scope.holds_schema(name))
+    warnings = []
+    if schemas:
+        warnings.append(f"the backup lacks {some_of(schemas)}, so the changes there are left out")
+    if route.with_unknown_triggers:
+        tables = some_of(sorted(map(str, route.with_unknown_triggers)))
+        text = (
+            f"statements have written {tables}, which the backup lacks:"
+            " what they wrote into other tables through a trigger, view or function, is missing"
+        )
+        if not force:
+            hint = "if there is no such trigger, view or function, add --force"
+            raise Refused(text, hint=hint, code="recovery.log_format").forcible()
+        warnings.append(text)
+    return warnings
 
 
 def log_format(logs: BinaryLogs) -> str:

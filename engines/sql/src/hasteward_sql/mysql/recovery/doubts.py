@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from hasteward_sql.mysql.facts.manifest import LackingEntry
 from hasteward_sql.mysql.facts.scanner import ANY_NAME, unquoted
 from hasteward_sql.mysql.recovery.parsing.programs import StoredPrograms
-from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
+from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName, TableAccess
 from hasteward_sql.mysql.recovery.parsing.table_changes import (
     IF_EXISTS,
     TableChange,
@@ -22,6 +22,7 @@ from hasteward_sql.mysql.recovery.parsing.table_changes import (
     read_change,
 )
 from hasteward_sql.mysql.recovery.parsing.volatility import may_be_volatile
+from hasteward_sql.mysql.recovery.scope import ReplayScope
 
 _DROP = re.compile(
     rb"(?i)\bDROP\s+(?:PRIMARY\s+KEY\b|(?P<kind>INDEX|KEY|FOREIGN\s+KEY|CONSTRAINT|CHECK)\b"
@@ -88,6 +89,8 @@ class DoubtTracker:
     relatives: set[ObjectName] = field(default_factory=set)
     #: by transaction, the statements that are replayed without the DROP of a missing key
     shortened_alters: dict[str, bytes] = field(default_factory=dict)
+    #: whether the replay leaves out a change of the time zone tables
+    lacks_time_zones: bool = False
     _temporary: set[ObjectName] = field(default_factory=set)
     _empty: set[ObjectName] = field(default_factory=set)
 
@@ -155,6 +158,12 @@ class DoubtTracker:
             self.add(table, TableDoubt(f"{reason}, and is left out"))
         return True
 
+    def take_left_out(self, access: TableAccess, transaction: str, scope: ReplayScope) -> None:
+        """Put in doubt the held tables that a statement outside of `scope` writes through functions."""
+        for table in filter(scope.holds, self.programs.reach(access).written):
+            reason = f"{transaction} wrote it together with a table that the backup lacks, and is left out"
+            self.add(table, TableDoubt(reason))
+
     def read(self, selected: bytes, text: bytes) -> TableChange:
         """Return what a statement does to tables, without changing a doubt. `selected` is its default schema.
 
@@ -173,7 +182,8 @@ class DoubtTracker:
         """Return whether a write could affect the tracked state, so that it is worth the cost of parsing."""
         # older servers log the loss of a MEMORY table's rows as a DELETE
         may_be_loss = self.used_since_restart is not None and write.startswith(b"DELETE FROM `")
-        return bool(self.doubts) or self.programs.has_volatile or may_be_loss or may_be_volatile(write)
+        any_may_matter = bool(self.doubts) or self.programs.has_volatile or self.lacks_time_zones
+        return any_may_matter or may_be_loss or may_be_volatile(write)
 
     def _track_write(self, change: TableChange, transaction: str) -> None:
         """Put the written tables in doubt if the statement is not deterministic or reads a table in doubt.
@@ -188,6 +198,8 @@ class DoubtTracker:
             self.spared |= access.written
         if access.volatile:
             doubt = TableDoubt(f"{transaction} wrote it by a statement with {access.volatile}")
+        elif self.lacks_time_zones and any(call.name == "convert_tz" for call in access.calls):
+            doubt = TableDoubt(f"{transaction} wrote it with CONVERT_TZ() after time zones were changed")
         elif sources := access.reads & self.doubts.keys():
             source = min(sources)
             reason = f"{transaction} wrote it by a statement that uses {source}, which was in doubt"

@@ -70,6 +70,8 @@ def read_start(logs: BinaryLogs, base: RestoreSource, *, with_programs: bool = F
             engines[tracker.name(schema, name)] = entry["tables"][name]
         for name in tables_without_rows(catalog, schema):
             reason = f"backup {base.snapshot_id[:8]} has left out its rows, so only newer rows come back"
+            if name not in entry["tables"]:
+                reason = f"backup {base.snapshot_id[:8]} could not read it, so it does not come back"
             tracker.add(tracker.name(schema, name), TableDoubt(reason, is_of_base=True))
     if with_programs:
         _read_programs(base, tracker)

@@ -7,7 +7,12 @@ from datetime import UTC, datetime
 from hasteward import EngineContext, RecoveryOptions, RecoveryWindow, Refused, RestoreSource, Untried
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.identity import read_identifiers
-from hasteward_sql.mysql.recovery.base_backups import earliest_recovery_time, why_not_continued, why_unfit
+from hasteward_sql.mysql.recovery.base_backups import (
+    earliest_recovery_time,
+    is_partial,
+    why_not_continued,
+    why_unfit,
+)
 from hasteward_sql.mysql.recovery.base_choice import check_format
 from hasteward_sql.mysql.recovery.binlog.logs import find_logs, list_logs
 
@@ -15,7 +20,7 @@ _BACK_UP = "remove the cause, and back up the whole server; recovery is possible
 
 
 def newest_window(context: EngineContext, server: Server, options: RecoveryOptions) -> RecoveryWindow:
-    """Return the period from the newest backup of all schemas until now, or raise Refused.
+    """Return the period from the newest backup until now, or raise Refused.
 
     An older backup with a position does not count: it serves only until its logs expire. The logs need not be
     readable here, because a recovery may use another login, and the programs of another machine.
@@ -43,17 +48,21 @@ def newest_window(context: EngineContext, server: Server, options: RecoveryOptio
 
 
 def _newest_base(options: RecoveryOptions) -> RestoreSource:
-    """Return the newest backup of all schemas. Raise Refused if there is none, or if it has no position."""
+    """Return the newest backup of all schemas, or the newest backup if each leaves out some.
+
+    Raise Refused if there is none, or if it has no position.
+    """
+    base = None
     for backup in options.backups():
-        selected = backup.manifest.selected
-        if selected.databases or selected.exclude_databases:
-            continue
-        if reason := why_unfit(backup.manifest, options.target):
-            raise _unusable(backup, reason)
-        return backup
-    raise Refused(
-        "there is no backup of all schemas", hint="back up the whole server", code="recovery.no_base"
-    )
+        if not is_partial(backup.manifest):
+            base = backup
+            break
+        base = base or backup
+    if base is None:
+        raise Refused("there is no backup", hint="back up the whole server", code="recovery.no_base")
+    if reason := why_unfit(base.manifest, options.target):
+        raise _unusable(base, reason)
+    return base
 
 
 def _unusable(backup: RestoreSource, reason: str) -> Refused:

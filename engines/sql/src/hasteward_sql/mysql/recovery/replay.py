@@ -5,6 +5,7 @@ They are stored first, because the live server ends a reader that waits for a lo
 
 from __future__ import annotations
 
+import copy
 import re
 import zlib
 from collections.abc import Iterable, Iterator
@@ -13,6 +14,7 @@ from itertools import chain
 from hasteward import EngineContext, HastewardError, Progress, Refused, RunFailed, Untried, download, upload
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.facts.quoting import account, encoded, text_literal
+from hasteward_sql.mysql.recovery.account_statements import finish_attempts, prepare_attempts
 from hasteward_sql.mysql.recovery.binlog.log_events import (
     MAGIC,
     QUERY,
@@ -26,6 +28,7 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
 from hasteward_sql.mysql.recovery.binlog.logs import incomplete_logs_error, log_program
 from hasteward_sql.mysql.recovery.binlog.mysql_replay import replayable
 from hasteward_sql.mysql.recovery.route import ReplayRoute
+from hasteward_sql.mysql.recovery.scope import within_scope
 from hasteward_sql.mysql.recovery.tolerance import ReplayTolerance
 
 _CHUNK_BYTES = 1024 * 1024
@@ -83,7 +86,8 @@ def store_events(
     Raise Refused unless they are the same events that the plan has read.
     """
     tolerance = ReplayTolerance(route.tracker, scratch.flavour)
-    tolerated: Iterable[LogEvent] = chain.from_iterable(map(tolerance.take, _planned_events(events, route)))
+    held = within_scope(_planned_events(events, route), copy.deepcopy(route.scope))
+    tolerated: Iterable[LogEvent] = chain.from_iterable(map(tolerance.take, held))
     if scratch.flavour is Flavour.MYSQL:
         # Its session cannot tell which transaction it has replayed last, so a further event says that.
         reached = text_literal(f"reached {route.gtid}")
@@ -149,8 +153,9 @@ def _with_definer(event: LogEvent) -> bytes:
     return event.with_body(head + alter[0] + definer + text[alter.end() :], QUERY)
 
 
-def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> None:
-    """Apply the stored events to the scratch server. Raise unless it reaches the end of the route."""
+def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> list[str]:
+    """Apply the stored events to the scratch server, and return warnings. Raise unless all are applied."""
+    prepare_attempts(context, scratch)
     tail = bytearray()
 
     def watch(data: bytes | memoryview) -> None:
@@ -180,6 +185,7 @@ def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> None:
     # XA transactions that were only prepared at the target had not been committed.
     for xid in _prepared_xids(context, scratch):
         scratch.run(context, f"XA ROLLBACK {xid}", what="rolling back a prepared transaction")
+    return finish_attempts(context, scratch)
 
 
 def _prepared_xids(context: EngineContext, scratch: Server) -> list[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import re
 import zlib
 from collections.abc import Iterable, Iterator, Mapping
@@ -11,13 +12,13 @@ from datetime import UTC, datetime
 from itertools import islice
 
 from hasteward import RecoveryTarget, Refused, counted
-from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, OLD_PREFIX, is_ours
+from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, OLD_PREFIX, SYSTEM, is_ours
 from hasteward_sql.mysql.facts.manifest import DoubtEntry
+from hasteward_sql.mysql.recovery.account_statements import is_attempted
 from hasteward_sql.mysql.recovery.binlog.log_events import (
     FORMAT,
     GTID,
     INCIDENT,
-    LOAD,
     ROTATE,
     ROWS,
     STATEMENTS,
@@ -30,8 +31,10 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
 from hasteward_sql.mysql.recovery.binlog.logs import incomplete_logs_error
 from hasteward_sql.mysql.recovery.binlog.row_counts import mapped_table
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
+from hasteward_sql.mysql.recovery.failures import restated
 from hasteward_sql.mysql.recovery.parsing.statements import effects, outline
 from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
+from hasteward_sql.mysql.recovery.scope import ACCOUNT_TABLES, TIME_ZONE_TABLES, ReplayScope
 
 #: events after the stop that are searched for earlier times
 _AHEAD = 10_000
@@ -116,6 +119,8 @@ class ReplayRoute:
     """
 
     schemas: set[str]
+    #: what the scratch server holds before the replay
+    scope: ReplayScope
     gtid: str = ""
     time: float = 0
     transactions: int = 0
@@ -126,6 +131,10 @@ class ReplayRoute:
     tracker: DoubtTracker = field(default_factory=DoubtTracker)
     #: the tracker's doubts as of the last commit
     tables: Mapping[ObjectName, TableDoubt] = field(default_factory=dict)
+    #: the tables whose rows the log changes, and the replay does not
+    left_out: set[ObjectName] = field(default_factory=set)
+    #: the tables of `left_out` that statements have written, whose unknown triggers may have written others
+    with_unknown_triggers: set[ObjectName] = field(default_factory=set)
 
     def tables_in_doubt(self, *, only_of_base: bool = False) -> list[DoubtEntry]:
         """Return the user's tables that may be wrong after the replay.
@@ -151,15 +160,16 @@ def find_route(
     now: int,
     tracker: DoubtTracker,
     *,
+    scope: ReplayScope,
     exact: bool = False,
 ) -> ReplayRoute:
     """Read `events` up to the last commit before `target`, and return that part as the route to replay.
 
     `schemas` are those of the backup. Unless the log's times are `exact`, the whole second of the target is
     left out. Raise Refused if the events do not lead to the target. `now` is the server's time, and `tracker`
-    collects the tables that the replay may get wrong.
+    collects the tables that the replay may get wrong. Changes outside of `scope` do not count.
     """
-    route = ReplayRoute(set(schemas), tracker=tracker, tables=tracker.doubts)
+    route = ReplayRoute(set(schemas), copy.deepcopy(scope), tracker=tracker, tables=tracker.doubts)
     cursor = LogCursor(now, exact=exact)
     limit = target.time.timestamp() if target.time else 2**32
     length = checksum = 0
@@ -177,7 +187,7 @@ def find_route(
             is_accident = bool(target.before) and cursor.gtid == target.before
             if is_accident or (may_stop and cursor.is_after(cursor.time, limit)):
                 break
-            _track_event(event, cursor, route)
+            _track_event(event, cursor, route, scope)
             length += len(event.data)
             checksum = zlib.crc32(event.data, checksum)
             if ends:
@@ -230,7 +240,7 @@ def _check_opening(event: LogEvent, previous: LogEvent | None, cursor: LogCursor
         )
 
 
-def _track_event(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None:
+def _track_event(event: LogEvent, cursor: LogCursor, route: ReplayRoute, scope: ReplayScope) -> None:
     """Update the route's schemas and doubtful tables for one event.
 
     Raise Refused if the event shows a change that cannot be replayed.
@@ -238,20 +248,56 @@ def _track_event(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None
     if event.kind == INCIDENT:
         raise incomplete_logs_error(f"the server notes in {event.file} that it could not log a change")
     if event.kind == TABLE_MAP:
-        route.tracker.take_rows(*mapped_table(event.body).names)
+        _track_rows(ObjectName(*mapped_table(event.body).names), route, scope)
     if event.kind not in STATEMENTS:
         return
     _, selected, text = event.statement()
-    error = event.error
-    reason = f"{cursor.gtid} failed halfway with error {error}"
-    if error and (event.kind == LOAD or not route.tracker.take_failure(selected, text, reason)):
-        raise incomplete_logs_error(f"{reason}, as in a non-transactional table")
+    if scope.leaves_out(selected, text):
+        _track_left_out(selected, text, cursor.gtid, route, scope)
+        return
+    if event.error:
+        text = _track_failure(event, cursor.gtid, route.tracker)
     route.tracker.take_statement(selected, text, cursor.gtid)
     # Note the use of schemas that a restore had kept. No dump has them, so an older backup may be needed.
     route.kept.update(name.decode(errors="replace") for name in _KEPT_TABLE.findall(text))
     # DDL is logged as a single statement without a commit.
     if cursor.single:
         _track_schemas(text, route.schemas)
+
+
+def _track_rows(table: ObjectName, route: ReplayRoute, scope: ReplayScope) -> None:
+    """Record that the log has rows of `table`."""
+    if not scope.holds(table):
+        route.left_out.add(table)
+        route.tracker.lacks_time_zones |= table in TIME_ZONE_TABLES
+    elif table in ACCOUNT_TABLES:
+        # The backup may lack the account, or a grant. That concerns no table of a user.
+        route.tracker.ever_doubted.add(table)
+    else:
+        route.tracker.take_rows(*table)
+
+
+def _track_left_out(
+    selected: bytes, text: bytes, transaction: str, route: ReplayRoute, scope: ReplayScope
+) -> None:
+    """Record what the replay may get wrong because it leaves out a statement."""
+    access = route.tracker.read(selected, text).access
+    route.tracker.take_left_out(access, transaction, scope)
+    route.tracker.lacks_time_zones |= not access.written.isdisjoint(TIME_ZONE_TABLES)
+    route.left_out |= access.written
+    # The system schemas have no triggers or views that write the tables of a user.
+    route.with_unknown_triggers.update(table for table in access.written if table.schema not in SYSTEM)
+
+
+def _track_failure(event: LogEvent, transaction: str, tracker: DoubtTracker) -> bytes:
+    """Return the SQL to track for a statement that had failed. Raise Refused if its effect is unknown."""
+    _, selected, text = event.statement()
+    if equivalent := restated(text, event.error):
+        return equivalent
+    reason = f"{transaction} failed halfway with error {event.error}"
+    if is_attempted(text, event.error) or tracker.take_failure(selected, text, reason):
+        return text
+    raise incomplete_logs_error(f"{reason}, as in a non-transactional table")
 
 
 def _track_schemas(statement: bytes, schemas: set[str]) -> None:

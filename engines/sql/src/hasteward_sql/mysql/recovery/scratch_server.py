@@ -34,6 +34,7 @@ from hasteward_sql.mysql.collect.catalog import RECOVERING, account_name, read_a
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.history import read_survey
 from hasteward_sql.mysql.collect.marks import create_marker_sql, incomplete_schemas, interrupted_run
+from hasteward_sql.mysql.collect.server_setup import has_time_zones
 from hasteward_sql.mysql.dump.run import dump
 from hasteward_sql.mysql.facts.manifest import DoubtEntry, catalog_of
 from hasteward_sql.mysql.facts.quoting import account, identifier
@@ -103,15 +104,10 @@ def start_scratch_like(
     files = f"{location.folder}/tmp"  # noqa: S108 - inside the scratch folder
     live_settings = (read_global_variables(context, live, *_UNLOGGED) | _LENIENT[live.flavour]).items()
     options = replace(options, settings=(*live_settings, *options.settings, ("secure_file_priv", files)))
-    # Prints 1 if a server has no time zone tables, and 0 if it has them.
-    lacks_zones_sql = "SELECT CONVERT_TZ('2020-01-01', 'UTC', 'Europe/Paris') IS NULL"
-    live_lacks_zones = live.lines(context, lacks_zones_sql)
-    scratch = start(context, cluster, manifest, options, location, time_zones=live_lacks_zones == ["0"])
+    needs_zones = has_time_zones(context, live)
+    scratch = start(context, cluster, manifest, options, location, time_zones=needs_zones)
     server = scratch.server
-    if (
-        server.table(context, _OFFSETS) != offsets
-        or server.lines(context, lacks_zones_sql) > live_lacks_zones
-    ):
+    if server.table(context, _OFFSETS) != offsets or (needs_zones and not has_time_zones(context, server)):
         raise Untried(
             "the scratch server lacks the time zones of the live server, so it would replay other times",
             hint="install tzdata and mariadb-tzinfo-to-sql (mysql_tzinfo_to_sql) there,"

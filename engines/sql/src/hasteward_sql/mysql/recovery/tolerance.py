@@ -1,6 +1,6 @@
-"""Keeps a replay from failing on the tables that are in doubt. Pure.
+"""Keeps a replay from failing on the tables that are in doubt, on accounts, and on DDL that had failed. Pure.
 
-Such a table may have a row already that the log inserts, or lack a row that the log changes. The server
+A table in doubt may have a row already that the log inserts, or lack a row that the log changes. The server
 overlooks that in the changes of this table, and of no other.
 """
 
@@ -10,6 +10,7 @@ import re
 from dataclasses import dataclass, field
 
 from hasteward_sql.mysql.collect.client import Flavour
+from hasteward_sql.mysql.recovery.account_statements import attempt_sql, is_attempted
 from hasteward_sql.mysql.recovery.binlog.log_events import (
     GTID,
     LOAD,
@@ -23,6 +24,8 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
 )
 from hasteward_sql.mysql.recovery.binlog.row_counts import mapped_table
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker
+from hasteward_sql.mysql.recovery.failures import restated
+from hasteward_sql.mysql.recovery.parsing.table_changes import is_write
 
 _MODE = {Flavour.MARIADB: b"SET GLOBAL slave_exec_mode = ", Flavour.MYSQL: b"SET SESSION rbr_exec_mode = "}
 #: what precedes the text of a statement that has no schema and no variables of a session
@@ -48,6 +51,11 @@ class ReplayTolerance:
 
     def take(self, event: LogEvent) -> list[LogEvent]:
         """Return the events to replay in place of `event`. Table maps are held back until their rows come."""
+        if event.kind == GTID:
+            self._transaction = event.gtid
+            self._maps.clear()
+        if event.kind in STATEMENTS:
+            return self._statement(event)
         if not self.tracker.ever_doubted:
             return [event]
         if event.kind == TABLE_MAP:
@@ -55,11 +63,6 @@ class ReplayTolerance:
             return []
         if event.kind in ROWS:
             return self._rows(event)
-        if event.kind in STATEMENTS:
-            return self._statement(event)
-        if event.kind == GTID:
-            self._transaction = event.gtid
-            self._maps.clear()
         return [event]
 
     def _rows(self, event: LogEvent) -> list[LogEvent]:
@@ -87,14 +90,25 @@ class ReplayTolerance:
         return events
 
     def _statement(self, event: LogEvent) -> list[LogEvent]:
+        """Rewrite a statement that is about accounts, or had failed. A failed write becomes a no-op."""
+        head, _, text = event.statement()
+        if text not in {b"BEGIN", b"COMMIT"} and not is_write(text) and is_attempted(text, event.error):
+            call = attempt_sql(text, self._transaction, event.error)
+            return [event.changed(head + call, QUERY), event.no_op(standalone=True)]
+        equivalent = restated(text, event.error)
+        if equivalent is None:
+            return [event.no_op(standalone=False)]
+        if equivalent != text:
+            event = event.changed(head + equivalent, QUERY)
+        return self._on_doubted_tables(event) if self.tracker.ever_doubted else [event]
+
+    def _on_doubted_tables(self, event: LogEvent) -> list[LogEvent]:
         """Rewrite a statement so that tables in doubt cannot make its replay fail.
 
-        A statement that had failed becomes a no-op, a write gets IGNORE, and an ALTER loses the DROP of a
-        missing key. Foreign key checks are suspended where parent rows may be missing.
+        A write gets IGNORE, and an ALTER loses the DROP of a missing key. Foreign key checks are suspended
+        where parent rows may be missing.
         """
         head, selected, text = event.statement()
-        if event.error:
-            return [event.changed(head + b"DO 0", QUERY)]
         change = self.tracker.read(selected, text)
         doubted = self.tracker.ever_doubted
         verb = _WITHOUT_IGNORE.match(text)

@@ -142,6 +142,23 @@ class LogEvent(NamedTuple):
         return head, schema, inflated(text) if self.kind == COMPRESSED else text
 
     @property
+    def variables(self) -> bytes:
+        """The encoded session variables of a statement event."""
+        head, schema, _ = self.statement()
+        variables_length = _STATEMENT.unpack_from(self.body)[4]
+        end = len(head) - len(schema) - 1
+        return head[end - variables_length : end]
+
+    def query_head(self, variables: bytes, schema: bytes) -> bytes:
+        """Return what precedes the SQL of a QUERY that ran when this statement did, but without an error."""
+        thread, seconds, *_ = _STATEMENT.unpack_from(self.body)
+        return _STATEMENT.pack(thread, seconds, len(schema), 0, len(variables)) + variables + schema + b"\0"
+
+    def no_op(self, *, standalone: bool) -> LogEvent:
+        """Return a statement that does nothing, in this one's place. DDL is `standalone`, and must commit."""
+        return self.changed(self.query_head(b"", b"") + (b"COMMIT" if standalone else b"DO 0"), QUERY)
+
+    @property
     def invoker(self) -> tuple[str, str] | None:
         """The user and host that ran this statement, or None: they are logged only where they matter."""
         match = re.match(_INVOKER, self.body[_STATEMENT.size :])

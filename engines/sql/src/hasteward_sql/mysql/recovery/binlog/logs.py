@@ -15,9 +15,11 @@ from typing import BinaryIO
 
 from hasteward import EngineContext, Refused, RunFailed, Untried, capture, download
 from hasteward_sql.mysql.collect.binlog_status import (
+    IN_INNODB,
     OLDEST,
     filter_option,
     grant_sql,
+    is_in_innodb,
     omits_replicated,
     status_sql,
 )
@@ -35,6 +37,7 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
     LogEvent,
     gtids_by_domain,
 )
+from hasteward_sql.mysql.recovery.binlog.mariadb_events import BrokenFragmentsError, as_ordinary_events
 from hasteward_sql.mysql.recovery.binlog.mysql_events import as_mariadb_events, file_number
 
 #: Prints the log $1 with the program $2. With --raw that writes only to a file of that name, which is a link.
@@ -137,7 +140,13 @@ class BinaryLogs:
     def read(self, file: str, at: int = len(MAGIC)) -> Generator[LogEvent]:
         """Yield a file's FORMAT event and its events from offset `at`, verified and in MariaDB's shape."""
         with contextlib.closing(self._read(file, at)) as events:
-            yield from as_mariadb_events(events) if self.server.flavour is Flavour.MYSQL else events
+            if self.server.flavour is Flavour.MYSQL:
+                yield from as_mariadb_events(events)
+                return
+            try:
+                yield from as_ordinary_events(events)
+            except BrokenFragmentsError as error:
+                raise incomplete_logs_error(f"{file} lacks a part of a row before position {error}") from None
 
     def _read(self, file: str, at: int) -> Generator[LogEvent]:
         """Parse a file's events from offset `at`. Raise Refused at a wrong position, checksum or size."""
@@ -284,6 +293,8 @@ def _require_logs(server: Server, *more_privileges: str) -> None:
         raise Refused(
             "the server writes no binary log", hint=f"set log_bin {_SWITCH_ON}", code="recovery.off"
         )
+    if is_in_innodb(server):
+        raise Refused(IN_INNODB, hint=f"remove binlog_storage_engine {_SWITCH_ON}", code="recovery.off")
     monitor = "REPLICATION CLIENT" if server.flavour is Flavour.MYSQL else "BINLOG MONITOR"
     if missing := server.privileges.lacks([monitor, *more_privileges]):
         raise Untried(f"{server.user} may not read the binary logs", hint=grant_sql(server, missing))

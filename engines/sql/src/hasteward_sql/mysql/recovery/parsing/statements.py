@@ -12,6 +12,8 @@ _LITERAL = rb"%b|'.*|\b(?:0x\w+|\d+)\b" % TEXT
 _COMMENT = rb"/\*M?!\d*|\*/|/\*.*?\*/|(?:--\s|#)[^\n]*"
 _NOISE = re.compile(rb"(?s)(%b)|(%b)|%b" % (_QUOTED_NAME, _LITERAL, _COMMENT))
 _TABLE = rb"(?:(%b)\s*\.\s*)?(%b)" % (ANY_NAME, ANY_NAME)
+#: the white space and comments with which raw SQL may begin
+COMMENTS = rb"(?>(?:\s|/\*(?!M?!).*?\*/|(?:--\s|#)[^\n]*)*)"
 #: what may precede the verb
 PREFIX = rb"\s*(?:SET\s+STATEMENT\b.*?\bFOR\s+)?(?:ANALYZE\s+)?"
 _VERB = (
