@@ -11,6 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from hasteward_lab.conformance.printed_commands import check_output_of_process
 from hasteward_lab.repository import write_repository
 
 PASSWORD = "canary-of-the-repository"
@@ -73,6 +74,7 @@ class Office:
     def __call__(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         with self.start(*arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
             out, err = process.communicate()
+        check_output_of_process(f"{out}\n{err}", self.environment)
         return subprocess.CompletedProcess(arguments, process.returncode, out, err)
 
     def data(self, *arguments: str) -> Any:

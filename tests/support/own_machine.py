@@ -11,6 +11,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from hasteward_lab.conformance.printed_commands import check_output_of_process
+
 NOBODY = 65534
 #: These programs are hidden, because `config init` would list this machine's containers with them.
 _CONTAINER_PROGRAMS = [os.path.realpath(path) for path in map(shutil.which, ("docker", "podman")) if path]
@@ -79,4 +81,5 @@ class Machine:
         result = self.run("hasteward", *argv, **variables)
         output = result.stdout + result.stderr
         assert result.returncode == status, output
+        check_output_of_process(output, self.environment | variables)
         return output

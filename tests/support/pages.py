@@ -11,6 +11,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from hasteward_lab.conformance.printed_commands import check_output_of_process
+
 _CONSOLE = re.compile(r"^```console\n(.*?)^```", re.MULTILINE | re.DOTALL)
 _STATUS = re.compile(r"\s+# exit status (\d+)$")
 #: ids, positions and times; then every number, size and folder
@@ -89,6 +91,7 @@ def run_in_shell(
     # Outputs and statuses alternate. The last part is whatever follows the last marker.
     outputs = parts[:-1:2]
     statuses = [int(status) for status in parts[1::2]]
+    check_output_of_process("\n".join(outputs), environment)
     return statuses, outputs
 
 

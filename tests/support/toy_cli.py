@@ -22,6 +22,7 @@ from hasteward.hookspecs import ENGINE_GROUP, PLUGIN_GROUP
 from hasteward.testing import FakeKubernetes, FakeRepository, ToyEngine, ToyWorld, VirtualClock
 from hasteward.testing.toy.engine import HEAD
 from hasteward.testing.toy.servers import END
+from hasteward_lab.conformance.printed_commands import check_printed_commands
 
 DUMP = HEAD + b"row\n" * 3000 + END
 
@@ -132,6 +133,7 @@ class Cli:
         self.capture.readouterr()  # discard earlier output
         code = main(argv, self.world)
         out, err = self.capture.readouterr()
+        check_printed_commands(f"{out}\n{err}", self.world.plugins)
         return Done(code, out, err)
 
 

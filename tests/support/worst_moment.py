@@ -31,6 +31,7 @@ from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES
 from hasteward.testing.faults import Killed
 from hasteward_lab.conformance.commandline import Hasteward
+from hasteward_lab.conformance.printed_commands import check_printed_commands
 from hasteward_lab.walker import DeadEnd, Patient, Walk
 
 _RECORDS = TypeAdapter(tuple[Record, ...])
@@ -207,6 +208,7 @@ class DisturbedCli(Hasteward):
         self._check_serving()
         if "internal error" in err.getvalue():
             self.harm.append("a command has ended with an internal error")
+        check_printed_commands(f"{out.getvalue()}\n{err.getvalue()}", world.plugins)
         return subprocess.CompletedProcess(argv, status, out.getvalue(), err.getvalue())
 
     def shell(self, command: str) -> subprocess.CompletedProcess[str]:

@@ -47,8 +47,9 @@ def register_moves(
     ```
     """
     for old_module, new_module in modules.items():
-        _new_modules[f"{package}.{old_module}"] = [f"{package}.{new_module}"]
-        _previous_modules[f"{package}.{new_module}"] = f"{package}.{old_module}"
+        new_path = new_module if new_module.startswith("hasteward.") else f"{package}.{new_module}"
+        _new_modules[f"{package}.{old_module}"] = [new_path]
+        _previous_modules[new_path] = f"{package}.{old_module}"
     for old_module, homes in (merged or {}).items():
         _new_modules[f"{package}.{old_module}"] = [f"{package}.{home}" for home in homes.split()]
     for old_module in (*modules, *(merged or {})):

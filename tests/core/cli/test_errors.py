@@ -5,9 +5,10 @@ from typing import Any
 
 import pytest
 
+from hasteward import PhaseStarted, hookimpl
 from hasteward.domain import errors
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.errors import ExitCode, HastewardError, RunFailed
 from hasteward.ports.kubernetes import ApiForbidden, StreamStalled
 
 RAISED: list[tuple[HastewardError, ExitCode, str]] = [
@@ -141,6 +142,25 @@ def test_an_internal_error_is_one_line(cli: Any, where: tuple[str, ...]) -> None
     assert done.code == ExitCode.FAILED
     assert "error: internal error: ZeroDivisionError: one two" in done.err.splitlines()
     assert "Traceback" not in done.err
+
+
+@pytest.mark.parametrize("trouble", [ZeroDivisionError("one"), RunFailed("the client has said no")])
+def test_an_unforeseen_error_names_its_step_and_cluster_and_advises_no_repetition(
+    cli: Any, there: tuple[str, ...], trouble: Exception
+) -> None:
+    @hookimpl
+    def dump(context: Any) -> None:
+        context.reporter.emit(PhaseStarted("dump", "table orders"))
+        raise trouble
+
+    cli.toy.dump = dump
+
+    hint = cli("backup", *there, "--output", "json").envelope["errors"][0]["hint"]
+    text = cli("backup", *there).err
+
+    assert hint.partition("; ")[0] == "it failed at step dump (table orders) in toy/db/box"
+    assert ("this is a bug at hasteward/" in hint) == isinstance(trouble, ZeroDivisionError)
+    assert (text.count("at step"), "again" in text) == (1, False)
 
 
 def test_the_traceback_is_shown_only_with_verbose(cli: Any, where: tuple[str, ...]) -> None:

@@ -16,17 +16,23 @@ import pytest
 from command_lines import BY_NAME, CATALOG
 
 from hasteward import Diagnosis, RepairRequest, Severity, plugins
+from hasteward.cli.catalog import Catalog
 from hasteward.cli.parsing import parser
 from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.suggestions import complete_command
 from hasteward.config.resolve import resolve
 from hasteward.domain.errors import DependencyError
 from hasteward.testing import Killed
+from hasteward_lab.conformance.printed_commands import check_printed_commands, fault_of
 
 pytestmark = pytest.mark.no_cover
 
 ROOT = Path(__file__).resolve().parents[3]
 GIVEN = {"context": "two words", "kubeconfig": "/k", "backups_path": "/r", "restic_password_file": "/p"}
+#: a command with its flags, each of which may have a value
+MENTION = re.compile(
+    r"hasteward (?P<words>[a-z-]+(?: [a-z]+)?)(?P<flags>(?: <open>| --?[a-z][a-z-]*(?: [^-\s`;,]+)?)+)"
+)
 installed = functools.cache(lambda: plugins.load(plugins.installed_entry_points()))
 
 
@@ -55,27 +61,64 @@ def texts(file: Path) -> Iterator[str]:
 
 
 @functools.cache
-def printed() -> set[str]:
-    """The commands in all texts of the source, as they would be printed."""
+def texts_with_commands() -> set[str]:
+    """The texts of the source that mention a command, except the examples of the help."""
     files = [
         *(ROOT / "core/src").rglob("*.py"),
         *ROOT.glob("plugins/*/src/**/*.py"),
         *ROOT.glob("engines/*/src/**/*.py"),
     ]
     found = {text for file in files for text in texts(file) if re.search("hasteward |kubectl ", text)}
-    found -= {example for command in CATALOG.commands().values() for example in command.examples}
-    return {complete(line) for text in found for mark, line in hint_lines(text) if mark == "next"}
+    return found - {example for command in CATALOG.commands().values() for example in command.examples}
+
+
+@functools.cache
+def printed() -> set[str]:
+    """The commands in all texts of the source, as they would be printed."""
+    lines = (line for text in texts_with_commands() for line in hint_lines(text))
+    return {complete(line) for mark, line in lines if mark == "next"}
+
+
+def test_a_command_within_a_sentence_or_with_a_placeholder_has_only_its_own_flags() -> None:
+    catalog = Catalog(installed)
+    wrong = []
+    mentions = [found for text in texts_with_commands() for found in MENTION.finditer(text)]
+    for mention in mentions:
+        verb = catalog.named_by(mention["words"].split())
+        if verb and catalog.find(verb):
+            parameters = parser.VerbCommand(verb, catalog).params
+            known = {flag for option in parameters for flag in (*option.opts, *option.secondary_opts)}
+            flags = set(re.findall(r"(?<= )--?[a-z][a-z-]*", mention["flags"]))
+            if flags - (known - {"--yes", "-y"}) - {"--help"}:
+                wrong.append(mention[0])
+
+    assert wrong == []
+    assert len(mentions) > 50
+
+
+@pytest.mark.parametrize(
+    ("line", "fault"),
+    [
+        ("  next: hasteward restore -c shop --yes", "nobody has seen"),
+        ("Undo it: hasteward undo 5f0c -y", "nobody has seen"),
+        ("restore: the way back: hasteward restore --snapshots 1", "No such option"),
+        ("Get it back: hasteward restore --via", "requires an argument"),
+        ("Look at it: hasteward look", "No such command"),
+    ],
+)
+def test_the_helpers_of_all_tests_notice_a_faulty_command(line: str, fault: str) -> None:
+    with pytest.raises(AssertionError, match=fault):
+        check_printed_commands(f"some output\n{line}\n", installed)
 
 
 def test_our_commands_are_understood_and_reach_the_same_kubernetes() -> None:
     ours = sorted(line for line in printed() if line.startswith("hasteward "))
     wrong = []
     for line in ours:
-        try:
-            asked = parser.parse(shlex.split(line, comments=True)[1:], installed)
-        except parser.UsageProblem as error:
-            wrong.append(f"{line}: {error}")
+        if fault := fault_of(line, installed):
+            wrong.append(f"{line}: {fault}")
             continue
+        asked = parser.parse(shlex.split(line, comments=True)[1:], installed)
         if isinstance(asked, parser.Invocation):
             lost = {one.name for one in asked.verb.settings if not asked.given.get(one.name)} & set(GIVEN)
             wrong += [f"{line}: it lacks {lost}"] if lost else []
@@ -136,9 +179,10 @@ def test_in_a_split_triage_names_the_choice_with_its_price_and_the_command_runs(
     cli.toy.diagnoses = ()
     assert "--yes" not in command, "a pasted command asks before it gives up data"
     asked = cli(*command)
-    assert (asked.code, following(asked.err)[0][-1]) == (21, "--yes")
+    (confirming,) = following(asked.err)
+    assert (asked.code, confirming[-2]) == (21, "--confirm")
     assert "the branch of box-3" in asked.err
-    assert cli(*command, "--yes").code == 0
+    assert cli(*confirming).code == 0
 
 
 def test_a_repair_that_saves_nothing_needs_no_repository(cli: Any, where: Any) -> None:

@@ -179,7 +179,8 @@ def test_no_time_is_predicted_from_the_first_bytes_or_the_first_seconds() -> Non
     assert format_progress(Progress("dump", 180, 65 << 20), 10.0) == "180 B of about 65.0 MiB, 0 %, 18 B/s"
     assert format_progress(Progress("restore", 180, share=0.0001), 10.0) == "180 B, 0 % of the work"
     assert format_progress(Progress("dump", 100, 200), 1.0) == "100 B of about 200 B, 50 %, 100 B/s"
-    assert format_progress(Progress("dump", 100, 200), 0.00001) == "100 B of about 200 B, 50 %, ?/s"
+    assert format_progress(Progress("dump", 100, 200), 0.00001) == "100 B of about 200 B, 50 %"
+    assert format_progress(Progress("job", 0), 12.0) == "no data yet, 12.0 s"
 
 
 def test_verbose_shows_the_run_the_settings_and_the_time(cli: Any, there: tuple[str, ...]) -> None:

@@ -19,13 +19,14 @@ from hasteward.app import output_file, traits
 from hasteward.app.observing.loader import observers_of
 from hasteward.app.output.document import dumps
 from hasteward.app.output.event_lines import Line, ProgressLine, WarningLine
-from hasteward.app.output.report import as_hasteward_error, envelope, errors_of, report
+from hasteward.app.output.report import as_hasteward_error, envelope, errors_of, locate_failure, report
 from hasteward.app.output.results import Envelope, PlanData
 from hasteward.app.own_paths import own_paths
 from hasteward.app.prefix_secrets import HidingHost
 from hasteward.app.recorder import Recorder
 from hasteward.app.world import Lazy, Secret, World, is_out_of_reach
 from hasteward.domain.capability import Capability
+from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
     ExitCode,
     HastewardError,
@@ -173,6 +174,7 @@ class Execution:
         self._secrets: dict[str, Secret] = {}
         self._kubernetes: dict[Access, Kubernetes] = {}
         self._warned: set[tuple[str, str]] = set()
+        self._clusters: set[ClusterRef] = set()
         self._repositories: list[Repository] = []
         self._opened: list[RepositoryRequest] = []
         self._workers: dict[tuple[str, ...], Worker] = {}
@@ -323,6 +325,7 @@ class Execution:
 
     def context(self, request: ClusterRequest, depth: Depth = Depth.PLAIN) -> EngineContext:
         """Build the context for engine hooks that work on one cluster."""
+        self._clusters.add(request.cluster)
         context = self.reading(request.access, request.options)
         zone = zone_tag(self.run.started, request.time_zone)
         return replace(
@@ -491,6 +494,8 @@ class Execution:
             error = as_hasteward_error(failure)
         if isinstance(error, WrongPassword) and self.password_source:
             error.hint = f"the password was taken from {self.password_source}; give this repository's own"
+        only_cluster = str(next(iter(self._clusters))) if len(self._clusters) == 1 else ""
+        locate_failure(error, step=self.recorder.step.text, cluster=only_cluster)
         return self._end(error.exit_code, None, error)
 
     def _end(self, status: ExitCode, data: Any, error: HastewardError | None) -> Finished:

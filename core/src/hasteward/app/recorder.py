@@ -10,6 +10,7 @@ from datetime import datetime
 from hasteward.adapters.secrets import Secrets
 from hasteward.app.output.event_lines import Line, RecentLines, line_of, plan_data
 from hasteward.app.output.results import PlanData, WarningData
+from hasteward.app.output.steps import CurrentStep
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, Warned
 
 
@@ -33,6 +34,7 @@ class Recorder:
         self.warnings: list[WarningData] = []
         self.plan: PlanData | None = None
         self.record = RecentLines()
+        self.step = CurrentStep()
         #: called for every phase; must not block
         self.on_phase: Callable[[PhaseStarted], None] = _ignore
         #: called for every event; must not block
@@ -51,6 +53,7 @@ class Recorder:
                 self.plan = plan_data(event.plan)
             elif isinstance(event, PhaseStarted):
                 self.on_phase(event)
+            self.step.follow(event)
             line = line_of(event, self._now(), self._command, self._run)
             self.record.add(line)
             self.on_line(line)

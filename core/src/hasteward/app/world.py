@@ -221,11 +221,29 @@ class PinnedRepository:
         try:
             yield
         except RepositoryMissing as error:
-            error.hint = self.way_back() or error.hint
+            error.hint = self.way_back() or self._absence_hint() or error.hint
             raise
         except Refused as error:
             error.hint = "; ".join(filter(None, (self.way_back(), error.hint)))
             raise
+
+    def _absence_hint(self) -> str:
+        """Return the hint for a missing repository that is probably only away; "" if nothing suggests that.
+
+        It has no command to paste: an empty repository on the bare mount point would hide the real one.
+        """
+        from hasteward.adapters.restic.location import absent_volume
+
+        if volume := absent_volume(self._location):
+            return f"no volume is mounted for {volume}: mount it; only a new one needs `hasteward init`"
+        try:
+            self._require_new(self._location)
+        except Refused:
+            return (
+                "this machine has used a repository there: bring its volume or bucket back; if it is lost for"
+                " good, `hasteward init --force` starts an empty one"
+            )
+        return ""
 
     def init(self, like: Repository | None = None) -> RepositoryInfo:
         """Create the repository, and pin its id.

@@ -6,7 +6,7 @@ import itertools
 import os
 import sys
 import traceback
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
@@ -34,7 +34,8 @@ from hasteward.cli.policy_repository import may_be_in_kubernetes
 from hasteward.cli.render.console import Console, Log, OutputMode
 from hasteward.cli.render.envelope import print_envelope
 from hasteward.cli.session import Session, hide_environment
-from hasteward.cli.suggestions import complete_command, repeat_command
+from hasteward.cli.short_commands import shorten_command, shorten_listed_command
+from hasteward.cli.suggestions import complete_command
 from hasteward.cli.termination_message import is_kubernetes_job, write_summary
 from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import Settings, resolve, resolve_job
@@ -74,9 +75,13 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
     status = write_summary(finished.answer(), session.console)
     if finished.error is None:
         return _print_answer(session, finished, answer, asked.verb) or status
-    _print_failure(
-        session, finished, finished.error, again_with=partial(repeat_command, asked.command_words(), settings)
-    )
+    if session.console.mode.has_envelope:
+        print_envelope(session.console, finished.answer())
+    if finished.error.code == "gate.yes":
+        from hasteward.cli.diagnostics.confirmation import suggest_confirmation
+
+        suggest_confirmation(session, finished.error, asked.command_words(), settings)
+    _print_failure(session, finished.error)
     return status
 
 
@@ -141,6 +146,11 @@ def _complete_settings(command: TypedCommand) -> None:
         _infer_from_cluster(command)
     # suggested commands repeat the repository's name, not the values of its table
     console.complete = partial(complete_command, session.settings)
+    has_cluster = "cluster" in session.settings and session.settings.text("cluster")
+    if has_cluster and not command.asked.verb.cluster_is_filter:
+        console.shorten = partial(shorten_command, session.settings)
+    else:
+        console.shorten = partial(shorten_listed_command, session)
     if "backups_path" in session.settings:
         session.use(with_repository(with_default_repository(command)))
         location = session.settings.resolved("backups_path")
@@ -230,21 +240,11 @@ def _print_answer(session: Session, finished: Finished, answer: Answer, command:
     return answer.exit_code
 
 
-def _print_failure(
-    session: Session, finished: Finished, error: HastewardError, again_with: Callable[[str], str]
-) -> None:
-    """Print the error of a run. If only the confirmation is missing, suggest the command with ``--yes``.
-
-    `again_with` returns the typed command line plus a flag, or "" if that would show a secret.
-    """
-    if session.console.mode.has_envelope:
-        print_envelope(session.console, finished.answer())
-    again = again_with("--yes") if error.code == "gate.yes" else ""
-    if again:
-        error.hint = f"{error.hint}: {again}"
-        # Add no flags to this suggestion: with --engine, a table's name would be taken for a cluster's.
-        session.console.complete = lambda command: command
-    session.journal.show_failed_step(session.command, session.journal.step.text)
+def _print_failure(session: Session, error: HastewardError) -> None:
+    """Print the error of a run, and its step unless the hint names that."""
+    step = session.journal.step.text
+    if step not in error.hint:
+        session.journal.show_failed_step(session.command, step)
     _print_error(session.console, error)
 
 
@@ -292,14 +292,12 @@ def _command_name(arguments: Sequence[str]) -> str:
 
 def _print_error(console: Console, error: HastewardError) -> None:
     """Print an error with its hint. ``--verbose`` adds its code, and an internal error's traceback."""
-    hint = error.hint
     cause = error.__cause__
     if error.code == "internal" and console.verbose and cause:
         console.note("".join(traceback.format_exception(cause)).splitlines())
-        hint = "report this"
     if console.verbose and not console.structured:
         console.note(f"error code: {error.code}")
-    console.error(error.message, hint)
+    console.error(error.message, error.hint)
 
 
 def _early_envelope(arguments: Sequence[str], error: HastewardError) -> Envelope:

@@ -23,6 +23,8 @@ from hasteward.ports.request import (
 )
 
 if TYPE_CHECKING:
+    from datetime import datetime
+
     from hasteward.app.observing.run_parts import Assignment
     from hasteward.app.output.results import Envelope
     from hasteward.app.run import Request
@@ -58,6 +60,8 @@ class Session(Inputs):
         self.command = command
         #: the settings that count as flags, but were not typed
         self.assumed: set[str] = set()
+        #: the moment that each setting such as ``--at '10 minutes ago'`` has meant in this run
+        self.moments: dict[str, datetime] = {}
         self.settings = settings
         confirmation = Confirmation(
             dry_run="dry_run" in settings and settings.flag("dry_run"),
@@ -105,6 +109,11 @@ class Session(Inputs):
                     self.console.hide(secret)
             if value.setting.name in _NAMES:
                 self.console.secrets.show(str(value.shown))
+
+    def moment(self, name: str) -> datetime:
+        """Parse the setting `name` as a time in the past, and remember it for suggested commands."""
+        self.moments[name] = super().moment(name)
+        return self.moments[name]
 
     def log_settings(self) -> None:
         """With ``--verbose``, print the values that were given, and where."""
@@ -172,9 +181,8 @@ class Session(Inputs):
         """Add what notifications need to `work`: names, repository, selection and the last success."""
         from hasteward.cli.notifications.assignment import describe_work, identify_command
 
-        return identify_command(
-            describe_work(work, self.settings, self.console.complete), self.settings, answer
-        )
+        described = describe_work(work, self.settings, self.console.complete, self.console.shorten)
+        return identify_command(described, self.settings, answer)
 
     def _traced(self, world: World) -> World:
         """With ``--verbose``, log every call to Kubernetes and restic."""

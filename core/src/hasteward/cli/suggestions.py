@@ -15,7 +15,7 @@ from hasteward.cli.render.hints import hint_lines, is_command, verb_of
 from hasteward.cli.shared import BASIC
 from hasteward.cli.shared.selection import SHARE
 from hasteward.config import password
-from hasteward.config.resolve import Origin, Settings
+from hasteward.config.resolve import Origin, Resolved, Settings
 from hasteward.config.setting import Setting
 
 if TYPE_CHECKING:
@@ -47,14 +47,22 @@ def complete_command(settings: Settings, command: str) -> str:
     words = shlex.split(command)
     if words[0] == "kubectl":
         return _complete_kubectl(settings, command)
-    verb, _ = verb_of(words)
-    if words[0] != "hasteward" or not verb:
+    if words[0] != "hasteward" or not verb_of(words)[0]:
         return command
+    added: list[str] = []
+    for given in missing_settings(settings, words):
+        added += suggested_flags(given, settings)
+    return f"{command} {shlex.join(added)}" if added else command
+
+
+def missing_settings(settings: Settings, words: Sequence[str]) -> list[Resolved]:
+    """Return the settings of this run that the hasteward command `words` needs, and has no flag for."""
+    verb, _ = verb_of(list(words))
     # Without the empty value of ``--via ''``, which would match every setting that has no short flag.
     present = {word.partition("=")[0] for word in words} - {""}
     suggested = installed()[verb].form_with(present)
     inherited = _inherited_settings(settings, suggested, words)
-    added: list[str] = []
+    missing = []
     for given in settings.all():
         setting = given.setting
         can_be_repeated = setting.has_flag and not setting.secret
@@ -64,9 +72,9 @@ def complete_command(settings: Settings, command: str) -> str:
             is_needed = suggested.about_cluster and (not setting.verbs or verb in setting.verbs)
         else:
             is_needed = setting.name in inherited
-        if is_needed:
-            added += suggested_flags(given, settings)
-    return f"{command} {shlex.join(added)}" if added else command
+        if is_needed and suggested_flags(given, settings):
+            missing.append(given)
+    return missing
 
 
 def _inherited_settings(settings: Settings, suggested: Command, words: Sequence[str]) -> set[str]:

@@ -22,6 +22,8 @@ from hasteward.hookspecs import (
 from hasteward.plugins.entry_points import EntryPoint
 from hasteward.plugins.manager import call_hook, implements_hook, new_manager, takes_argument
 
+#: why a capability is missing, if the engine gives no reason
+NOT_IMPLEMENTED = "the engine does not implement it"
 #: the hooks that an engine may lack
 OptionalHook = (
     Literal[
@@ -91,7 +93,7 @@ class Engine:
         A capability that `info` does not mention is supported if its hook is implemented. `manager` is the
         pluggy manager with which the plugin is already registered; by default a new one is made.
         """
-        missing = Unsupported("the engine does not implement it")
+        missing = Unsupported(NOT_IMPLEMENTED)
         implied = {hook: Supported() if hook in implemented else missing for hook in Capability}
         self.commands: tuple[CommandSpec, ...] = ()
         self.info = replace(info, capabilities={**implied, **info.capabilities})

@@ -167,7 +167,7 @@ def _load(
         raise Interrupted(message, hint="run the same command again") from None
     except HastewardError as error:
         error.message += f"; {state}"
-        error.hint = "remove the cause, and run the same command again"
+        error.hint = error.hint or "remove the cause, and run the same command again"
         raise
     if not engine.is_atomic:
         target.record(load)

@@ -16,7 +16,9 @@ _OTHER_ACCOUNT = re.compile(r'Peer authentication failed for user "(\w[\w.-]*)"'
 _NO_CERTIFICATE = re.compile(
     r"client certificate|certificate (?:required|authentication)|private key|alert unknown ca|bad certificate"
 )
-_NO_TLS = re.compile(r"ERROR (?:2026|3159) |certificate|x509|support SSL|no encryption|can't load CA")
+_TLS_DEMANDED = re.compile(r"ERROR 3159 |no encryption")
+_TLS_NOT_OFFERED = re.compile(r"support SSL|SSL is required,? but the server")
+_UNTRUSTED = re.compile(r"ERROR 2026 |certificate|x509|can't load CA")
 _NO_SERVER = re.compile(
     r"ERROR 200[235] |translate host name|[Cc]onnection refused|timeout expired|Is the server running"
     r"|server selection"
@@ -53,8 +55,15 @@ def connection_hint(said: str, place: Place, *, given: bool) -> str:
         return _account_hint(account[1], place)
     if _NO_LOGIN.search(said):
         return login_hint(place, given=given)
-    if _NO_TLS.search(said):
-        return f"check --db-tls and --db-ca (a file in {place}); the certificate must name --db-host"
+    if _TLS_NOT_OFFERED.search(said):
+        return "the server offers no TLS: turn it on there, or connect unencrypted with --db-tls disable"
+    if _TLS_DEMANDED.search(said):
+        return f"give --db-tls require; if the server refuses that too, let it accept this login from {place}"
+    if _UNTRUSTED.search(said):
+        return (
+            f"give the server's CA with --db-ca (a file in {place}); the certificate must name --db-host;"
+            " or, in place of --db-ca, encrypt without checking the server: --db-tls require"
+        )
     if _NO_SERVER.search(said):
         return f"check --db-host and --db-port, and that the server accepts connections from {place}"
     return ""

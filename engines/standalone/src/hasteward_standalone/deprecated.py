@@ -8,6 +8,7 @@ MOVED = {
     "collect.contents": "collect.files.contents",
     "collect.files": "collect.files.shell",
     "collect.files.*": "files.collect.*",
+    "collect.files.fstab": "hasteward.kit.fstab",
     "collect.fstab": "collect.files.fstab",
     "collect.host_path": "collect.files.host_path",
     "collect.identity": "identity",

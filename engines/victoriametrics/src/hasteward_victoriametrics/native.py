@@ -67,7 +67,7 @@ def backup(context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
     try:
         vmbackup.run(_BACKUP, server_url, *flags)
     except HastewardError as error:
-        error.hint = f"run it again; do not rely on {destination}, and delete it if it exists"
+        error.add_hint(f"do not rely on {destination}, and delete it if it exists")
         raise
     finally:
         _warn_of_leftover_snapshots(context, place, vmbackup)

@@ -78,7 +78,7 @@ def restore(command: CommandContext) -> CommandOutcome:
         conflicts = vmrestore.logged_after(_CONFLICT_PREFIX)
         if conflicts:
             raise _not_empty_error(place, into, conflicts) from error
-        error.hint = f"run it again; no server starts on {into} while a restore is unfinished there"
+        error.add_hint(f"remove the cause, and repeat this to resume; until then no server starts on {into}")
         raise
     text = (
         f"{source} is restored into {into} on {place}",

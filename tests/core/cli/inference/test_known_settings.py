@@ -20,6 +20,7 @@ from hasteward.app.storage.space import remedy
 from hasteward.cli.catalog import installed
 from hasteward.cli.main import main
 from hasteward.config import file, variables
+from hasteward.kit import fstab
 from hasteward.ports.request import PasswordText, RepositoryRequest
 
 BOX = '[clusters.shop]\nengine = "toy"\nnamespace = "db"\ncluster = "box"\n'
@@ -102,7 +103,28 @@ def test_a_directory_behind_a_prefix_is_not_taken_for_that_of_the_host(host: Run
 
     done = host("restore", "--snapshot", snapshot, "--backups-path", "far", "--yes")
 
-    assert (done.code, "it was taken from env" in done.err) == (3, True)
+    assert (done.code, "it was taken from env" in done.err, suggested(done)) == (3, True, [])
+
+
+@pytest.mark.servers
+def test_init_is_suggested_only_where_no_volume_seems_to_be_away(
+    host: Run, config: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    config.write_text(directory())
+    monkeypatch.setattr(fstab, "FSTAB", Path("fstab"))
+    fstab.FSTAB.write_text(f"nas:/backups {Path.cwd()}/share nfs nofail\n")
+    Path("share").mkdir()
+    backup(host, "--backups-path", "far")
+    Path("far").rename("away")
+    Path("far").mkdir()
+
+    listed, used_before, new = (
+        host("backup", "--backups-path", path) for path in ("share/restic", "far", "new")
+    )
+
+    assert (listed.code, suggested(listed), "no volume is mounted" in listed.err) == (10, [], True)
+    assert (used_before.code, suggested(used_before)) == (10, [])
+    assert suggested(new) == [["init", "--backups-path", "new"]]
 
 
 @pytest.mark.servers

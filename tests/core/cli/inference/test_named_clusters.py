@@ -18,6 +18,7 @@ from hasteward.config import file
 from hasteward.domain.hosts.prefix import host_name
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.testing import ToyEngine
+from hasteward_lab.conformance.printed_commands import printed_commands
 
 BOX = ClusterRef("toy", "db", "box")
 TABLES = """
@@ -140,7 +141,10 @@ def test_a_suggested_command_keeps_the_cluster_and_the_repository_of_its_table(
 def test_the_command_that_confirms_a_plan_is_about_the_cluster_of_that_plan(cli: Any, config: Path) -> None:
     cli("backup", "-c", "shop")
 
-    assert "next: hasteward restore --cluster shop --yes\n" in cli("restore", "-c", "shop").err
+    (command,) = printed_commands(cli("restore", "-c", "shop").err)
+
+    assert command.startswith("hasteward restore --cluster shop --confirm ")
+    assert cli(*command.split()[1:]).code == 0
 
 
 def test_a_table_without_a_namespace_does_not_stand_for_all_namespaces(

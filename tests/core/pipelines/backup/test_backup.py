@@ -13,6 +13,7 @@ from hasteward import __version__
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, RunFailed, Unproven
 from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotTags, SnapshotType
+from hasteward.domain.units import size
 from hasteward.pipelines.backup.run import BackupOptions, backup, save_proven
 from hasteward.pipelines.export.run import export
 from hasteward.pipelines.snapshots.catalog import find_snapshot, list_backups
@@ -301,7 +302,7 @@ def test_a_dump_far_smaller_than_its_predecessors_is_kept_and_flagged(world: Any
     assert (result.shrunk_from, result.size) == (usual, 1619)
     assert find_snapshot(world.repository, "latest", ANY).snapshot.id == result.snapshot
     said = [event for event in world.reporter.events if getattr(event, "code", "") == "backup.shrunk"]
-    assert f"the backup has 1619 bytes, but {usual} are usual" in said[0].text
+    assert f"the backup has 1.6 KiB, but {size(usual)} are usual" in said[0].text
 
 
 def test_the_usual_size_comes_from_the_same_path_and_its_absence_is_reported(

@@ -158,7 +158,8 @@ def test_an_engine_that_ignores_the_selection_is_kept_within_it(
     listing = cli("get", "kept", *blog).out
 
     assert ("old_blog" in listing, "old_shop" in listing) == (True, False)
-    assert "--database blog" in listing.splitlines()[-1]
+    plan = cli(*listing.splitlines()[-1].split()[2:], "--dry-run").out
+    assert ("old_blog" in plan, "old_shop" in plan) == (True, False)
     assert cli("discard", "old_shop", *blog, "--yes").code == 3
     assert cli("undo", *blog, "--yes", *JSON).envelope["errors"][0]["code"] == "undo.other_cluster"
     assert cli("undo", runs[0], *blog, "--yes").code == 0

@@ -371,3 +371,11 @@ def test_triage_tells_the_window_and_keeps_its_verdict(cli: Cli, answer: Any, te
 def test_changes_lead_to_the_restore_before_one(cli: Cli) -> None:
     assert "no such change" in cli("get", "changes", *CLUSTER, "--since", "5m ago").out
     assert "just before 2" in cli(*last_suggested(cli("get", "changes", *CLUSTER, *STORE).out)).out
+
+
+def test_the_command_that_confirms_a_relative_time_means_the_same_moment_later(cli: Cli) -> None:
+    confirming = last_suggested(restore(cli, *AT).err)
+    cli.clock = lambda: VirtualClock(NOW + timedelta(minutes=45))
+
+    assert "--confirm" in confirming
+    assert cli(*confirming).code == 0

@@ -225,7 +225,7 @@ def test_a_copy_cannot_act_for_the_host_even_under_its_name(disk: Path, tmp_path
     assert file.keys() == {"engine", "namespace", "backups_path", "restic_password_file", "clusters"}
     assert (file["namespace"], sorted(file["clusters"])) == ("web1-copy", ["notes", "wiki"])
     assert commands == [
-        f"hasteward restore -c {name} --from-cluster web1/{name} --yes --backups-path /mnt/offsite"
+        f"hasteward restore -c {name} --from-cluster web1/{name} --backups-path /mnt/offsite"
         for name in ("notes", "wiki")
     ]
     paste(new, commands[1:])

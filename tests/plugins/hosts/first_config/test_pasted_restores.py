@@ -38,7 +38,7 @@ hasteward run >&2
 rm -r config.toml /srv/www; accounts wiki shop; echo new >/etc/fstab
 hasteward config init --backups-path "$PWD/repository" --original-is-gone --yes >printed
 cat printed >&2
-grep -o 'hasteward restore .*' printed | sh -e >restored
+grep -o 'hasteward restore .*' printed | sed 's/$/ --yes/' | sh -e >restored
 cat /srv/www/tool /etc/fstab /var/restored/site/etc/fstab
 stat -c '%n %U:%G' /srv/www /srv/www/inbox /srv/www/link /srv/www/twin /etc/fstab
 stat -c %a /srv/www/tool

@@ -111,10 +111,7 @@ def test_a_failing_job_does_not_stop_the_others(machine: Machine) -> None:
     assert done.out.splitlines()[:3] == [
         "nightly (backup): box, repository near",
         "  error: the key broke",
-        (
-            "    next: hasteward triage -e toy -c box -n db --backups-path /nowhere/near"
-            f" --config {machine.folder}/config.toml"
-        ),
+        f"    next: hasteward triage -c box --config {machine.folder}/config.toml",
     ]
     rows = [line.split()[:6] for line in done.out.splitlines()[3:]]
     assert rows[1:] == [

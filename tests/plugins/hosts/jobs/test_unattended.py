@@ -140,10 +140,12 @@ def test_quiet_prints_only_what_has_failed(machine: Machine) -> None:
 
     done = machine("run", "-q")
 
-    assert (done.code, done.err) == (5, "backup: crate, repository /nowhere/store stopped at step: dump\n")
+    assert (done.code, done.err) == (5, "")
+    assert "hint: it failed at step dump in toy/db/crate\n" in done.out
     assert [line.split()[:3] for line in done.out.splitlines()] == [
         ["backup:", "crate,", "repository"],
         ["error:", "the", "key"],
+        ["hint:", "it", "failed"],
         ["JOB", "COMMAND", "CLUSTER"],
         ["backup", "backup", "crate"],
         ["Done:", "1", "of"],
@@ -259,6 +261,7 @@ def test_one_mail_tells_of_a_failure_none_repeats_it_and_one_says_that_it_is_ove
     assert mailbox.received[0][1].splitlines() == [
         "crate: backup failed",
         "Cause: the key broke",
+        "hint: it failed at step dump in toy/db/crate",
         "Repository: /nowhere/store",
         "Last good backup: 2026-01-05 12:00 UTC",
         f"    next: hasteward run backup --failed --config {machine.file}",

@@ -156,7 +156,7 @@ def test_without_a_terminal_a_restore_is_refused_with_its_plan(
     _, said = tool.told("restore", *PG, status=21)
 
     assert "confirmation required: this restore replaces" in said
-    assert "next: hasteward restore --engine cnpg --cluster pg --namespace db --yes" in said
+    assert "next: hasteward restore --engine cnpg --cluster pg --namespace db --confirm " in said
     assert (word(lab), jobs(lab)) == ("changed", [])
 
 

@@ -10,10 +10,12 @@ from pathlib import Path
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.text import without_passwords
+from hasteward.kit.fstab import unmounted_volume
 
 _REMOTE = re.compile(r"(s3|sftp|rest|b2|azure|gs|swift|rclone):")
 _MOUNTS = Path("/proc/self/mountinfo")
 _MOUNT_POINT_FIELD = 4
+_FOR_MOUNTS = ("/mnt", "/media")
 
 
 def redact_location(text: str) -> str:
@@ -84,6 +86,19 @@ def require_mount(location: str) -> None:
             hint="mount the volume for the repository, or omit --require-mount",
             code="repository.not_mounted",
         )
+
+
+def absent_volume(location: str) -> str:
+    """Return the path, at or above a local repository, whose volume is not mounted; else "".
+
+    A volume is expected where fstab lists one, and below the usual folders for mount points.
+    """
+    path = local_path(location)
+    if path is None:
+        return ""
+    real = path.resolve()
+    is_bare = any(map(real.is_relative_to, _FOR_MOUNTS)) and _mount_point_of(real) == Path("/")
+    return unmounted_volume(str(real)) or (str(real) if is_bare else "")
 
 
 def is_mounted_here(location: str) -> bool:

@@ -192,7 +192,7 @@ class ResticSaveStream:
         raise Unproven(
             f"snapshot {snapshot[:8]} of {self._path} holds {size} of {self._written} bytes"
             f" (restic exited with {outcome.status}){self._discard(snapshot)}",
-            hint="run the same command again, and check the repository",
+            hint="the repository may have lost data: hasteward check",
             code="proof.size",
         )
 

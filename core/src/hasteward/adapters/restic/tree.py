@@ -91,7 +91,7 @@ def _save(
         raise RunFailed(
             f"not everything could be read, so snapshot {summary.snapshot_id[:8]} is unproven and does not"
             f" count as a backup: {some_of(reasons, '; ')}",
-            hint="run this as a user who may read these files, or leave them out of the backup",
+            hint="run this as a user who may read these files, or leave them out with --exclude-path PATTERN",
             code="backup.unread",
         )
     return Saved(

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import traceback
 from collections.abc import Sequence
 from datetime import datetime
+from pathlib import PurePath
 from typing import Any
 
 from hasteward.app import traits
@@ -20,6 +22,7 @@ from hasteward.domain.errors import (
     Refused,
     RepositoryLocked,
     RepositoryMissing,
+    RunFailed,
     Unproven,
     WrongPassword,
 )
@@ -64,11 +67,33 @@ def as_hasteward_error(error: Exception) -> HastewardError:
     text = " ".join(str(error).split())
     internal = HastewardError(
         f"internal error: {type(error).__name__}: {text}".rstrip(": "),
-        hint="run it again with --verbose and report what it prints",
+        hint=f"this is a bug{_raised_at(error)}; please report it, with this output",
         code="internal",
     )
     internal.__cause__ = error
     return internal
+
+
+def _raised_at(error: Exception) -> str:
+    """Return where an exception was raised, as the end of a sentence, so that no second run is needed."""
+    frames = traceback.extract_tb(error.__traceback__)
+    ours = [frame for frame in frames if "hasteward" in frame.filename] or frames
+    if not ours:
+        return ""
+    return f" at {'/'.join(PurePath(ours[-1].filename).parts[-3:])}:{ours[-1].lineno}"
+
+
+def locate_failure(error: HastewardError, *, step: str, cluster: str) -> None:
+    """Name the `step` and the `cluster` in the hint of an error that nobody foresaw. Both may be "".
+
+    Such an error is a bug, or passes on the words of another program and has no advice.
+    """
+    is_unforeseen = error.code == "internal" or (isinstance(error, RunFailed) and not error.hint)
+    places = [f"at step {step}"] if step else []
+    if cluster and cluster not in error.message:
+        places.append(f"in {cluster}")
+    if is_unforeseen and places:
+        error.hint = f"it failed {' '.join(places)}; {error.hint}".removesuffix("; ")
 
 
 def error_data(error: HastewardError) -> ErrorData:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import difflib
 import shlex
 
-from hasteward.cli.diagnostics.similar_backups import describe_similar_backups
+from hasteward.cli.diagnostics.similar_backups import describe_similar_backups, suggest_via
 from hasteward.cli.inference.clusters import cluster_tables
 from hasteward.cli.inference.command_line import TypedCommand
 from hasteward.cli.inference.discovery import namespaces_of
@@ -143,7 +143,7 @@ def _explain_missing_cluster(typed: TypedCommand) -> tuple[str, str]:
         ways = "'' is this host; others are 'docker exec -i NAME' and 'ssh HOST'"
         if not name:
             return "--cluster and --via are required", f"--cluster names its backups, and --via {ways}"
-        return f"--via is required: where does {name} run?", f"{ways}\n{typed.suggest({'via': ''})}"
+        return f"--via is required: where does {name} run?", f"{ways}\n{suggest_via(typed)}"
     message, hint = no_cluster(session, name)
     if clusters:
         if not name:

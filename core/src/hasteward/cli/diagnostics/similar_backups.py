@@ -12,12 +12,18 @@ from dataclasses import replace
 from difflib import SequenceMatcher
 from functools import cache
 
-from hasteward.app.storage.snapshots import ListSnapshots
+from hasteward.app.storage.snapshots import FindSnapshot, ListSnapshots
 from hasteward.cli import termination_message
 from hasteward.cli.command import Answer
 from hasteward.cli.inference.command_line import TypedCommand
 from hasteward.cli.inference.repositories import with_default_repository, with_repository
-from hasteward.cli.inference.snapshots import full_cluster_name, names_of, restore_hint, source_flags
+from hasteward.cli.inference.snapshots import (
+    full_cluster_name,
+    is_account_prefix,
+    names_of,
+    restore_hint,
+    source_flags,
+)
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.render.hints import indented_hint
 from hasteward.domain.cluster import ClusterRef
@@ -25,6 +31,8 @@ from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter, SnapshotType
 from hasteward.domain.units import some_of
 from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
+from hasteward.ports.host import HostRef
+from hasteward.ports.request import RepositoryRequest
 
 #: from this similarity on, an id is taken to be mistyped
 _SIMILAR = 0.75
@@ -37,22 +45,62 @@ def describe_similar_backups(typed: TypedCommand, *, unknown_cluster: bool = Fal
     backups match the typed names. Nothing is revealed in a Kubernetes Job or for the operator's ``--object``,
     because their readers must not learn of other namespaces.
     """
-    run = typed.session.execution
-    if typed.environ.get(termination_message.VARIABLE) or typed.asked.given.get("object"):
+    if not _may_reveal_backups(typed):
         return "", ""
-    run.reuses_secrets = True  # do not ask for the password a second time
     with suppress(HastewardError):  # a failure here must not replace the command's own error
-        repository = Inputs(with_repository(with_default_repository(typed)), run).repository()
         wanted = _requested_filter(typed)
-        listed = sorted(
-            run.perform(ListSnapshots(repository)), key=lambda snapshot: _distance(wanted, snapshot)
-        )
+        listed = _nearest_first(typed, wanted)
         if listed and typed.ids:
             return _explain_snapshot_id(typed, listed, wanted)
         if listed and (unknown_cluster or not any(map(wanted.matches, listed))):
             clusters = some_of(list(dict.fromkeys(map(full_cluster_name, listed))))
             return f"has backups of {clusters}", _suggest_command(typed, listed)
     return "", ""
+
+
+def suggest_via(typed: TypedCommand) -> str:
+    """Return a hint for a command that lacks only ``--via``: the prefix of the cluster's last backup.
+
+    For a cluster without backups, this host is suggested.
+    """
+    snapshot = None
+    if _may_reveal_backups(typed) and "backups_path" in typed.session.settings:
+        with suppress(HastewardError):  # a failure here must not replace the command's own error
+            wanted = _requested_filter(typed)
+            snapshot = next(filter(wanted.matches, _nearest_first(typed, wanted)), None)
+    member = _source_of(typed, snapshot) if snapshot else ""
+    if snapshot and is_account_prefix(snapshot, member):
+        return f"its last backup was taken through {member}\n{typed.suggest({'via': member})}"
+    if member not in {"", str(HostRef())}:
+        return f"its last backup was taken from {member}: {typed.suggest({'via': 'PREFIX'})}"
+    return typed.suggest({"via": ""})
+
+
+def _may_reveal_backups(typed: TypedCommand) -> bool:
+    return not (typed.environ.get(termination_message.VARIABLE) or typed.asked.given.get("object"))
+
+
+def _repository(typed: TypedCommand) -> RepositoryRequest:
+    run = typed.session.execution
+    run.reuses_secrets = True  # do not ask for the password a second time
+    return Inputs(with_repository(with_default_repository(typed)), run).repository()
+
+
+def _nearest_first(typed: TypedCommand, wanted: SnapshotFilter) -> list[Snapshot]:
+    """List the repository's snapshots, the most similar to `wanted` first."""
+    listed = typed.session.execution.perform(ListSnapshots(_repository(typed)))
+    return sorted(listed, key=lambda snapshot: _distance(wanted, snapshot))
+
+
+def _source_of(typed: TypedCommand, snapshot: Snapshot) -> str:
+    """Return the place that a snapshot was taken from; "" if it is unknown, or cannot be a ``--via``."""
+    run = typed.session.execution
+    engine = run.plugins.engines.get(snapshot.tags.engine)
+    if engine and engine.info.via:
+        with suppress(HastewardError):
+            _snapshot, member = run.perform(FindSnapshot(_repository(typed), snapshot.id))
+            return str(member)
+    return ""
 
 
 def with_similar_backups(typed: TypedCommand, answer: Answer) -> Answer:
@@ -127,14 +175,14 @@ def _suggest_command(typed: TypedCommand, nearest: Sequence[Snapshot]) -> str:
     if not typed.needs_cluster:
         return typed.suggest(names_of(nearest[0]) | {"dry_run": True})
     if "from_cluster" not in session.settings:  # not a restore
-        return typed.suggest(source_flags(typed, nearest[0]))
+        return _suggest_source(typed, nearest[0])
     try:
         target = session.cluster()
         layout = session.execution.engine(target).layout(target.options)
     except InvalidInput:
-        return restore_hint(typed, nearest[0])
+        return restore_hint(typed, nearest[0], _source_of(typed, nearest[0]))
     if target.via is None and session.without_kubernetes:
-        return restore_hint(typed, nearest[0])
+        return restore_hint(typed, nearest[0], _source_of(typed, nearest[0]))
     same_selection = SnapshotFilter(type=SnapshotType.BACKUP, selection=layout.selection)
     for snapshot in nearest:
         if layout.reads(snapshot.tags.format) and same_selection.matches(snapshot):
@@ -142,3 +190,13 @@ def _suggest_command(typed: TypedCommand, nearest: Sequence[Snapshot]) -> str:
             command = typed.suggest({"from_cluster": None if is_own else full_cluster_name(snapshot)})
             return f"to put the data of {full_cluster_name(snapshot)} into {target.cluster}\n{command}"
     return f"only data of the same kind, or of the same directories, goes into {target.cluster}"
+
+
+def _suggest_source(typed: TypedCommand, snapshot: Snapshot) -> str:
+    """Return the typed command for the snapshot's cluster, as the account that has taken the snapshot."""
+    flags = source_flags(typed, snapshot)
+    if flags.get("via") == "" and typed.asked.verb.reaches_cluster:
+        member = _source_of(typed, snapshot)
+        if is_account_prefix(snapshot, member):
+            flags["via"] = member
+    return typed.suggest(flags)

@@ -38,7 +38,7 @@ CLUSTER_SETTINGS |= {
     setting.name: setting for setting in (*SELECTION, MAY_SHRINK, POINT_IN_TIME, *AROUND_BACKUP)
 }
 #: the settings that tell clusters of the same name apart
-_LOCATION_SETTINGS = ("engine", "namespace", "context", "kubeconfig", "via")
+LOCATION_SETTINGS = ("engine", "namespace", "context", "kubeconfig", "via")
 
 
 def apply_cluster_table(asked: Invocation, session: Session, environ: Mapping[str, str]) -> None:
@@ -148,7 +148,7 @@ def _validated_table(table: Table, engines: Mapping[str, Sequence[Setting]]) -> 
     try:
         cluster_values(table, engines)
     except InvalidInput as error:
-        where = {key: value for key, value in table.values.items() if key in _LOCATION_SETTINGS}
+        where = {key: value for key, value in table.values.items() if key in LOCATION_SETTINGS}
         return replace(table, values=where, problem=table.problem or error)
     return table
 
@@ -275,7 +275,7 @@ def _has_engine_flag(typed: Settings) -> bool:
 
 def _location_values(named: Inputs) -> dict[str, Value]:
     """Return the values that distinguish a configured cluster from other clusters of the same name."""
-    values = {name: named.settings.resolved(name).value for name in _LOCATION_SETTINGS}
+    values = {name: named.settings.resolved(name).value for name in LOCATION_SETTINGS}
     return values | {ENGINE.name: named.settings.text(ENGINE.name).lower(), NAMESPACE.name: named.namespace}
 
 

@@ -221,10 +221,14 @@ def _target_flags(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flags
     write to the repository must not be able to choose a program that is run here.
     """
     flags = _implied_flags(typed, snapshot, member)
-    is_local_database = flags.get("via") == "" and snapshot.identifiers and _is_of_this_host(snapshot)
-    if is_local_database and only_switches_account(member):
+    if flags.get("via") == "" and is_account_prefix(snapshot, member):
         return flags | {"via": member}
     return flags
+
+
+def is_account_prefix(snapshot: Snapshot, member: str) -> bool:
+    """Return whether `member`, the source of a database's snapshot, is another account of this host."""
+    return bool(snapshot.identifiers) and _is_of_this_host(snapshot) and only_switches_account(member)
 
 
 def _was_taken_from(member: str, via: HostRef) -> bool:
@@ -319,9 +323,11 @@ def restore_hint(typed: TypedCommand, snapshot: Snapshot, member: str = "") -> s
     if target.via is None:
         return f"into the cluster of that name in the kubeconfig's context\n{typed.suggest(flags)}"
     if _is_of_this_host(snapshot):
-        elsewhere = member and not _was_taken_from(member, target.via)
-        source = f"; it was taken from {member}, so add the flags that lead there" if elsewhere else ""
-        return f"into {target.via}{source}\n{typed.suggest(flags)}"
+        if member and not _was_taken_from(member, target.via):
+            # No command to paste: as it stands, it would restore into another server than the backup's.
+            template = typed.suggest(flags | {"via": "PREFIX"})
+            return f"it was taken from {member}, so give the flags that lead there: {template}"
+        return f"into {target.via}\n{typed.suggest(flags)}"
     name = session.settings.text("cluster") or snapshot.tags.cluster
     flags |= {"cluster": name, "namespace": None, "from_cluster": full_cluster_name(snapshot)}
     hint = f"as a copy on {target.via}\n{typed.suggest(flags)}"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -14,15 +13,13 @@ from hasteward.app.output.results import Envelope
 from hasteward.app.state import StateFile
 from hasteward.cli.flags import shown_flags
 from hasteward.cli.render.hints import hint_lines
-from hasteward.cli.shared import ACCESS, REPOSITORY, SELECTION
-from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
-from hasteward.config.tables import tables
+from hasteward.cli.shared import SELECTION
+from hasteward.config.resolve import Origin, Resolved, Settings
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.text import without_passwords
 
 #: the settings that choose a part of a cluster, besides options of its engine
 _SELECTING = {setting.name for setting in SELECTION} | {"instance", "method"}
-_REPOSITORY = {setting.name for setting in REPOSITORY if setting not in ACCESS}
 
 
 def sends_messages(settings: Settings) -> bool:
@@ -30,10 +27,12 @@ def sends_messages(settings: Settings) -> bool:
     return "notify" in settings and bool(settings.items("notify"))
 
 
-def describe_work(work: Assignment, settings: Settings, complete: Callable[[str], str]) -> Assignment:
+def describe_work(
+    work: Assignment, settings: Settings, complete: Callable[[str], str], shorten: Callable[[str], str] = str
+) -> Assignment:
     """Return `work` with the names, repository and selection from `settings`, for notifications.
 
-    `complete` adds the flags of the run to a suggested command.
+    `complete` adds the flags of the run to a suggested command, and `shorten` names tables in their place.
     """
 
     def advice(hint: str) -> list[str]:
@@ -42,7 +41,7 @@ def describe_work(work: Assignment, settings: Settings, complete: Callable[[str]
         for label, text in hint_lines(hint):
             if not text:
                 continue
-            content = _shorten_command(complete(text), work.cluster, settings) if label == "next" else text
+            content = shorten(complete(text)) if label == "next" else text
             lines.append(f"{label}: {content}")
         return lines
 
@@ -50,7 +49,7 @@ def describe_work(work: Assignment, settings: Settings, complete: Callable[[str]
         """Complete a command about the whole repository, without the flags that name a cluster."""
         naming = (settings.resolved(name) for name in ("engine", "namespace", "cluster") if name in settings)
         command = _remove_flags(f"{complete(command)} ", map(_padded_flag, naming))
-        return _shorten_command(command.rstrip(), work.cluster, settings)
+        return shorten(command.rstrip())
 
     location = without_passwords(settings.text("backups_path")) if "backups_path" in settings else ""
     return replace(
@@ -98,40 +97,6 @@ def _selection(settings: Settings, *origins: Origin) -> str:
     return " ".join(sorted(pairs))
 
 
-def _shorten_command(command: str, cluster: tuple[str, str, str], settings: Settings) -> str:
-    """Shorten a suggested command: name the configuration's tables instead of the flags that they set.
-
-    For example, ``-c pg -n db`` becomes ``-c shop`` if the run uses the table ``[clusters.shop]``. The
-    repository's flags are replaced first, then the cluster's. `cluster` is its engine, namespace and name.
-    """
-    if not command.startswith("hasteward "):
-        return command
-    command += " "  # flags are matched with a space on both sides
-    table_flags = {value.setting.name: _padded_flag(value) for value in settings.all() if value.table}
-    repository_flags = {name: table_flags.pop(name) for name in _REPOSITORY & table_flags.keys()}
-    by_name = f" --backups-path {shlex.quote(_table_name(settings, 'backups_path'))} "
-    by_location = repository_flags.pop("backups_path", "")
-    if by_location and (by_location in command or by_name in command):
-        command = _remove_flags(command.replace(by_location, by_name, 1), repository_flags.values())
-
-    table = _table_name(settings, "cluster")
-    if not table:
-        return command.rstrip()
-    engine, namespace, cluster_name = cluster
-    spellings = (f" -e {engine} -c {cluster_name} -n {namespace} ", table_flags.pop("cluster"))
-    implied = [flag for name, flag in table_flags.items() if _table_name(settings, name) == table]
-    if _is_only_repository(settings):
-        implied.append(by_name)
-    short = _remove_flags(command, implied)
-    used_spellings = [spelling for spelling in spellings if spelling in short]
-    for spelling in used_spellings:
-        short = short.replace(spelling, f" -c {shlex.quote(table)} ", 1)
-        # next to one of these flags, -c might not mean the table
-        if {"-e", "--engine", "-n", "--namespace"}.isdisjoint(short.split()):
-            return short.rstrip()
-    return command.rstrip()
-
-
 def _padded_flag(value: Resolved) -> str:
     """Return a setting as it appears in a command, with a space on both sides to match whole words."""
     return f" {shlex.join(shown_flags(value))} "
@@ -142,13 +107,3 @@ def _remove_flags(command: str, options: Iterable[str]) -> str:
     for option in options:
         command = command.replace(option, " ", 1)
     return command
-
-
-def _is_only_repository(settings: Settings) -> bool:
-    """Return whether the run's repository is the only one configured, so that a command need not name it."""
-    name = _table_name(settings, "backups_path")
-    if list(tables(settings.file, "repositories")) != [name]:
-        return False
-    # the environment or the top of the file could still point to another repository
-    defaults = resolve_job([settings.resolved("backups_path").setting], {}, os.environ, settings.file)
-    return defaults.text("backups_path") in {"", name}

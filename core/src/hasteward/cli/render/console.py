@@ -19,7 +19,7 @@ from hasteward.adapters.secrets import Secrets
 from hasteward.app.output.document import dumps
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import hint_lines
-from hasteward.cli.render.units import Verbatim, readable, wrapped
+from hasteward.cli.render.units import COMMAND_LABEL, Verbatim, readable, wrapped
 from hasteward.cli.render.write_errors import converting_write_errors
 
 _SGR = r"\x1b\[[0-9;]*m"
@@ -27,10 +27,8 @@ _SGR = r"\x1b\[[0-9;]*m"
 _CONTROL = r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]"
 _CAPTURED_COLOUR_OR_CONTROL = re.compile(f"({_SGR})|{_CONTROL}")
 _COLOUR_OR_CONTROL = re.compile(f"{_SGR}|{_CONTROL}")
-
-
 #: lines of an answer that contain a command
-_TO_PASTE = re.compile(r"(\s*(?:next|Get it back|Look at it|the way back): )((?:hasteward|kubectl) .*)")
+_TO_PASTE = re.compile(f"({COMMAND_LABEL.pattern})((?:hasteward|kubectl) .*)")
 
 
 class OutputMode(StrEnum):
@@ -86,6 +84,8 @@ class Console:
         self.secrets = Secrets()
         #: adds the flags of this run to a suggested command
         self.complete: Callable[[str], str] = lambda command: command
+        #: names tables of the configuration file in place of a complete command's flags
+        self.shorten: Callable[[str], str] = lambda command: command
         #: the time to print before each message; None to print none
         self.clock: Callable[[], datetime] | None = None
         #: how many messages were printed as text on standard error
@@ -152,7 +152,11 @@ class Console:
 
     def _for_people(self, line: str) -> str:
         """Make the times in a line readable and complete its suggested command, unless it is `Verbatim`."""
-        return line if isinstance(line, Verbatim) else complete_line(readable(line), self.complete)
+        return line if isinstance(line, Verbatim) else complete_line(readable(line), self.suggest)
+
+    def suggest(self, command: str) -> str:
+        """Return a suggested command as it is printed: with the flags that it needs, and no others."""
+        return self.shorten(self.complete(command))
 
     def _wrap_for_terminal(self, lines: Iterable[str], stream: TextIO) -> Iterable[str]:
         """On a terminal, wrap long lines between words."""
@@ -212,7 +216,7 @@ class Console:
     def advice(self, hint: str) -> list[str]:
         """Format a hint as labelled lines, with commands that can be pasted."""
         lines = hint_lines(hint) if hint else []
-        return [f"{mark}: {self.complete(text) if mark == 'next' else text}" for mark, text in lines]
+        return [f"{mark}: {self.suggest(text) if mark == 'next' else text}" for mark, text in lines]
 
     def ask(self, question: str) -> str:
         """Ask on standard error, and return the line that was typed."""

@@ -10,7 +10,7 @@ from datetime import datetime
 
 from hasteward.app.output.document import dumps
 from hasteward.app.output.event_lines import Line
-from hasteward.app.output.steps import CurrentStep, stream_total
+from hasteward.app.output.steps import stream_total
 from hasteward.app.recorder import Recorder
 from hasteward.cli import common_text
 from hasteward.cli.command import Verbosity
@@ -59,14 +59,12 @@ class EventPrinter(Recorder):
         #: the text with which each phase has started last; phases can be nested
         self._started: dict[str, str] = {}
         self._previous: Event | None = None
-        self.step = CurrentStep()
         self.verbosity = Verbosity.ALL_STEPS
         #: print only warnings, and plans that need a confirmation
         self.quiet = False
 
     def show(self, event: Event, line: Line) -> None:
         """Print an event in the requested format. `line` is the same event in its form for JSON output."""
-        self.step.follow(event)
         if self._console.mode is OutputMode.JSONL:
             if self._is_due(event, _JSONL_SECONDS):
                 self._console.answer([dumps(line)])
@@ -168,7 +166,7 @@ class EventPrinter(Recorder):
                 if isinstance(event, PhaseStarted):
                     self._started[event.phase] = event.text
                 # do not repeat the phase: "repository: 8726c0024f at ... is open"
-                text = complete_line(event.text.removeprefix(f"{event.phase} "), self._console.complete)
+                text = complete_line(event.text.removeprefix(f"{event.phase} "), self._console.suggest)
                 self._console.note(f"{self._elapsed()}{event.phase}: {text}")
             case Warned():
                 self._console.warning(event.text)

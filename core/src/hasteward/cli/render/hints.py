@@ -29,7 +29,7 @@ _PROGRAMS = {
 }
 #: placeholders that have to be filled in first
 _PLACEHOLDER = re.compile(
-    r"(?:^|[\s/=])(?:N|ID|RUN|NAME|NAMESPACE:NAME|PATH|FILE|DIR|URL|<[^>]+>|\.\.\.|…)(?=[\s/.,]|$)"
+    r"(?:^|[\s/=])(?:N|ID|RUN|NAME|NAMESPACE:NAME|PATH|PREFIX|FILE|DIR|URL|<[^>]+>|\.\.\.|…)(?=[\s/.,]|$)"
 )
 #: a comma that ends a word, outside of quotes, belongs to a sentence
 _PROSE = re.compile(r"\w, ")

@@ -47,13 +47,15 @@ def format_progress(event: Progress, taken: float) -> str:
     if event.share:
         return f"{size(event.done)}, {int(event.share * 100)} % of the work{_time_left(event.share, taken)}"
     rate = event.done / taken if taken >= 1 else 0.0  # the clock starts after the first bytes
-    speed = f"{size(int(rate))}/s" if rate else "?/s"
-    if event.about is None or not 0 < event.done <= event.about:
+    speed = f", {size(int(rate))}/s" if rate else ""
+    if not event.done:
+        return f"no data yet, {seconds(taken)}"
+    if event.about is None or event.done > event.about:
         # A dump counts what it has read. The upload is smaller, and may lag behind.
         amount = f"{size(event.done)} read" if event.phase == "dump" else size(event.done)
-        return f"{amount}, {speed}, {seconds(taken)}"
+        return f"{amount}{speed}, {seconds(taken)}"
     whole = f"{size(event.done)} of about {size(event.about)}, {event.done * 100 // event.about} %"
-    return f"{whole}, {speed}{_time_left(event.done / event.about, taken)}"
+    return f"{whole}{speed}{_time_left(event.done / event.about, taken)}"
 
 
 def _time_left(share: float, taken: float) -> str:

@@ -10,7 +10,8 @@ from hasteward.domain.units import duration, size
 
 _SGR = re.compile(r"\x1b\[[0-9;]*m")
 _RFC_3339 = re.compile(r"\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)\b")
-_PASTE = re.compile(r"\s*(?:next|Get it back|Look at it|Undo it): ")
+#: the label of a line that holds a command to paste
+COMMAND_LABEL = re.compile(r"\s*(?:next|Get it back|Look at it|Undo it|the way back): ")
 _GAP = re.compile(r"\S {2,}(?=\S)")
 _WORD = re.compile(r"\s*\S+")
 #: the same format as in plans
@@ -56,7 +57,7 @@ def wrapped(line: str, columns: int) -> list[str]:
     A table row continues below its last cell that starts in the left 70 % of the terminal. Any other line
     continues with two more spaces of indentation.
     """
-    if isinstance(line, Verbatim) or width(line) <= columns or _PASTE.match(line):
+    if isinstance(line, Verbatim) or width(line) <= columns or COMMAND_LABEL.match(line):
         return [line]
     column_starts = [gap.end() for gap in _GAP.finditer(_SGR.sub("", line))]
     starts_with_room = [start for start in column_starts if start <= columns * 0.7]

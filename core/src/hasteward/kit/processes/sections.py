@@ -10,6 +10,7 @@ from typing import Protocol
 from hasteward.domain.errors import Unproven
 from hasteward.domain.events import StepDone
 from hasteward.domain.snapshots.manifest import MAX_PARTS, Section
+from hasteward.domain.units import size
 from hasteward.kit.processes.streaming import Download, is_scratch, start_download
 from hasteward.ports.context import DumpSink, EngineContext
 from hasteward.ports.host import Place
@@ -262,7 +263,7 @@ class SectionWriter:
         length = self._sink.position - offset
         self._add_section(kind, name, offset=offset, length=length, digest=digest, closing=closing)
         self._context.reporter.emit(
-            StepDone("dump", f"{kind} {name}: {length} bytes, digest compared", routine=True)
+            StepDone("dump", f"{kind} {name}: {size(length)}, digest compared", routine=True)
         )
         return proof.said
 

@@ -35,7 +35,7 @@ from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, LostData, describ
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.pins import Pin
 from hasteward.domain.snapshots.tags import selection_of
-from hasteward.domain.units import counted, some_of
+from hasteward.domain.units import counted, size, some_of
 from hasteward.pipelines.backup.loss_check import LossCheck
 from hasteward.pipelines.backup.pins import pins_for_closed_gaps, record_pin
 from hasteward.pipelines.backup.previous_backups import EarlierBackups
@@ -300,7 +300,7 @@ class BackupComparison:
             text = f"database {some_of(self.dropped)} has been dropped since the last backup"
             self.emit(Warned("backup.dropped", f"{text}; the earlier backups have it until they are pruned"))
         if self.shrunk_from:
-            text = f"the backup has {self._size} bytes, but {self.shrunk_from} are usual"
+            text = f"the backup has {size(self._size)}, but {size(self.shrunk_from)} are usual"
             self.emit(Warned("backup.shrunk", text))
         for gap in self.stored:
             if gap.code == SHRUNK and not self._has_collapsed(gap):

@@ -8,8 +8,8 @@ from hasteward.plugins import Engine
 from hasteward.ports.context import RestoreOptions
 
 #: Flags of a restore that ``diff`` does not take. A snapshot id makes the member's number unnecessary.
-_SWITCHES = {"--keep-old", "--no-keep-old", "--as-superuser", "--skip-broken"}
-_FLAGS_WITH_VALUE = {"--parallel", "--owner", "--instance", "-i"}
+_SWITCHES = {"--keep-old", "--no-keep-old", "--as-superuser", "--skip-broken", "--original-is-gone"}
+_FLAGS_WITH_VALUE = {"--as", "--parallel", "--owner", "--instance", "-i"}
 
 
 def existing_table_hint(

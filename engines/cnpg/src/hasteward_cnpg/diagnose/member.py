@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hasteward import Assessment, ClusterRef, Diagnosis, Known, Severity
+from hasteward import Assessment, ClusterRef, Diagnosis, Known, Severity, rounded_size
 from hasteward_cnpg.analyse.remedy import never_streamed, why_restart_is_useless
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import ClusterFacts, MemberEvidence, ServerFacts, Trouble
@@ -211,5 +211,5 @@ def slot_findings(
         yield Diagnosis("cnpg-slot-lost", Severity.WARNING, summary, evidence, remedy, member.name)
     elif not slot.active and slot.restart is not None and primary.current is not None:
         summary = f"replication slot {slot.name} is inactive and retains WAL on the primary"
-        evidence = (f"slot {slot.name}: inactive, {primary.current - slot.restart} bytes kept",)
+        evidence = (f"slot {slot.name}: inactive, {rounded_size(primary.current - slot.restart)} kept",)
         yield Diagnosis("cnpg-slot-inactive", Severity.INFO, summary, evidence, remedy, member.name)

@@ -27,6 +27,7 @@ from hasteward import (
     StepDone,
     Warned,
     end_orphans,
+    rounded_size,
     some_of,
 )
 from hasteward_sql import SIZED
@@ -241,7 +242,9 @@ def write(
     if contents.reached and (begun - contents.reached).total_seconds() > LAG_SECONDS:
         why = f"the oplog of this member ends at {contents.reached:%Y-%m-%d %H:%M} UTC"
         context.reporter.emit(stale("lag", why, "let it catch up"))
-    context.reporter.emit(StepDone("dump", f"archive: {sink.position} bytes, digest compared", routine=True))
+    context.reporter.emit(
+        StepDone("dump", f"archive: {rounded_size(sink.position)}, digest compared", routine=True)
+    )
     section = Section("archive", "", 0, sink.position, Algorithm.SHA256, digest.hexdigest())
     return DumpProof(str(client), listing.version, (section,), contents.catalog(selector))
 

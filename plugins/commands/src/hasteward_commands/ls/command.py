@@ -65,6 +65,13 @@ def _complete_command(inputs: Inputs, repository_flags: tuple[str, ...], restore
     return " ".join([restore, *map(shlex.quote, words)])
 
 
+def _shorten_command(inputs: Inputs, restore: str) -> str:
+    """Name a configured cluster in the complete `restore` command by its table."""
+    from hasteward.cli.session import Session
+
+    return inputs.console.shorten(restore) if isinstance(inputs, Session) else restore
+
+
 def _work(inputs: Inputs) -> Work:
     from hasteward_commands.ls.request import LsRequest
     from hasteward_commands.ls.text import listing
@@ -81,7 +88,8 @@ def _work(inputs: Inputs) -> Work:
         limit=settings.integer("limit"),
     )
     complete = partial(_complete_command, inputs, request.repository.words)
-    return Work(request, partial(listing, asked=request, complete=complete))
+    shorten = partial(_shorten_command, inputs)
+    return Work(request, partial(listing, asked=request, complete=complete, shorten=shorten))
 
 
 COMMAND = Command(

@@ -18,10 +18,17 @@ _SIZE_OF = {"dump": " in the backup", "disk": " on disk"}
 _OFFERS = {"as": "--as NAME restores it under another name.", "into": "--into DIR restores it elsewhere."}
 
 
-def listing(data: LsData, paint: Paint, *, asked: LsRequest, complete: Callable[[str], str]) -> Iterator[str]:
+def listing(
+    data: LsData,
+    paint: Paint,
+    *,
+    asked: LsRequest,
+    complete: Callable[[str], str],
+    shorten: Callable[[str], str],
+) -> Iterator[str]:
     """Yield the snapshot, its entries, and the command that restores what is listed.
 
-    `complete` adds the flags of this run to a command.
+    `complete` adds the flags of this run to a command, and `shorten` removes those that a table implies.
     """
     cluster = data.cluster
     entry = data.entry
@@ -43,7 +50,8 @@ def listing(data: LsData, paint: Paint, *, asked: LsRequest, complete: Callable[
     if asked.match and entry.opens:
         yield "This restores ALL of it, not only what matches. For one entry, give its name to hasteward ls."
     yield from (_OFFERS[name] for name in entry.offers if name in _OFFERS)
-    yield Verbatim(_restore_hint({"snapshot": data.snapshot[:8], **entry.restore}, complete))
+    restore = _restore_command({"snapshot": data.snapshot[:8], **entry.restore}, complete)
+    yield Verbatim(f"Get it back: {shorten(restore)}")
 
 
 def _item_table(items: Sequence[Item], *, full: bool) -> Iterator[str]:
@@ -56,8 +64,8 @@ def _item_table(items: Sequence[Item], *, full: bool) -> Iterator[str]:
     yield from map(Verbatim, table(header, cells, right=("SIZE",)))
 
 
-def _restore_hint(settings: Mapping[str, object], complete: Callable[[str], str]) -> str:
-    """Return the line with the restore command for `settings`, followed by the flags that `complete` adds."""
+def _restore_command(settings: Mapping[str, object], complete: Callable[[str], str]) -> str:
+    """Return the restore command for `settings`, followed by the flags that `complete` adds."""
     arguments = []
     # `complete` sees dummy values, because it would take a real name such as FILE for a placeholder.
     dummy_command = "hasteward restore"
@@ -69,7 +77,7 @@ def _restore_hint(settings: Mapping[str, object], complete: Callable[[str], str]
             arguments.append(f"{flag}{separator}{shell_word(value)}")
             dummy_command += f" {flag} x"
     added_flags = complete(dummy_command).removeprefix(dummy_command)
-    return f"Get it back: hasteward restore {' '.join(arguments)}{added_flags}"
+    return f"hasteward restore {' '.join(arguments)}{added_flags}"
 
 
 def _row(item: Item, *, full: bool) -> tuple[str, ...]:

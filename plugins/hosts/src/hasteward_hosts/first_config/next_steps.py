@@ -128,8 +128,7 @@ def _recovered_cluster(
     if backup.fuller:
         # ``latest`` might choose the older backup that has more
         restore += f" --snapshot {backup.snapshot.short_id}"
-    consent = " --yes" if recovery.run.confirmation.agreed else ""
-    first, *further = (restore + _flags(recovery, options) + consent for options in restores)
+    first, *further = (restore + _flags(recovery, options) for options in restores)
     notes = tuple(_notes(backup, restores))
     return RecoveredCluster(name, about, first, *problem, further_restores=tuple(further), notes=notes)
 

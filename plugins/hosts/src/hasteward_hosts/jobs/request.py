@@ -239,7 +239,8 @@ class _JobRunner:
             self._announce(job)
             answer = start(job, reporter)
             self._finish(reporter.index, answer)
-        if answer.data is None and not answer.success:
+        is_step_named = any(reporter.step.text in error.hint for error in answer.errors)
+        if answer.data is None and not answer.success and not is_step_named:
             self._run.recorder.show_failed_step(str(job), reporter.step.text)
 
     def _marked_as_running(self, job: Job) -> AbstractContextManager[None]:

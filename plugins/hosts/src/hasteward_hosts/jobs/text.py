@@ -31,6 +31,8 @@ class JobView:
     job: Job
     text: Text
     complete: Callable[[str], str]
+    #: like `complete`, but it names the tables of the configuration file in place of their flags
+    suggest: Callable[[str], str]
     keys: Mapping[str, str]
 
 
@@ -47,7 +49,7 @@ def jobs_text(
         for entry, done in zip(entries, data.jobs, strict=True):
             if done.answer and not done.skipped and (data.dry_run or not _is_well(done.answer)):
                 yield paint.bold(str(entry.job))
-                yield from _answer_lines(entry.text, entry.complete, entry.keys, done.answer, paint)
+                yield from _answer_lines(entry.text, entry.suggest, entry.keys, done.answer, paint)
         rows = [
             (
                 job.name,

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from hasteward import InvalidInput, Refused
+from hasteward.kit import fstab
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.files.collect import fstab
 from hasteward_standalone.files.collect.listing import local_files
 from hasteward_standalone.files.collect.new_host import is_system_directory
 from hasteward_standalone.files.collect.outline import Outline

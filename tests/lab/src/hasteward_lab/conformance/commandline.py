@@ -15,6 +15,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
+from hasteward_lab.conformance.printed_commands import check_output_of_process
 from hasteward_lab.lab import Lab
 from hasteward_lab.repository import write_repository
 
@@ -86,15 +87,16 @@ class Hasteward:
         return process
 
     def __call__(self, *argv: str, **environment: str) -> subprocess.CompletedProcess[str]:
-        """Run a command to its end."""
+        """Run a command to its end, and check the commands that it suggests."""
         process = self.start(*argv, **environment)
         out, err = process.communicate(timeout=self.patience)
+        check_output_of_process(f"{out}\n{err}", self.environment | environment)
         return subprocess.CompletedProcess(process.args, process.returncode, out, err)
 
     def shell(self, command: str) -> subprocess.CompletedProcess[str]:
         """Run a line as a user would paste it; stderr is part of stdout."""
         path = f"{Path(sys.executable).parent}{os.pathsep}{self.environment.get('PATH', '')}"
-        return subprocess.run(
+        done = subprocess.run(
             ["sh", "-c", command],
             env=self.environment | {"PATH": path},
             cwd=self.folder,
@@ -105,6 +107,8 @@ class Hasteward:
             timeout=self.patience,
             check=False,
         )
+        check_output_of_process(done.stdout, self.environment)
+        return done
 
     def told(self, *argv: str, status: int = 0, **environment: str) -> tuple[str, str]:
         """Run a command that must exit with `status`; returns stdout and stderr."""

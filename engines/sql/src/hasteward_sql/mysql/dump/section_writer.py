@@ -187,7 +187,7 @@ class DumpStream:
                 hint="if the next backup fails in the same way, report this as a bug",
                 code="proof.gap",
             )
-        text = f"tables {some_of(names)}: {proof.length} bytes, digest compared"
+        text = f"tables {some_of(names)}: {rounded_size(proof.length)}, digest compared"
         context.reporter.emit(StepDone("dump", text, routine=True))
 
     def _prefetch(self, schema: Schema) -> None:

@@ -375,12 +375,12 @@ class _Restore:
             message += f"; not restored: {', '.join(not_restored)}"
         if error.code == OBJECT_FAILED:
             return RunFailed(message, code="restore.partly" if live else OBJECT_FAILED).forcible()
-        if live and not_restored:
-            hint = "run it again with " + " ".join(f"--database {name}" for name in not_restored)
-        else:
-            hint = "run the same command again"
+        hint = error.hint
         if is_blocked(error):
-            hint = f"end the transaction that holds the tables, or stop the application; then {hint}"
+            hint = "end the transaction that holds the tables, or stop the application; then restore again"
+        if live and not_restored:
+            rest = " ".join(f"--database {name}" for name in not_restored)
+            hint = f"{hint or 'remove the cause'}; to restore only the rest, add {rest}"
         return RunFailed(message, hint=hint, code="restore.partly" if live else "restore.failed")
 
     def _grant(self, loading: LoadState) -> None:

@@ -128,7 +128,7 @@ def undo_restore(
         current = survey_again(locked_context, server, survey)
         _require_unchanged(chosen, planned=survey, current=current)
         messages = finish_interrupted(locked_context, server, schemas)
-        locked_context.reporter.emit(PhaseStarted("undo", title))
+        locked_context.reporter.emit(PhaseStarted("undo", f"reverting run {run_to_undo}"))
         if messages:
             current = read_survey(locked_context, server)
         outcome = _put_back(locked_context, server, run_to_undo, chosen, current, key_doubts=key_doubts)

@@ -109,9 +109,14 @@ def fill_plan(name: str, facts: RestoreFacts) -> Plan:
 
 
 def restore_title(place: str, snapshot: str, member: str, started: str, *, recovered: bool = False) -> str:
-    """Return a plan's title. For a snapshot `recovered` to a point in time, `started` is its last commit."""
-    origin = "recovered, last commit" if recovered else f"dumped from {member}, started"
-    return f"restore {place} from snapshot {snapshot[:8]} ({origin} {started})"
+    """Return a plan's title. It names `member`, the snapshot's source, only if that is not the destination.
+
+    For a snapshot `recovered` to a point in time, `started` is its last commit.
+    """
+    if recovered:
+        return f"restore snapshot {snapshot[:8]} (recovered, last commit {started}) into {place.rstrip(',')}"
+    source = "" if f" {member}," in f"{place}," else f" from {member}"
+    return f"restore snapshot {snapshot[:8]} of {started}{source} into {place.rstrip(',')}"
 
 
 def replica_steps(*, has_replicas: bool) -> list[Step]:

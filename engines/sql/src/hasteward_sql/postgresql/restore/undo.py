@@ -108,7 +108,7 @@ def undo_restore(
     if not context.approve(replace(plan, steps=steps, after=restores.last)):
         return PutBack(chosen_run, planned_only=True)
 
-    context.reporter.emit(PhaseStarted("undo", plan.title))
+    context.reporter.emit(PhaseStarted("undo", f"reverting run {chosen_run}"))
     kept_names = _swap_back(
         context, destination, server, exchanges, kept_databases=kept_databases, to_drop=half_loaded.names
     )

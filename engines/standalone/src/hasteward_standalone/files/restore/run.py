@@ -33,11 +33,11 @@ from hasteward import (
     outdated,
     rounded_size,
     some_of,
+    unmounted_volume,
 )
 from hasteward_standalone.collect import is_here
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.backup import EMPTY, DirectoryBackup
-from hasteward_standalone.files.collect.fstab import unmounted_volume
 from hasteward_standalone.files.collect.listing import Finder
 from hasteward_standalone.files.collect.mounts import DirectoryPart
 from hasteward_standalone.files.collect.owners import OWNERS

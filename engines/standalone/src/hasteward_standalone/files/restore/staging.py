@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 
-from hasteward import EngineContext, InvalidInput, Place, capture, upload
+from hasteward import EngineContext, InvalidInput, Place, capture, rounded_size, upload
 from hasteward_standalone.collect import is_here
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.backup import Chunks, DirectoryBackup
@@ -142,7 +142,7 @@ class Stage:
             else:
                 argv = ["sh", "-c", _EXTRACT, "sh", f"{by_folder[name].path}/{self.name}", *self.tar.extract]
             length = self._upload(argv, chunks, f"the files of {name}", digest)
-            checks.append(f"{name}: {length} bytes, digest verified")
+            checks.append(f"{name}: {rounded_size(length)}, digest verified")
         return checks
 
     def _uploads(

@@ -283,7 +283,7 @@ def _swap_by_renames(session: Session, record: JournalRecord) -> JournalRecord:
         if not state.half_swapped and _is_rollback_safe(error) and _roll_back(session, record):
             raise RunFailed(
                 f"the swap has failed and was rolled back, so the same collections are live: {error.message}",
-                hint=error.hint or "run the same command again",
+                hint=error.hint,
                 code="restore.swap",
             ) from error
         raise _half_done_error(error) from error

@@ -25,6 +25,7 @@ from hasteward.cli.inputs import Inputs
 from hasteward.cli.paint import Paint
 from hasteward.cli.shared import CLUSTER, CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
 from hasteward.cli.shared.hooks import BACKUP_HOOKS, HOOK_TIMEOUT
+from hasteward.cli.short_commands import shorten_command
 from hasteward.cli.suggestions import complete_command
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
 from hasteward.config.setting import Setting, engine_settings, setting_of
@@ -358,6 +359,9 @@ class Jobs:
         def complete(command: str) -> str:
             return complete_command(inputs.settings, complete_command(settings, command))
 
+        def suggest(command: str) -> str:
+            return shorten_command(settings, complete(command))
+
         hooks = None
         # MARK is set if a hook has started this process. Running hooks again could recurse.
         if job.programs and MARK not in os.environ:
@@ -376,12 +380,12 @@ class Jobs:
             key=planned.key,
             limits=job.limits,
             hooks=hooks,
-            explain=partial(explanation, text, complete, keys, retry_command),
+            explain=partial(explanation, text, suggest, keys, retry_command),
             about=(refs[0].engine, refs[0].namespace, refs[0].name) if len(refs) == 1 else ("", "", ""),
             verifies_natively=job.verifies_natively,
             reason_to_skip=partial(reason_to_skip, self._deciding_clusters(planned), run),
         )
-        return JobView(runnable, text, complete, keys)
+        return JobView(runnable, text, complete, suggest, keys)
 
     def _deciding_clusters(self, planned: PlannedJob) -> Sequence[Settings | Table]:
         """Return the clusters to ask whether this machine should skip the job, as a standby does.

@@ -6,11 +6,13 @@ import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from hasteward.app.observing.run_parts import Assignment, failure_job_key, parts_of
 from hasteward.cli.inference.clusters import uncovered_data
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.notifications.assignment import describe_work, sends_messages
+from hasteward.cli.short_commands import shorten_command
 from hasteward.config.tables import tables
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.run import RunPart
@@ -99,7 +101,7 @@ def _assignment(planned: PlannedJob, view: JobView, inputs: Inputs) -> Assignmen
         succeeded=last.succeeded if last else None,
         is_job=True,
     )
-    work = describe_work(work, planned.settings, view.complete)
+    work = describe_work(work, planned.settings, view.complete, partial(shorten_command, planned.settings))
 
     def advice_with_table_keys(hint: str) -> list[str]:
         lines = work.advice(hint)

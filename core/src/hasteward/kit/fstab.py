@@ -13,7 +13,7 @@ FSTAB = Path("/etc/fstab")
 def unmounted_volume(path: str) -> str:
     """Return the mount point at or above `path` that fstab lists but is not mounted; "" if there is none.
 
-    A directory that seems lost may only be on that volume. Restoring it would write to the wrong disk.
+    A directory that seems lost may only be on that volume. Creating it anew would write to the wrong disk.
     """
     real = Path(os.path.realpath(path))
     above = {real, *real.parents[:-1]}

@@ -1,0 +1,33 @@
+"""The hint for a failed connection names the option that mends it."""
+
+from __future__ import annotations
+
+import pytest
+
+from hasteward import HostRef
+from hasteward_sql.login import connection_hint
+
+
+@pytest.mark.parametrize(
+    ("said", "option"),
+    [
+        ("server does not support SSL, but SSL was required", "--db-tls disable"),
+        (
+            "ERROR 2026 (HY000): TLS/SSL error: SSL is required, but the server does not support it",
+            "--db-tls disable",
+        ),
+        (
+            "ERROR 2026 (HY000): SSL connection error: SSL is required but the server doesn't support it",
+            "--db-tls disable",
+        ),
+        ("ERROR 3159 (08004): Connections using insecure transport are prohibited", "--db-tls require"),
+        ('FATAL: no pg_hba.conf entry for host "10.0.0.1", user "app", no encryption', "--db-tls require"),
+        (
+            "ERROR 2026 (HY000): TLS/SSL error: self-signed certificate in certificate chain",
+            "--db-tls require",
+        ),
+        ("x509: certificate signed by unknown authority", "--db-ca"),
+    ],
+)
+def test_a_tls_error_names_the_mode_that_works(said: str, option: str) -> None:
+    assert option in connection_hint(said, HostRef(), given=True)
