@@ -177,6 +177,7 @@ def test_connections(machine: Machine) -> None:
 
 
 @needs_ssh
+@pytest.mark.long
 def test_each_command_prefix_of_the_table_reaches_the_server(machine: Machine) -> None:
     page = "docs/databases/connections.md"
     (machine.folder / "sshd_config").write_text(SERVER.format(folder=machine.folder, port=2222))

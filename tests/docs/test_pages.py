@@ -103,6 +103,15 @@ def test_every_command_of_a_page_is_understood(page: Path, capsys: pytest.Captur
     assert [text for text in found if text] == [], capsys.readouterr().err
 
 
+def test_each_database_page_is_run_against_servers() -> None:
+    tests = [path.read_text(encoding="utf-8") for path in Path(__file__).parent.glob("test_*.py")]
+    with_servers = "".join(text for text in tests if re.search(r"mark\.servers", text))
+    pages = [str(page.relative_to(ROOT)) for page in PAGES if page.parent.name == "databases"]
+
+    assert pages
+    assert [page for page in pages if f'"{page}"' not in with_servers] == []
+
+
 def test_the_pages_spell_each_command_and_option_in_one_way() -> None:
     catalog = installed()
     spellings = defaultdict(set)
