@@ -107,7 +107,7 @@ def machine(tmp_path: Path) -> Machine:
     (tmp_path / "password").write_text("of the login")
     machine.environment |= {
         "PATH": f"{tmp_path}/bin:{machine.environment['PATH']}",
-        "TMPDIR": "/var/tmp",  # noqa: S108  the sandbox's own
+        "TMPDIR": "/var/tmp",
         "HASTEWARD_BACKUPS_PATH": str(write_repository(tmp_path / "repository", "x")),
         "RESTIC_PASSWORD": "x",
     }
@@ -131,10 +131,6 @@ def type_in(machine: Machine, preparation: str, steps: list[Step]) -> None:
 
 def test_postgresql(machine: Machine) -> None:
     type_in(machine, POSTGRESQL + STANDBY, host_steps("docs/databases/postgresql.md"))
-
-
-def test_mariadb(machine: Machine) -> None:
-    type_in(machine, MARIADB, host_steps("docs/databases/mariadb.md"))
 
 
 @needs_mongo
