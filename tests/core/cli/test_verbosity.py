@@ -39,6 +39,13 @@ def test_a_step_that_is_not_routine_is_printed(cli: Any, there: Flags) -> None:
     assert cli("backup", *there).err == "dump: waiting for a migration\n"
 
 
+def test_a_wait_is_printed_again_only_if_its_reason_changes(cli: Any, there: Flags) -> None:
+    texts = ("waiting for box: it starts", "waiting for box: it starts", "waiting for box: it copies")
+    cli.toy.events = tuple(StepDone("dump", text, waiting=True) for text in texts)
+
+    assert cli("backup", *there).err == "dump: waiting for box: it starts\ndump: waiting for box: it copies\n"
+
+
 def test_the_log_of_a_kubernetes_job_has_every_step(
     cli: Any, there: Flags, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:

@@ -296,9 +296,17 @@ def _run_record(body: hw.Json) -> hw.RunRecord:
         begun=begun,
         state=state,
         stage=_STAGES.get(phase, ""),
-        waits_for=status.get("message", "") if phase == "Pending" else "",
+        waits_for=_waits_for(phase, status.get("message", "")),
         seconds=(ended - begun).total_seconds() if ended else None,
     )
+
+
+def _waits_for(phase: str, message: str) -> str:
+    """Return what the `message` of an object's status says that the object or its run is waiting for."""
+    if phase == "Running":
+        _, _, wait = message.partition("; it is waiting for ")
+        return wait
+    return message if phase == "Pending" else ""
 
 
 def _output_lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:

@@ -263,7 +263,7 @@ class Execution:
         if provides(repository, traits.RetryingRepository):
             repository.on_retry(retrying)
         if provides(repository, traits.WaitingRepository):
-            repository.on_lock_wait(lambda text: self.recorder.emit(StepDone("lock", text)))
+            repository.on_lock_wait(lambda text: self.recorder.emit(StepDone("lock", text, waiting=True)))
         if provides(repository, traits.UnlockedReadRepository):
             repository.on_unlocked_read(reading_unlocked)
         if provides(repository, traits.RecoverableRepository):

@@ -73,7 +73,7 @@ class EventPrinter(Recorder):
         elif self._console.structured:
             if self._is_due(event, _LOG_SECONDS):
                 self._console.log("warning" if isinstance(event, Warned) else "info", line)
-        elif not self._is_routine(event):
+        elif not (self._is_routine(event) or self._heartbeat.is_repeated(event)):
             self._print_text(event)
         else:
             self._heartbeat.follow(event)
