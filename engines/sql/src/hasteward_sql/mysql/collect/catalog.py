@@ -11,7 +11,7 @@ from hasteward import EngineContext, RunFailed
 from hasteward_sql.mysql.collect.client import Flavour, Row, Server, as_hex
 from hasteward_sql.mysql.facts.compatibility import without_default_role
 from hasteward_sql.mysql.facts.privileges import with_quoted_grantee
-from hasteward_sql.mysql.facts.quoting import account, batches, literal, qualified, text_literal
+from hasteward_sql.mysql.facts.quoting import account, batches, literal, qualified, text_literal, with_escaped_hashes
 
 #: schemas that a restore is loading, and schemas that it has replaced and kept
 NEW_PREFIX = "hasteward_new_"
@@ -408,7 +408,7 @@ def read_accounts(
             if line == separator:
                 outputs.append([])
             else:
-                outputs[-1].append(line)
+                outputs[-1].append(with_escaped_hashes(line))
     return [_parse_account(user, host, lines) for (user, host), lines in zip(names, outputs, strict=True)]
 
 

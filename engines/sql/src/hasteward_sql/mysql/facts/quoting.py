@@ -11,6 +11,8 @@ from hasteward import InvalidInput
 _BATCH_BYTES = 3500
 #: A byte that takes three characters in a URL, because it is percent-encoded.
 _ESCAPED = re.compile(rb"[^\w .-]")
+#: A hash of caching_sha2_password: rounds, salt and digest. If it is escaped already, the salt is longer.
+_SHA2_HASH = re.compile(r"(?s)(?<=caching_sha2_password USING )'(\$A\$\w{3}\$.{20}[./0-9A-Za-z]{43})'")
 
 
 def identifier(name: object) -> str:
@@ -61,6 +63,19 @@ def quoted(text: str) -> str:
     The escapes are only right in the SQL mode that hasteward sets for its sessions.
     """
     return "'" + text.replace("\\", "\\\\").replace("'", "''") + "'"
+
+
+def with_escaped_hashes(statement: str) -> str:
+    """Return a line of SHOW CREATE USER or SHOW GRANTS as valid SQL.
+
+    MariaDB prints a hash of caching_sha2_password as it is, and its random salt often has a quote or a
+    backslash. A salt that MySQL has made can also have line breaks.
+    """
+
+    def escaped(password_hash: re.Match[str]) -> str:
+        return quoted(password_hash[1]).replace("\n", "\\n").replace("\r", "\\r")
+
+    return _SHA2_HASH.sub(escaped, statement)
 
 
 def account(user: str, host: str | None) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterable, Iterator, Sequence
 
-from hasteward_sql.mysql.recovery.binlog.log_events import GTID, HEADER, QUERY, STATEMENTS, LogEvent
+from hasteward_sql.mysql.recovery.binlog.log_events import GTID, HEADER, QUERY, ROWS, STATEMENTS, LogEvent
 
 #: a piece of a row event that is larger than binlog_row_event_fragment_threshold (MariaDB 12.3)
 _FRAGMENT = 172
@@ -27,7 +27,7 @@ _PHASE_VARIABLE_SIZE = 10
 
 
 class BrokenFragmentsError(ValueError):
-    """The fragments of a row event are not all there, or not in order."""
+    """The fragments of a row event are not all there, not in order, or of an unknown format."""
 
 
 def as_ordinary_events(events: Iterable[LogEvent]) -> Iterator[LogEvent]:
@@ -89,4 +89,6 @@ def _row_event(pieces: Sequence[bytes], last: LogEvent) -> LogEvent:
     """Return the event whose header and body are in `pieces`, at the position of the `last` fragment."""
     whole = b"".join(pieces)
     _, kind, *_ = HEADER.unpack_from(whole)
+    if kind not in ROWS:
+        raise BrokenFragmentsError(last.end)
     return last.changed(whole[HEADER.size :], kind)
