@@ -39,6 +39,10 @@ class Server(ToyEngine):
     databases: dict[str, int]
     #: the tables of some databases, each with the ids of its rows; they add to the size of the database
     tables: dict[str, dict[str, range]]
+    #: the tables of `main` whose rows the dump leaves out
+    unread: tuple[str, ...] = ()
+    #: further tables that the catalog lists in each database
+    listed_tables: tuple[str, ...] = ()
     referenced: tuple[str, ...] = ()
     cyclic: tuple[str, ...] = ()
     #: the checksums of the columns of some tables
@@ -77,8 +81,11 @@ class Server(ToyEngine):
             writer.text("database", name, filler * (self.databases[name] + self._rows_bytes(name)))
         options.announce(["too late"])
         self.expected = options.expected
-        databases = {name: {"tables": ["t"], **self._measurements(name)} for name in names}
-        return DumpProof("box-1", "1", writer.sections, {"databases": databases})
+        databases = {
+            name: {"tables": ["t", *self.listed_tables], **self._measurements(name)} for name in names
+        }
+        catalog = {"databases": databases, "without_rows": {"main": list(self.unread)}}
+        return DumpProof("box-1", "1", writer.sections, catalog)
 
     def _rows_bytes(self, database: str) -> int:
         return ROW_BYTES * sum(map(len, self.tables.get(database, {}).values()))

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from nightly_site import LIVE, Site, unreadable
 
+from hasteward import Gap, Selection
 from hasteward.app.observing.notifications import reason_part, with_completed_commands
 from hasteward.app.output.gaps import gap_facts, gaps_of
 from hasteward.cli.render.gaps import gap_advice
@@ -16,6 +17,7 @@ from hasteward.domain.backups.history import kept_after_losses, open_gaps
 from hasteward.domain.backups.loss_history import History
 from hasteward.domain.backups.losses import Backup, Comparison
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, Sizes
+from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.manifest import MAX_BYTES
 from hasteward.pipelines.backup.run import BackupResult
@@ -477,7 +479,7 @@ def test_a_dropped_database_stands_for_its_tables_and_is_not_back_without_them(
     assert named(site.night()) == ["orders", "users", "notes"]
 
 
-def test_a_database_that_was_restored_after_a_drop_is_watched_as_before(site: Site) -> None:
+def test_a_database_that_was_restored_after_a_drop_is_listed_tables_as_before(site: Site) -> None:
     site.databases["main"] = 500_000
     site.server.tables["logs"] = {"orders": ORDERS}
     site.night()
@@ -547,3 +549,44 @@ def test_a_manifest_that_is_too_large_loses_its_smallest_tables(site: Site, tabl
     huge = replace(manifest, member="x" * MAX_BYTES, history={"arrivals": [["main", "t", 0]]})
     document = json.loads(encode_within_limit(huge))
     assert (document["catalog"]["databases"]["main"]["rows"], document["history"]) == ({}, {"arrivals": []})
+
+
+def unread(table: str) -> Gap:
+    return Gap(UNREAD_TABLE, f"{table} is damaged", f"main.{table}", missing=True, database="main")
+
+
+def test_an_unread_table_names_its_restore_and_keeps_its_last_backup(
+    site: Site, tables: dict[str, range]
+) -> None:
+    site.server.listed_tables = ("users",)
+    good = site.night().snapshot
+    tables["users"] = NONE
+    site.server.unread = ("users",)
+
+    for _ in range(40):
+        (gap,) = site.night(unread("users")).gaps
+        assert good in site.prune()
+
+    assert gap.restores == [f"--snapshot {good[:8]} --database main --table users --replace-table"]
+
+
+def test_the_last_backup_of_an_unread_table_is_pinned_when_a_job_excludes_it(
+    site: Site, tables: dict[str, range]
+) -> None:
+    good = site.night(schedule_name="nightly").snapshot
+    tables["users"] = NONE
+    site.server.unread = ("users",)
+    for _ in range(40):
+        site.night(unread("users"), schedule_name="nightly")
+
+    site.nights(29, schedule_name="nightly", selection=Selection(exclude_table_data=("main.users",)))
+
+    assert (open_gaps(site.entries()), good in site.prune()) == ([], True)
+
+
+def test_an_unread_table_is_not_hidden_among_many_other_gaps(site: Site) -> None:
+    others = [replace(LIVE, subject=f"a{number}.db") for number in range(25)]
+
+    gaps = site.night(*others, unread("users")).gaps
+
+    assert [gap.subject for gap in gaps if gap.lacks_data] == ["main.users"]

@@ -113,7 +113,7 @@ def test_a_restore_into_an_empty_server_says_how_to_get_the_table(box: Box) -> N
     done = box("restore", "--yes")
 
     assert (done.code, box.servers.live) == (0, WITHOUT_LOG)
-    (advice,) = (line for line in printed(done) if "box.audit_log are not restored" in line)
+    (advice,) = (line for line in printed(done) if "for the rows of box.audit_log" in line)
     assert advice.endswith(f"--snapshot {good} --database box --table audit_log --replace-table")
 
 

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple, Protocol
 from hasteward.domain.backups.contents import backup_contains, databases_in
 from hasteward.domain.backups.loss_history import History, encode_history
 from hasteward.domain.backups.size_check import has_shrunk
-from hasteward.domain.backups.sizes import sizes_of
+from hasteward.domain.backups.sizes import BackupPart, sizes_of
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Event, Gap, Warned
@@ -23,8 +23,10 @@ from hasteward.domain.snapshots.gaps import (
     MORE_GAPS,
     NOT_COMPARED,
     SHRUNK,
+    UNREAD_TABLE,
     BackupGap,
     StoredGap,
+    StoredLoss,
     accepted_ids,
     digest,
     incomplete_gap,
@@ -348,7 +350,17 @@ class BackupComparison:
                 gap = new_gap(event, self._tags, self._time, good.entry.snapshot if good.entry else None)
                 # Without a listing, assume that the missing data was there before.
                 is_lost = event.missing and (good.has_data or self.listed is None)
-                yield replace(gap, lost=is_lost)
+                yield replace(gap, lost=is_lost, losses=self._unread_rows(event, good))
+
+    def _unread_rows(self, gap: Gap, good: _LastGoodBackup) -> tuple[StoredLoss, ...]:
+        """Return the table of an `UNREAD_TABLE` gap as a loss, so that the gap can name its restore."""
+        if gap.code != UNREAD_TABLE or good.entry is None or not good.has_data:
+            return ()
+        sizes = self._earlier.sizes(good.entry)
+        table = BackupPart(gap.database, gap.subject.removeprefix(f"{gap.database}."))
+        if not sizes.size(table):
+            return ()
+        return (StoredLoss(sizes.kind(table), *table, sizes.size(table), 0, good.entry.snapshot.tags.run),)
 
     def _last_good_backup(
         self, gap: Gap, key: str, backups: Sequence[SnapshotEntry], databases: frozenset[str] | None
@@ -399,7 +411,7 @@ class BackupComparison:
 
         The summary's key is a digest of the gaps in it, so it counts as a new gap whenever they change.
         """
-        gaps = sorted(gaps, key=lambda gap: (gap.code != NOT_COMPARED, not gap.lost, gap.since, gap.subject))
+        gaps = sorted(gaps, key=_most_serious_first)
         rest = gaps[_MAX_NAMED_GAPS:]
         if not rest:
             return gaps
@@ -410,6 +422,10 @@ class BackupComparison:
         summary = replace(new_gap(event, self._tags, self._time), subject="", lost=rest[0].lost)
         summary = replace(summary, good_run=rest[0].good_run, good_time=rest[0].good_time)
         return [*gaps[:_MAX_NAMED_GAPS], self._earlier.open_gaps().get(summary.key, summary)]
+
+
+def _most_serious_first(gap: StoredGap) -> tuple[bool, bool, bool, int, str]:
+    return gap.code != NOT_COMPARED, not gap.lost, gap.code != UNREAD_TABLE, gap.since, gap.subject
 
 
 def record_acceptance(

@@ -18,6 +18,8 @@ from hasteward.pipelines.snapshots.missing_rows import MissingTable, last_backup
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.repository import Repository
 
+_NO_HOLDER = "no earlier backup was found that has them"
+
 
 @dataclass(frozen=True)
 class MissingRows:
@@ -61,11 +63,9 @@ class MissingRows:
     def _older_restore(self) -> str:
         """The hint that repeats the restore with the last backup that has the rows; "" if there is none."""
         older = self._last_with_all
-        return (
-            f"to restore the older backup instead: {self.command} --snapshot {older.short_id}"
-            if older
-            else ""
-        )
+        if older is None:
+            return ""
+        return f"to restore the older backup instead: {self.command} --snapshot {older.short_id}"
 
     def refusal(self) -> Refused:
         """Return the error for a restore that would replace the rows of live tables with none."""
@@ -87,17 +87,16 @@ class MissingRows:
         return InvalidInput(
             f"snapshot {self.entry.snapshot.short_id} lacks the rows of {self.names}, which could not be read"
             f"{self._whereabouts}",
-            hint=self._older_restore or "no earlier backup was found that has them: hasteward get backups",
+            hint=self._older_restore or f"{_NO_HOLDER}: hasteward get backups",
             code="snapshot.partial",
         )
 
     def warnings(self) -> Iterator[Warned]:
         """Yield what to say after the restore: which rows are missing, and how to get them."""
         text = f"the rows of {self.names} are not restored, because they could not be read for this backup"
-        if not self._holders:
-            yield Warned("restore.unread_table", f"{text}; no earlier backup was found that has them")
+        yield Warned("restore.unread_table", text if self._holders else f"{text}; {_NO_HOLDER}")
         for advice in self._follow_ups():
-            yield Warned("restore.unread_table", f"{text}; {advice}")
+            yield Warned("restore.unread_table", advice)
 
     def _follow_ups(self) -> list[str]:
         """Return the restores that add the missing rows afterwards, each with its purpose."""
@@ -110,7 +109,7 @@ class MissingRows:
         if source := self.options.from_cluster:
             words += ["--from-cluster", f"{source.namespace}/{source.name}"]
         if Feature.TABLE in self.features and not self.options.rename:
-            purpose = f"for {table} as of {date}"
+            purpose = f"for the rows of {table} as of {date}"
             words += ["--table", table.name, "--replace-table"]
         elif Feature.RENAME in self.features:
             purpose = f"for a copy of database {table.database} as of {date}"
