@@ -109,3 +109,18 @@ def test_two_components_under_the_zero_uuid_need_a_choice() -> None:
         site.backup()
 
     assert site.backup(2).member == "db-2"
+
+
+def crashed_in_table(server: Server) -> bytes:
+    server.answers = False
+    return b"mariadb-dump: Error 2013: Lost connection when dumping table `item` at row: 7"
+
+
+def test_no_other_member_is_dumped_if_the_first_one_has_crashed_on_a_table() -> None:
+    site = Site(World(), lambda server: crashed_in_table(server) if server.name == "db-2" else b"")
+
+    with pytest.raises(RunFailed, match=r"the server went away while table shop\.item was read") as caught:
+        site.backup()
+
+    assert caught.value.hint.endswith("--exclude-table-data shop.item")
+    assert site.world.proven() == []

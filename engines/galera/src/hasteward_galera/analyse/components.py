@@ -87,10 +87,10 @@ def servers_keep_starting(evidence: Evidence) -> bool:
     """
     if primary_servers(evidence):
         return False
-    return any(cannot_accept_writes(member) or _pod_is_being_replaced(member) for member in evidence.members)
+    return any(cannot_accept_writes(member) or pod_is_being_replaced(member) for member in evidence.members)
 
 
-def _pod_is_being_replaced(member: MemberEvidence) -> bool:
+def pod_is_being_replaced(member: MemberEvidence) -> bool:
     """Tell whether the member's pod is being deleted or created."""
     if not isinstance(member.pod, Known):
         return False

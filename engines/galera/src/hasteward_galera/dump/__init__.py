@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hasteward import (
+    Absent,
     ClusterRef,
     DumpOptions,
     DumpProof,
@@ -23,6 +24,7 @@ from hasteward import (
     why_not,
 )
 from hasteward_galera.analyse import analyse
+from hasteward_galera.analyse.components import pod_is_being_replaced
 from hasteward_galera.collect import collect, read_cluster, read_server
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.replication import on_member, on_primary, other_members
@@ -30,6 +32,7 @@ from hasteward_galera.dump.member_choice import ChosenMember, choose_member
 from hasteward_galera.evidence import ClusterFacts, ServerFacts
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
+from hasteward_sql.mysql.dump.server_loss import SERVER_GONE
 from hasteward_sql.mysql.facts.manifest import may_have_events
 from hasteward_sql.mysql.restore.load.sequences import read_next_values
 from hasteward_sql.mysql.restore.programs.events import read_events
@@ -64,6 +67,9 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
         )
         proof = _add_cluster_wide_state(context, proof, server, other_members(cluster, facts, server))
     except (RunFailed, Unproven) as error:
+        # The others may crash on the same table, because a state transfer copies damaged files too.
+        if error.code == SERVER_GONE and not _is_being_replaced(context, cluster, chosen.member):
+            raise
         # If the member has left its component, the error is only a symptom of that.
         now = read_server(context, cluster, chosen.member, root_password)
         refused = "it refused queries" if _NOT_READY in error.message else ""
@@ -81,6 +87,12 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     after = _read_state_after_dump(context, cluster, chosen, root_password)
     positions = {"uuid": before.uuid, "first": before.seqno, "last": after.seqno}
     return replace(proof, catalog=proof.catalog | {"wsrep": positions})
+
+
+def _is_being_replaced(context: EngineContext, cluster: ClusterRef, name: str) -> bool:
+    """Return whether the member's pod was deleted, as in an update, so that its server has not crashed."""
+    member = collect(context, cluster).member(name)
+    return member is not None and (isinstance(member.pod, Absent) or pod_is_being_replaced(member))
 
 
 def _dump_without_galera(

@@ -17,6 +17,7 @@ from hasteward_sql.mysql.collect.catalog import Schema
 from hasteward_sql.mysql.collect.client import Server, as_hex
 from hasteward_sql.mysql.collect.schema_order import needed_first
 from hasteward_sql.mysql.facts.charsets import CODECS
+from hasteward_sql.mysql.facts.damage import damage_in
 from hasteward_sql.mysql.facts.quoting import batches, encoded, identifier, qualified, text_literal, use
 from hasteward_sql.mysql.facts.scanner import INVALID_VIEW_COMMENT, NAME_STR, Unit, UnitKind, scan, unquoted
 
@@ -35,6 +36,7 @@ _IN_COMMENTS = re.compile(
 )
 #: errors of a view whose definer is missing, or that is built on such a view
 _MISSING_DEFINER = ("ERROR 1449", "ERROR 1356")
+_INVALID_REFERENCE = "ERROR 1356"
 _SYNTAX_ERROR = "ERROR 1064"
 
 
@@ -126,17 +128,22 @@ def _show_views(
 ) -> list[View]:
     """Run the SHOW CREATE VIEW queries in `name_by_query`, and return the views.
 
-    A server can store a definition that it cannot parse. After a syntax error the queries are run one by one,
-    and such a view is read from information_schema and marked as invalid.
+    A server can store a definition that it cannot parse, and shows no view of a table that it cannot open.
+    After such an error the queries are run one by one, and that view is read from information_schema and
+    marked as invalid.
     """
     try:
         rows = server.table(context, f"{use(schema.name)}; {'; '.join(name_by_query)}")
     except RunFailed as error:
-        if _SYNTAX_ERROR not in error.message:
+        reason = damage_in(error.message)
+        if _SYNTAX_ERROR in error.message:
+            reason = "the server does not understand its own definition"
+        elif schema.unread and _INVALID_REFERENCE in error.message:
+            reason = "it uses a table that the server cannot open"
+        if not reason:
             raise
     else:
         return [View(name, create, charset, collation) for name, create, charset, collation in rows]
-    # A syntax error: find the views that cause it.
     if len(name_by_query) > 1:
         views = []
         for show, name in name_by_query.items():
@@ -149,7 +156,7 @@ def _show_views(
         f" TABLE_SCHEMA = BINARY {text_literal(schema.name)} AND TABLE_NAME = BINARY {text_literal(name)}",
     )
     create = f"CREATE VIEW {identifier(name)} AS {definition}"
-    return [View(name, create, "", "", "the server does not understand its own definition")]
+    return [View(name, create, "", "", reason)]
 
 
 def _check_broken_view(context: EngineContext, server: Server, schema: Schema, view: View) -> View:

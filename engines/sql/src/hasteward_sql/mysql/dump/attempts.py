@@ -2,16 +2,18 @@
 
 After two such attempts each schema gets its own transaction. For a schema that keeps changing, a dump is
 eventually accepted with the tables that it has. If no dump of that schema completes, it is left out.
+
+A dump that meets a damaged table starts again too, without that table's rows.
 """
 
 from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from hasteward import EngineContext, RunFailed, SectionWriter, Unproven, Warned, some_of
+from hasteward import EngineContext, HastewardError, RunFailed, SectionWriter, Unproven, Warned, some_of
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, CrossSchemaKey, Schema, is_ours
 from hasteward_sql.mysql.collect.client import Flavour, Server, one_line
 from hasteward_sql.mysql.dump.binlog_position import (
@@ -23,6 +25,7 @@ from hasteward_sql.mysql.dump.binlog_position import (
     read_log,
     without_snapshot,
 )
+from hasteward_sql.mysql.dump.damage import TableFailure, table_failure
 from hasteward_sql.mysql.dump.definition_changes import Stamps, altered_tables, changed, read_stamps
 from hasteward_sql.mysql.dump.schema_splitter import DumpedTables
 from hasteward_sql.mysql.dump.section_writer import (
@@ -31,6 +34,7 @@ from hasteward_sql.mysql.dump.section_writer import (
     dumped_accounts,
     write_global_objects,
 )
+from hasteward_sql.mysql.dump.server_loss import blame_table, has_gone_away
 from hasteward_sql.mysql.dump.snapshot_position import SnapshotSearch
 from hasteward_sql.mysql.dump.source import DumpSource, read_source, why_separately
 from hasteward_sql.mysql.facts.manifest import BinlogPosition, Catalog, SpansEntry
@@ -67,12 +71,24 @@ class _ChangedError(Unproven):
         self.schemas = schemas
 
 
+class _DamagedError(RunFailed):
+    """A damaged table has broken a dump."""
+
+    def __init__(self, schema: str, failure: TableFailure) -> None:
+        super().__init__(
+            f"table {schema}.{failure.table} cannot be read: {failure.text}",
+            hint=f"repair, restore or drop table {schema}.{failure.table}",
+            code="dump.failed",
+        )
+
+
 @dataclass(frozen=True, slots=True)
 class SavedSchema:
     """A schema as it was dumped.
 
-    `empty` lists the tables that were dumped without rows, and `history` says whether system-versioned tables
-    have theirs. `changed` lists the objects that may be from another moment than the rest.
+    `empty` lists the tables whose rows the dump lacks, and `history` says whether system-versioned tables
+    have theirs. `changed` lists the objects that may be from another moment than the rest. `damaged` has the
+    tables of which only the definition could be read, with the server's error.
     """
 
     schema: Schema
@@ -82,6 +98,7 @@ class SavedSchema:
     crossings: Sequence[CrossSchemaKey]
     changed: Sequence[str] = ()
     row_sizes: RowSizes = field(default_factory=RowSizes)
+    damaged: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -116,15 +133,26 @@ class DumpAttempts:
     _left_out: list[str] = field(default_factory=list)
     #: the schemas that were passed to `flag` already
     _flagged: set[str] = field(default_factory=set)
+    #: the damaged tables that earlier attempts have met, by schema and name
+    _damage: dict[str, dict[str, TableFailure]] = field(default_factory=dict)
 
     def run(self) -> None:
-        """Write all sections except the grants: in one transaction if possible, else schema by schema.
+        """Write all sections except the grants. A damaged table costs an attempt, and its own rows."""
+        self._started = read_clock(self.context, self.server)
+        while True:  # This ends, because each round leaves out more.
+            try:
+                return self._dump()
+            except _DamagedError as error:
+                self._restart(error)
+                self._warn("dump.again", f"{error.message}; the dump begins again without it")
+
+    def _dump(self) -> None:
+        """Dump the schemas in one transaction if possible, else schema by schema.
 
         A dump that concurrent DDL breaks (`_ChangedError`) is discarded and started again.
         """
-        self._started = read_clock(self.context, self.server)
         for _ in range(_SINGLE_TRANSACTION_ATTEMPTS):
-            if reason := why_separately(self.server, self.source):
+            if reason := self._why_separately():
                 break
             try:
                 return self._dump_together()
@@ -143,6 +171,12 @@ class DumpAttempts:
                 return self._dump_separately()
             except _ChangedError as error:
                 self._restart(error)
+
+    def _why_separately(self) -> str:
+        """Return the reason why one transaction cannot take all schemas, or "" if it can."""
+        if self._left_out:
+            return f"migrations keep breaking the dump of {some_of(self._left_out)}"
+        return why_separately(self.server, self.source)
 
     def record_position(self, catalog: Catalog) -> str:
         """Add the dump's time and binary log position to `catalog`, for point-in-time recovery.
@@ -304,13 +338,39 @@ class DumpAttempts:
         migrates a scratch server, so its errors are raised as they are.
         """
         stream = DumpStream(self.context, self.server, self.writer, self.source, self.opening.accounts)
+        begun = self.context.clock.monotonic()
         try:
             stream.write(names, options, search)
-        except RunFailed as error:
-            if self.server.scratch or not _MIGRATION_ERROR.search(error.message):
+        except (RunFailed, Unproven) as error:
+            if self.server.scratch or stream.current not in self.source.schemas:
                 raise
-            raise _ChangedError([stream.current], one_line(error.message)) from error
+            failure = table_failure(error.message, self.source.schemas[stream.current])
+            if error.code == "dump.failed" and failure and failure.is_damage:
+                self._raise_if_new_damage(stream.current, failure)
+            elif failure and failure.is_lost_connection:
+                self._check_server(error, stream.current, failure.table, begun, is_certain=True)
+            elif error.code == "proof.no_trailer" and stream.splitter.last_table:
+                # A server that is its container's first process takes the dump program down with it.
+                self._check_server(error, stream.current, stream.splitter.last_table, begun, is_certain=False)
+            elif isinstance(error, RunFailed) and _MIGRATION_ERROR.search(error.message):
+                raise _ChangedError([stream.current], one_line(error.message)) from error
+            raise
         return stream
+
+    def _raise_if_new_damage(self, schema: str, failure: TableFailure) -> None:
+        """Record a damaged table and raise `_DamagedError`, unless no further attempt could avoid it."""
+        known = self._damage.setdefault(schema, {})
+        earlier = known.get(failure.table)
+        if earlier is None or (earlier.opens and not failure.opens):
+            known[failure.table] = failure
+            raise _DamagedError(schema, failure)
+
+    def _check_server(
+        self, error: HastewardError, schema: str, table: str, begun: float, *, is_certain: bool
+    ) -> None:
+        """Let `error` name `table`, if the server has gone away since the attempt was `begun`."""
+        if has_gone_away(self.context, self.server, seconds=self.context.clock.monotonic() - begun):
+            blame_table(error, schema, table, is_certain=is_certain)
 
     def _read_stamps(self, name: str) -> Stamps:
         """Return the current checksums of the definitions in the schema `name`."""
@@ -328,13 +388,15 @@ class DumpAttempts:
     def _describe_dump(self, name: str, dumped: DumpedTables) -> SavedSchema:
         """Combine what the catalog and the dump say about a schema, for the manifest."""
         source = self.source
+        without_rows = [table for table in source.empty.get(name, ()) if table in dumped.tables]
         return SavedSchema(
             schema=source.schemas[name],
             spans=dumped.spans.entry(),
-            empty=[table for table in source.empty.get(name, ()) if table in dumped.tables],
+            empty=[*without_rows, *source.schemas[name].unread],
             history=source.has_history(name),
             crossings=source.crossings_of(name),
             row_sizes=dumped.row_sizes,
+            damaged=source.damaged.get(name, {}),
         )
 
     def _record_failure(self, error: _ChangedError) -> None:
@@ -351,7 +413,7 @@ class DumpAttempts:
             )
             self._warn("dump.left_out", text)
 
-    def _restart(self, error: _ChangedError) -> None:
+    def _restart(self, error: HastewardError) -> None:
         """Discard what was written, for a new attempt. Raise `error` if no new attempt is possible."""
         self.context.check_lease()
         nothing_left = self.source.schemas.keys() <= set(self._left_out)
@@ -361,7 +423,7 @@ class DumpAttempts:
 
     def _read_source(self) -> None:
         """Read the server's catalog again, after a migration has changed it."""
-        self.source = read_source(self.context, self.server, self.source.selection)
+        self.source = read_source(self.context, self.server, self.source.selection, self._damage)
         self._flag_incomplete()
 
     def _flag_incomplete(self) -> None:

@@ -22,6 +22,7 @@ def table_gaps(server: Server, saved: SavedSchema, patterns: Sequence[str]) -> I
     """
     schema = saved.schema
     name = schema.name
+    unread = {**schema.unread, **saved.damaged}
     excluded = set(ignored_tables(server, schema, only_rows=True))
     for pattern in patterns:
         excluded.update(table for _, table in matching_tables([schema], pattern, unread=True))
@@ -30,12 +31,14 @@ def table_gaps(server: Server, saved: SavedSchema, patterns: Sequence[str]) -> I
         """Return the report that `table` is missing from the backup, or is not saved reliably."""
         subject = f"{name}.{table}"
         hint = or_without_rows(remedy, name, table)
-        missing = table in schema.unread
+        missing = table in unread
         return Gap(code, f"table {subject} {cause}", subject, missing=missing, database=name, hint=hint)
 
-    for table in sorted(schema.unread.keys() - excluded):
-        cause = f"cannot be read and is not in the backup: {schema.unread[table]}"
+    for table in sorted(unread.keys() - excluded):
+        lacking = "its rows are" if table in saved.damaged else "is"
+        cause = f"cannot be read and {lacking} not in the backup: {unread[table]}"
         yield gap("dump.unread_table", table, cause, "repair, restore or drop it")
+    excluded.update(unread)
     for table in sorted(set(schema.unsafe) - excluded):
         cause = f"is not transactional ({schema.tables[table]}), and may be dumped in the middle of a change"
         yield gap("dump.no_transactions", table, cause, f"ALTER TABLE {qualified(name, table)} ENGINE=InnoDB")

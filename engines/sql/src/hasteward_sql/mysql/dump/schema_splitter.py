@@ -48,6 +48,8 @@ class SchemaSplitter:
     def __init__(self) -> None:
         #: the comments that belong to no table, in which the dump program reports the binary log
         self.remarks = bytearray()
+        #: the table whose definition or rows came last; "" outside of the tables of a schema
+        self.last_table = ""
         #: what precedes the first schema, mostly SET statements; it is repeated for each schema
         self._header: list[Unit] = []
         self._seen_schemas: set[str] = set()
@@ -73,6 +75,7 @@ class SchemaSplitter:
                 yield from self._switch_schema(name)
             elif heading_text:
                 self._in_table = heading_text in TABLE_HEADINGS
+                self.last_table = name if self._in_table else ""
             self._at_end_marker = is_comment and END_MARKER in unit.data
             if not self._seen_schemas and (not is_comment or b"\n-- Server version" in unit.data):
                 # Every schema gets this header, so it must not name the first schema.
@@ -97,6 +100,7 @@ class SchemaSplitter:
         # after a view, the dump program goes through all schemas a second time
         self._schema = "" if name in self._seen_schemas else name
         self._in_table = False
+        self.last_table = ""
         self._seen_schemas.add(name)
         if self._schema:
             yield from ((name, unit) for unit in self._header)

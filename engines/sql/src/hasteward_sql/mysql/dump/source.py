@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from hasteward import EngineContext, Refused, Selection, some_of
+from hasteward import EngineContext, Refused, RunFailed, Selection, some_of
 from hasteward_sql.mysql.collect.catalog import (
     NEW_PREFIX,
     CrossSchemaKey,
@@ -19,6 +19,7 @@ from hasteward_sql.mysql.collect.marks import incomplete_schemas, interrupted_ru
 from hasteward_sql.mysql.collect.parked_tables import parked_name, without_parked
 from hasteward_sql.mysql.collect.privilege_checks import check_routines
 from hasteward_sql.mysql.collect.schema_order import SchemaDependencies, read_schema_dependencies
+from hasteward_sql.mysql.dump.damage import Damage, passing_trouble, unread_rows, without_unopened
 from hasteward_sql.mysql.dump.definition_changes import Stamps, read_stamps
 from hasteward_sql.mysql.dump.dump_program import (
     check_ignored,
@@ -50,6 +51,8 @@ class DumpSource:
     marks: Mapping[str, Mapping[str, bytes]]
     #: which schemas depend on which, for the order of the dump
     uses: SchemaDependencies
+    #: by schema, those of the `empty` tables that are damaged, with the server's error
+    damaged: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
 
     @property
     def excluded(self) -> list[str]:
@@ -70,8 +73,14 @@ class DumpSource:
         return [key for key in self.crossings if key.schema == name]
 
 
-def read_source(context: EngineContext, server: Server, selection: Selection) -> DumpSource:
-    """Read the schemas to dump. Raise Refused if the server is empty, is half restored, or hides objects."""
+def read_source(
+    context: EngineContext, server: Server, selection: Selection, damage: Damage | None = None
+) -> DumpSource:
+    """Read the schemas to dump. Raise Refused if the server is empty, is half restored, or hides objects.
+
+    The tables in `damage` are left out, or only their rows if their definition can be read.
+    """
+    damage = damage or {}
     definition_checksums = read_stamps(context, server)
     all_schemas, cross_schema_keys = read_all(context, server)
     marks = read_all_marks(context, server, all_schemas)
@@ -80,6 +89,7 @@ def read_source(context: EngineContext, server: Server, selection: Selection) ->
     parked = [parked_name(name) for name in marks if name.startswith(NEW_PREFIX)]
     cross_schema_keys = [key for key in cross_schema_keys if key.table not in parked]
     available = [without_parked(schema, parked) for name, schema in all_schemas.items() if not is_ours(name)]
+    available = [without_unopened(schema, damage.get(schema.name, {})) for schema in available]
     if not available:
         raise Refused(
             f"the server in {server.where} has no user schema: a backup of it would hide a data loss",
@@ -87,6 +97,13 @@ def read_source(context: EngineContext, server: Server, selection: Selection) ->
             code="dump.empty",
         )
     schemas, without_rows = select_schemas(available, selection)
+    damaged = {}
+    for schema in schemas:
+        if trouble := passing_trouble(schema):
+            raise RunFailed(trouble, hint="back up again when that has passed", code="dump.failed")
+        if reasons := unread_rows(schema.tables, damage.get(schema.name, {})):
+            damaged[schema.name] = reasons
+            without_rows[schema.name] = sorted({*without_rows.get(schema.name, ()), *reasons})
     check_ignored(server, schemas)
     check_routines(context, server, schemas)
     by_name = {schema.name: schema for schema in schemas}
@@ -102,6 +119,7 @@ def read_source(context: EngineContext, server: Server, selection: Selection) ->
         crossings=cross_schema_keys,
         marks=marks,
         uses=dependencies,
+        damaged=damaged,
     )
 
 

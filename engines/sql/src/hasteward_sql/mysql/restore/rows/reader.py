@@ -251,7 +251,7 @@ class TableReader:
                 if (self._schema.lower(), name.lower()) == doubted:
                     notes[name] = TableNote("rows.in_doubt", f"its recovery is not exact: {doubt['reason']}")
         for name in tables_without_rows(catalog, self._schema):
-            text = "its rows were left out of the dump (--exclude-table-data, or an option file)"
+            text = "its rows were left out of the dump (--exclude-table-data, an option file, or damage)"
             notes[self._fold_name(name)] = TableNote("rows.excluded", text)
         return notes
 
