@@ -101,6 +101,11 @@ def test_a_server_that_cannot_take_the_backup_gives_no_verdict_and_says_what_it_
     assert special.repository.listed == before
 
 
+def test_a_server_that_does_not_start_is_quoted(special: Any) -> None:
+    with pytest.raises(Untried, match=r"did not start: .*unknown variable 'no_such=1'.*exit status \d"):
+        special.verify(settings=(("no_such", "1"),))
+
+
 @dataclass
 class Spoiling:
     """A host on which `sql` changes the scratch server before it is dumped, as a faulty restore would."""

@@ -30,8 +30,6 @@ from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef, Place
 from hasteward.ports.kubernetes import Channel, ExecStream, ExitStatus, Output
 
-#: databases refuse to run as root, and this user owns no files
-_AS_NOBODY = ("setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups")
 #: $1 is a folder to search for programs first, or ""
 _WITH_PATH = 'cd / && PATH=${1:+$1:}$PATH && export PATH && shift && exec "$@"'
 #: The guard: creates the folder, prints its path, and removes it when standard input ends.
@@ -90,7 +88,9 @@ def scratch_folder(
     it. There root becomes `user`, if that is given, and too little space raises Refused.
     """
     if beside is None:
-        host = HostRef(_AS_NOBODY if os.getuid() == 0 and not as_root else ())
+        host = HostRef()
+        if os.getuid() == 0 and not as_root:  # databases refuse to run as root, and nobody owns no files
+            host = as_user(context, host, str(NOBODY))
     else:
         remove_dead_recoveries(context, beside)
         host = as_user(context, beside, user or str(NOBODY))

@@ -12,8 +12,8 @@ from typing import Final
 
 from hasteward import (
     OBJECT_FAILED,
+    SERVER_FUNCTIONS,
     ClusterRef,
-    DependencyError,
     DrillOptions,
     DumpProof,
     DumpSink,
@@ -49,6 +49,7 @@ from hasteward_sql.mysql.dump.run import dump
 from hasteward_sql.mysql.facts.manifest import catalog_of
 from hasteward_sql.mysql.facts.rejections import object_failed
 from hasteward_sql.mysql.restore.run import restore
+from hasteward_sql.mysql.scratch_programs import find_server, short_release
 
 _USER: Final = "root"
 QUIET: Final = ("--skip-networking", "--event-scheduler=OFF", "--skip-log-bin", "--loose-mysqlx=OFF")
@@ -59,32 +60,31 @@ printf '%s\n' '[client]' host=localhost protocol=socket "socket=$d/s" password= 
 """
 #: Starts the program $s on $d/data with the options "$@", and waits for it. The dots count as progress
 #: during a long crash recovery.
-RUN_SERVER: Final = r"""
+RUN_SERVER: Final = (
+    SERVER_FUNCTIONS
+    + r"""
 set -- --no-defaults "$@" --datadir="$d/data" --tmpdir="$d/tmp" --socket="$d/s" --pid-file="$d/pid"
-for n in "unshare --net" "unshare --map-current-user --net" ""; do $n true 2>/dev/null && break; done
-$n setsid "$s" "$@" >>"$d/log" 2>&1 </dev/null &
+run_apart "$s" "$@" >>"$d/log" 2>&1 </dev/null &
 p=$!
 until [ -S "$d/s" ] && [ -s "$d/pid" ]; do
-  kill -0 "$p" 2>/dev/null || { grep -i error "$d/log" | tail -n 3 >&2; exit 1; }
+  kill -0 "$p" 2>/dev/null || { wait "$p"; explain_exit $? "$d/log" '\[ERROR\]|OS errno'; }
   printf .; sleep 0.2
 done
 """
-#: Arguments: the folder, the flavour, the release (such as ``10.11``), the options with which the data
-#: directory is created as one word, the server's options. Clients find the socket through the option file in
-#: HOME, which overrides those of the machine. Without symbolic links, MariaDB ignores a DATA DIRECTORY.
-#: MySQL does not start if the folder that its package has for secure_file_priv is missing.
+)
+#: Arguments: the folder, the flavour, the server program, the options with which the data directory is
+#: created as one word, the server's options. Clients find the socket through the option file in HOME, which
+#: overrides those of the machine. Without symbolic links, MariaDB ignores a DATA DIRECTORY. MySQL does not
+#: start if the folder that its package has for secure_file_priv is missing.
 _START = (
-    r"""
-d=$1 f=$2 v=$3 o=$4; shift 4; set -f
-s=mysqld; if [ "$f" = MariaDB ] && command -v mariadbd >/dev/null; then s=mariadbd; fi
-w=$("$s" --no-defaults --version) || exit 3
-case $w in *" $v."*) ;; *) echo "$w" >&2; exit 4 ;; esac
-"""
+    SERVER_FUNCTIONS
+    + "d=$1 f=$2 s=$3 o=$4; shift 4; set -f"
     + PREPARE_FOLDER
     + r"""
 if [ "$f" = MariaDB ]; then
   set -- --skip-symbolic-links "$@"
-  b=$(command -v "$s") b=${b%/*} b=${b%/*}
+  b=${s%/*} b=${b%/*}
+  PATH=${s%/*}:$b/bin:$b/scripts:$PATH
   i=mariadb-install-db; command -v "$i" >/dev/null || i=mysql_install_db
   "$i" --no-defaults --datadir="$d/data" --tmpdir="$d/tmp" --basedir="${b:-/}" --skip-test-db \
     --auth-root-authentication-method=normal $o >"$d/log" 2>&1
@@ -92,13 +92,13 @@ else
   set -- --secure-file-priv=NULL "$@"
   "$s" --no-defaults --datadir="$d/data" --tmpdir="$d/tmp" --skip-log-bin --innodb-flush-log-at-trx-commit=0 \
     --secure-file-priv=NULL $o --initialize-insecure >"$d/log" 2>&1
-fi || { grep -F '[ERROR]' "$d/log" | head -n 3 | grep . >&2 || tail -n 3 "$d/log" >&2; exit 1; }
+fi || explain_exit $? "$d/log" '\[ERROR\]|OS errno'
+: >"$d/log"
 """
     + RUN_SERVER
 )
-#: Exit statuses of `_START`.
-_NO_PROGRAMS = 3
-_OTHER_VERSION = 4
+#: AppArmor's profile for mysqld, as Ubuntu and Oracle ship it, lets the server write to these folders
+_APPARMOR_ALLOWS: Final = ("/tmp/", "/var/tmp/")  # noqa: S108 - only compared
 #: Fills the time zone tables. Arguments: the flavour, the client. A failure is ignored, because a load that
 #: needs a zone reports it.
 _TIME_ZONES = """
@@ -150,9 +150,24 @@ def _error_for_skipped(skipped: Sequence[SkippedObject]) -> RunFailed | Untried:
     return RunFailed(some_of(texts, "; "), code=OBJECT_FAILED)
 
 
-def _release(manifest: Manifest) -> str:
-    """Return the major and minor version of the server that was backed up, such as ``10.11``."""
-    return ".".join(manifest.server_version.split(".")[:2])
+def start_failure(stderr: str, folder: str) -> RunFailed:
+    """Return the error for a server in `folder` that did not start, with the reason from its log."""
+    reason = one_line(re.sub(r"(?m)^.*\[ERROR\] (?:\[MY-\d+\] )?", "", stderr))
+    message = f"the scratch server did not start: {reason}"
+    # The folder is the server's own, so only a security module can deny it.
+    if "Permission denied" in stderr and not folder.startswith(_APPARMOR_ALLOWS):
+        return RunFailed(
+            message,
+            hint="AppArmor may confine mysqld, as on Ubuntu: choose a TMPDIR below /tmp or /var/tmp, or add"
+            f" `owner {folder.rpartition('/')[0]}/** rwk,` to /etc/apparmor.d/local/usr.sbin.mysqld"
+            " and reload AppArmor",
+            code="scratch.start",
+        )
+    return RunFailed(
+        message,
+        hint="--scratch-setting NAME=VALUE changes a setting of the server, and --programs DIR its programs",
+        code="scratch.start",
+    )
 
 
 @dataclass(slots=True)
@@ -249,22 +264,15 @@ def start(
     if isinstance(place, HostRef):  # in a pod, HOME is set already
         place = replace(place, prefix=(*place.prefix, "env", f"HOME={folder}"))
     flavour = Flavour(catalog["flavour"])
-    version = _release(manifest)
     settings = server_options(catalog, options.settings)
     datadir_options = " ".join(
         option for option in settings if option.partition("=")[0].endswith(DATADIR_VARIABLES)
     )
-    arguments = [folder, flavour, version, datadir_options, *settings, *QUIET]
+    program = find_server(context, place, flavour, manifest.server_version, preferred=options.programs)
+    arguments = [folder, flavour, program, datadir_options, *settings, *QUIET]
     answer = capture(context, place, ["env", "LC_ALL=C", "sh", "-c", _START, "sh", *arguments])
-    stderr = one_line(answer.stderr)
-    if answer.exit_status in {_NO_PROGRAMS, _OTHER_VERSION}:
-        raise DependencyError(
-            f"the scratch server needs the programs of {flavour} {version}: {stderr}",
-            hint="--programs DIR   # or --scratch-image IMAGE for a pod",
-            code="scratch.programs",
-        )
     if answer.exit_status != 0:
-        raise RunFailed(f"the scratch server did not start: {stderr}", code="scratch.start")
+        raise start_failure(answer.stderr, folder)
     # The server is disposable, so plans that change it need no confirmation.
     approving = replace(context, approve=lambda _: True)
     server = replace(connect(approving, place, user=_USER, password=""), scratch=True)
@@ -310,9 +318,9 @@ def _check_engines(context: EngineContext, server: Server, wanted: Mapping[str, 
 
 
 MYSQL: Final = ServerKind(
-    title=lambda manifest: f"{manifest.catalog.get('flavour')} {_release(manifest)}",
+    title=lambda manifest: f"{manifest.catalog.get('flavour')} {short_release(manifest.server_version)}",
     databases="schemas",
-    programs=lambda _manifest: "/usr/sbin",
+    programs=lambda _manifest: "",  # `find_server` searches
     start=start,
     port=3306,
     takes_settings=True,

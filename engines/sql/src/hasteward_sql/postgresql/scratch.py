@@ -102,7 +102,8 @@ for c do
 done
 for n in "unshare --net" "unshare --map-current-user --net" ""; do $n true 2>/dev/null && break; done
 $n pg_ctl -D "$d/data" -l "$d/log" -w -t 120 -o "-c unix_socket_directories=$d/run $o" start >/dev/null ||
-  { grep -E 'FATAL|PANIC|invalid value|unrecognized|outside the valid' "$d/log" | tail -n 3 >&2; exit 1; }
+  { grep -E 'FATAL|PANIC|invalid value|unrecognized|outside the valid' "$d/log" | tail -n 3 | grep . >&2 ||
+    tail -n 3 "$d/log" >&2; exit 1; }
 head -n 1 "$d/data/postmaster.pid" >"$d/pid"
 [ -n "$n" ] || echo open
 """

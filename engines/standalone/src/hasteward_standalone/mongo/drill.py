@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from hasteward import (
+    SERVER_FUNCTIONS,
     ClusterRef,
     DependencyError,
     DrillOptions,
@@ -31,20 +32,22 @@ from hasteward_standalone.mongo.inventory import ArchiveInventory, Changes
 from hasteward_standalone.mongo.restore import restore
 
 #: Arguments: the folder, the release. Expired documents must stay, or they would count as lost.
-_START = r"""d=$1
+_START = (
+    SERVER_FUNCTIONS
+    + r"""d=$1
 for p in mongod mongodump mongorestore; do command -v $p >/dev/null || { echo "no $p" >&2; exit 3; }; done
 v=$(mongod --version | head -n 1)
 case $v in *" v$2"*) ;; *) echo "$v" >&2; exit 3 ;; esac
 mkdir -m 700 "$d/data" || exit 1
-for n in "unshare --net" "unshare --map-current-user --net" ""; do $n true 2>/dev/null && break; done
-$n setsid mongod --dbpath "$d/data" --bind_ip "$d/data/mongo.sock" --nounixsocket --noscripting \
-  --wiredTigerCacheSizeGB 0.25 --setParameter ttlMonitorEnabled=false >"$d/log" 2>&1 </dev/null &
-echo $! >"$d/pid"
+run_apart mongod --dbpath "$d/data" --bind_ip "$d/data/mongo.sock" --nounixsocket --noscripting \
+  --pidfilepath "$d/pid" --wiredTigerCacheSizeGB 0.25 --setParameter ttlMonitorEnabled=false \
+  >"$d/log" 2>&1 </dev/null &
 until grep -qsi 'waiting for connections' "$d/log"; do
-  kill -0 $! 2>/dev/null || { grep -v '"s":"[IW]"' "$d/log" | tail -n 3 >&2; exit 1; }
+  kill -0 $! 2>/dev/null || { wait $!; explain_exit $? "$d/log" '"s":"[EF]"'; }
   sleep 0.2
 done
 """
+)
 _NO_PROGRAMS = 3
 
 
