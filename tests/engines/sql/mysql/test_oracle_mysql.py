@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import tempfile
 from collections.abc import Iterator
@@ -13,6 +14,8 @@ import sweeps
 
 from hasteward.domain.errors import Refused, RunFailed, Untried
 from hasteward.domain.events import Warned
+from hasteward_sql.mysql.collect.catalog import read_schemas
+from hasteward_sql.mysql.collect.client import connect
 
 from tests.engines.sql.mysql.restore.test_parallel_load import pieces
 from tests.engines.sql.mysql.support.death_kit import GOOD, LAST_CALLS, die_everywhere
@@ -117,6 +120,19 @@ def test_everything_comes_back_on_mysql(mysql: MySQL, steward: Any) -> None:
     mysql.run("mysql", "--binary-mode", text=stored)
     assert mysql.content("shop") == before
     assert steward.verify(programs=str(PROGRAMS)).differences == ()
+
+
+def test_the_time_of_the_last_change_is_not_taken_from_the_cache(mysql: MySQL, steward: Any) -> None:
+    cached = "SELECT UPDATE_TIME FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'shop'"
+    mysql.sql("CREATE DATABASE shop; CREATE TABLE shop.t (n INT) ENGINE MyISAM")
+    mysql.sql(cached)
+    os.utime(mysql.folder / "data" / "shop" / "t.MYD", (2_000_000_000, 2_000_000_000))
+    changed = mysql.sql("SELECT FROM_UNIXTIME(2000000000)").strip()
+
+    context = steward.context()
+    server = connect(context, steward.via, user="root", password=standalone_kit.PASSWORD)
+
+    assert read_schemas(context, server)["shop"].changed == changed != mysql.sql(cached).strip()
 
 
 @pytest.mark.long

@@ -59,3 +59,18 @@ def test_an_account_keeps_its_native_password_and_gains_no_privilege() -> None:
     assert moved.create.endswith(b" IDENTIFIED BY PASSWORD '%b' REQUIRE SSL ACCOUNT LOCK;\n" % HASH)
     assert moved.grants == grants[2:]
     assert grants[0] in moved.notes[0]
+
+
+def test_a_table_of_mysql_5_7_gets_its_collations_and_keeps_the_rest() -> None:
+    dump = b"""CREATE TABLE `t` (
+  `a` char(9) CHARACTER SET utf8mb4%b DEFAULT 'CHARSET=utf8mb4',
+  `b` char(9) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin,
+  `at` timestamp NOT NULL DEFAULT CURRENT_TIMESTAMP
+) ENGINE=MyISAM DEFAULT CHARSET=utf8mb4%b;
+"""
+    conversion = Conversion(Flavour.MYSQL, (), "utf8mb4_general_ci", is_upgrade=True)
+
+    converted = edited([dump % (b"", b"")], TableConverter(conversion, "app").converted)
+
+    assert b"".join(converted) == dump % (b" COLLATE utf8mb4_general_ci", b" COLLATE utf8mb4_general_ci")
+    assert conversion.changes == {}

@@ -1,4 +1,4 @@
-"""A real MySQL for the tests (`tools/setup` puts 8.4 into `.tools/mysql`).
+"""A real MySQL for the tests (`tools/setup` puts 8.4 into `.tools/mysql`, and 5.7 beside it).
 
 HASTEWARD_MYSQL names the folder with the programs of another one.
 """
@@ -18,16 +18,21 @@ from tests.engines.standalone.support import standalone_kit
 TOOLS = Path(__file__).parents[5] / ".tools" / "mysql"
 PROGRAMS = Path(os.environ.get("HASTEWARD_MYSQL") or TOOLS / "bin")
 needs_mysql = pytest.mark.skipif(not (PROGRAMS / "mysqld").exists(), reason="no MySQL: run tools/setup")
+PROGRAMS_5_7 = TOOLS.with_name("mysql-5.7") / "bin"
+needs_mysql_5_7 = pytest.mark.skipif(
+    not (PROGRAMS_5_7 / "mysqld").exists(), reason="no MySQL 5.7: run tools/setup"
+)
 
 
 class MySQL:
     """A real server; its clients come before MariaDB's, which may be on its path too."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, programs: Path = PROGRAMS) -> None:
         self.folder = folder
+        self.programs = programs
         self.path = folder / "bin"
         self.path.mkdir()
-        for program in PROGRAMS.glob("my*"):
+        for program in programs.glob("my*"):
             (self.path / program.name).symlink_to(program)
         self.socket = folder / "s"
         (folder / ".my.cnf").write_text(f"[client]\nsocket={self.socket}\n")
@@ -39,9 +44,12 @@ class MySQL:
 
     def start(self, *options: str) -> None:
         """Start the server with these options of mysqld. The first start creates its data directory."""
-        words = [str(PROGRAMS / "mysqld"), "--no-defaults", f"--datadir={self.folder / 'data'}"]
+        words = [str(self.programs / "mysqld"), "--no-defaults", f"--datadir={self.folder / 'data'}"]
         words += [f"--tmpdir={self.folder}", "--innodb-flush-method=nosync", "--innodb-doublewrite=OFF"]
-        words += ["--character-set-server=utf8mb4", "--collation-server=utf8mb4_0900_ai_ci"]  # as Oracle's
+        if self.programs == PROGRAMS_5_7:  # this build does not find its error messages
+            words += [f"--lc-messages-dir={self.programs.parent / 'share' / 'mysql'}"]
+        else:  # Oracle's defaults since 8.0
+            words += ["--character-set-server=utf8mb4", "--collation-server=utf8mb4_0900_ai_ci"]
         words += [f"--user={'root' if os.getuid() == 0 else os.environ['USER']}", "--secure-file-priv=NULL"]
         with (self.folder / "log").open("wb") as log:
             if not (self.folder / "data").exists():
@@ -66,7 +74,7 @@ class MySQL:
         self, program: str, *options: str, text: str = "", password: str = standalone_kit.PASSWORD
     ) -> str:
         done = subprocess.run(
-            [str(PROGRAMS / program), "--no-defaults", "-uroot", f"--socket={self.socket}", *options],
+            [str(self.programs / program), "--no-defaults", "-uroot", f"--socket={self.socket}", *options],
             input=text.encode("utf-8", "surrogateescape"),
             capture_output=True,
             env=dict(os.environ) | {"MYSQL_PWD": password},
@@ -78,7 +86,7 @@ class MySQL:
 
     def session(self, text: str) -> subprocess.Popen[bytes]:
         """An idle client session that has run these statements."""
-        return standalone_kit.idle_after(text, str(PROGRAMS / "mysql"), self.socket)
+        return standalone_kit.idle_after(text, str(self.programs / "mysql"), self.socket)
 
     def stop(self) -> None:
         """Kill the server."""

@@ -142,6 +142,8 @@ _TLS_OF_MARIADB = {
 }
 #: since this version of MariaDB, SUPER does not include SET USER
 _SUPER_SPLIT = (11,)
+#: MySQL 5.7 lets only a user with SUPER set these for a session
+_RESTRICTED_IN_MYSQL_5 = ("explicit_defaults_for_timestamp",)
 _ESCAPED = re.compile(r"\\(.)")
 Row = tuple[str | None, ...]
 
@@ -572,7 +574,8 @@ def connect(
     server = replace(server, grants=_read_grants(context, server))
     if server.flavour is Flavour.MYSQL and not server.privileges.has_any(ADMINS):
         # Only an administrator may set these variables. Our sessions set none that is missing from `found`.
-        settable = {name: value for name, value in server.found.items() if name not in RESTRICTED}
+        restricted = _RESTRICTED_IN_MYSQL_5 if server.is_mysql_5 else RESTRICTED
+        settable = {name: value for name, value in server.found.items() if name not in restricted}
         return replace(server, found=settable)
     return server
 

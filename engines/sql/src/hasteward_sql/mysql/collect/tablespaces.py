@@ -3,11 +3,12 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Collection
 
 from hasteward import EngineContext
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
-from hasteward_sql.mysql.facts.quoting import identifier
+from hasteward_sql.mysql.facts.quoting import encoded, identifier
 
 #: excludes file-per-table tablespaces, which have a slash in their name, and the server's own
 _GENERAL = (
@@ -15,12 +16,15 @@ _GENERAL = (
 )
 #: since this version a list of them needs no privilege; FILES needs PROCESS
 _EXTENSIONS_VIEW_SINCE = (8, 0, 21)
+_NAMES_FILES_SINCE = (8, 0, 14)
 
 
 def read_tablespaces(context: EngineContext, server: Server) -> list[str]:
     """Return the names of the server's general tablespaces. MariaDB has none."""
     if server.flavour is not Flavour.MYSQL:
         return []
+    if server.release < _EXTENSIONS_VIEW_SINCE and not server.privileges.has_any(["PROCESS"]):
+        return []  # a restore then reports the missing tablespace, which is better than no backup
     listing = (
         "TABLESPACES_EXTENSIONS WHERE"
         if server.release >= _EXTENSIONS_VIEW_SINCE
@@ -36,10 +40,19 @@ def missing_tablespaces(context: EngineContext, server: Server, names: Collectio
 
 
 def make_tablespaces(context: EngineContext, server: Server, names: Collection[str]) -> None:
-    """Create the general tablespaces that are missing, in files that the server names.
+    """Create the general tablespaces that are missing.
 
     A tablespace that ends up unused does no harm.
     """
     if missing := missing_tablespaces(context, server, names):
-        creates = [f"CREATE TABLESPACE {identifier(name)} ENGINE = InnoDB" for name in missing]
-        server.run(context, *creates, what="making general tablespaces")
+        server.run(
+            context, *(_create_sql(server, name) for name in missing), what="making general tablespaces"
+        )
+
+
+def _create_sql(server: Server, name: str) -> str:
+    """Return the CREATE TABLESPACE for `name`. An older server needs a file name in it."""
+    datafile = ""
+    if server.release < _NAMES_FILES_SINCE:
+        datafile = f" ADD DATAFILE '{hashlib.sha256(encoded(name)).hexdigest()[:32]}.ibd'"
+    return f"CREATE TABLESPACE {identifier(name)}{datafile} ENGINE = InnoDB"

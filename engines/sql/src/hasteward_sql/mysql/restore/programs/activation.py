@@ -300,7 +300,7 @@ def complete_views(context: EngineContext, server: Server, pending: Mapping[str,
     for schema, views in pending.items():
         create_invalid_views(context, server, schema, invalid_views_in(views))
         missing = [name for name in view_names_in(views) if name not in schemas[schema].views]
-        if server.omissions.lists_all_views:
+        if server.omissions.allowed and server.omissions.lists_all_views:
             for name in missing:
                 _create_or_skip(context, server, schema, name, statements[schema, name])
         elif missing:

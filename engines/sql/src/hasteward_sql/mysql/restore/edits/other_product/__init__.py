@@ -1,4 +1,4 @@
-"""Restores a snapshot of MySQL into MariaDB, or the reverse.
+"""Restores a snapshot of MySQL into MariaDB, or the reverse, and one of MySQL 5.7 into a newer MySQL.
 
 The snapshot is converted once before the plan, to name each change and to refuse what cannot move. The
 ordinary restore then reads it through the same conversion.
@@ -22,9 +22,14 @@ from hasteward_sql.mysql.facts.manifest import SchemaEntry, catalog_of
 from hasteward_sql.mysql.facts.scanner import Chunks, created_table, edited, scan
 from hasteward_sql.mysql.facts.table_filter import only_table
 from hasteward_sql.mysql.facts.table_offsets import SpanRecorder
-from hasteward_sql.mysql.restore.edits.other_product.accounts import MovedAccount, moved_account, would_shadow
+from hasteward_sql.mysql.restore.edits.other_product.accounts import (
+    MovedAccount,
+    moved_account,
+    plugin_of,
+    would_shadow,
+)
 from hasteward_sql.mysql.restore.edits.other_product.collations import nearest_collation
-from hasteward_sql.mysql.restore.edits.other_product.conversion import Conversion
+from hasteward_sql.mysql.restore.edits.other_product.conversion import Conversion, MaskedSql
 from hasteward_sql.mysql.restore.edits.other_product.obstacles import (
     EssentialDefinition,
     LateTimestamps,
@@ -35,6 +40,7 @@ from hasteward_sql.mysql.restore.edits.other_product.obstacles import (
 from hasteward_sql.mysql.restore.edits.other_product.programs import converted_programs
 from hasteward_sql.mysql.restore.edits.other_product.snapshot import ConvertedSnapshot
 from hasteward_sql.mysql.restore.edits.other_product.tables import TableConverter
+from hasteward_sql.mysql.restore.edits.other_product.upgrade import is_upgrade, removed_functions
 from hasteward_sql.mysql.restore.server.checks import (
     check_server,
     entries_of,
@@ -46,62 +52,78 @@ from hasteward_sql.mysql.restore.table.dropped_table import triggers_of
 #: MariaDB's installation creates it for the system user of the server
 _INSTALLED = "mysql@localhost"
 _LATE_TIMESTAMPS_SINCE = (11, 5)
+_NATIVE_PLUGIN = "mysql_native_password"
+_NATIVE_IS_OFF = (
+    "this server has mysql_native_password switched off; if it runs with mysql_native_password=ON,"
+    " a restore creates such accounts with their passwords"
+)
 
 
 @dataclass(frozen=True, slots=True)
 class ProductMove:
-    """The snapshot to restore, and what its conversion between MySQL and MariaDB changes, if anything."""
+    """The snapshot to restore, and what its conversion for this server changes, if anything."""
 
     source: RestoreSource
     changes: Sequence[str] = ()
     accounts: Mapping[str, MovedAccount] = field(default_factory=dict)
+    #: whether a setting of the server would let the passwords carry over
+    native_is_off: bool = False
 
     def notes(self, new_accounts: Collection[str]) -> list[str]:
         """Return the notes for plan and result: the conversions, and what the `new_accounts` lose."""
         notes = list(self.changes)
-        for name, account in self.accounts.items():
-            if name in new_accounts:
-                notes += account.notes
+        created = [account for name, account in self.accounts.items() if name in new_accounts]
+        for account in created:
+            notes += account.notes
+        if self.native_is_off and not all(account.keeps_password for account in created):
+            notes.append(_NATIVE_IS_OFF)
         return notes
 
 
 def prepare_move(
     context: EngineContext, server: Server, source: RestoreSource, options: RestoreOptions
 ) -> ProductMove:
-    """Wrap a MySQL snapshot so that it can be restored into MariaDB, or the reverse. Change nothing yet.
+    """Wrap a snapshot of the other product, or of MySQL 5.7, so that the server takes it. Change nothing yet.
 
-    A snapshot of the server's own product is returned as it is. Otherwise raise Refused without an explicit
-    --force, or if something cannot be converted.
+    Any other snapshot is returned as it is. Raise Refused if something cannot be converted, and for the other
+    product without an explicit --force.
     """
     manifest, catalog = source.manifest, catalog_of(source.manifest)
-    if flavour_of(manifest) is server.flavour:
+    version = release(manifest.server_version)
+    is_same_product = flavour_of(manifest) is server.flavour
+    upgrades = is_same_product and server.flavour is Flavour.MYSQL and is_upgrade(version, server.release)
+    if is_same_product and not upgrades:
         return ProductMove(source)
     entries = entries_of(manifest, options)
     _refuse_obstacles(
         server, {name: _only_in_mariadb(name, entry, options.table) for name, entry in entries.items()}
     )
     check_server(server, manifest, options)
-    version = release(manifest.server_version)
     of_mysql_8 = server.flavour is Flavour.MARIADB and version >= (8,)
     default = "utf8mb4_0900_ai_ci" if of_mysql_8 else "utf8mb4_general_ci"
-    conversion = Conversion(server.flavour, _read_collations(context, server), default)
+    conversion = Conversion(server.flavour, _read_collations(context, server), default, is_upgrade=upgrades)
     schemas = {name: _converted_entry(conversion, name, catalog["schemas"][name]) for name in entries}
     # A dry run, which refuses what cannot be converted and collects `conversion.changes`.
     _Rehearsal(context, server, conversion, options, schemas, version).run(source)
-    accounts = _chosen_accounts(context, server, source, conversion, only_adds=options.only_adds)
+    plugins = {name: status for name, status, *_ in server.table(context, "SHOW PLUGINS")}
+    accounts = _read_accounts(source, conversion, plugins)
+    if not options.only_adds:  # such a restore creates no account
+        accounts = _chosen_accounts(context, server, source, conversion, accounts)
     converted = {
         **catalog,
         "schemas": catalog["schemas"] | schemas,
         "accounts": list(accounts),
         "rights": {name: account.grants for name, account in accounts.items()},
-        "tablespaces": [],
     }
-    changes = [f"definitions are converted from {flavour_of(manifest)} to {server.flavour}; rows are not"]
+    if upgrades:
+        changes = [f"definitions are converted from MySQL {manifest.server_version} to {server.version}"]
+    else:
+        converted["tablespaces"] = []
+        changes = [f"definitions are converted from {flavour_of(manifest)} to {server.flavour}; rows are not"]
     changes += [f"{change}: {', '.join(sorted(names))}" for change, names in conversion.changes.items()]
     manifest = replace(manifest, catalog=converted)
-    return ProductMove(
-        ConvertedSnapshot(source, source.snapshot_id, manifest, conversion, accounts), changes, accounts
-    )
+    snapshot = ConvertedSnapshot(source, source.snapshot_id, manifest, conversion, accounts)
+    return ProductMove(snapshot, changes, accounts, native_is_off=plugins.get(_NATIVE_PLUGIN) == "DISABLED")
 
 
 def _only_in_mariadb(schema: str, entry: SchemaEntry, table: str) -> list[str]:
@@ -122,7 +144,7 @@ def _refuse_obstacles(server: Server, obstacles: Mapping[str, Sequence[str]]) ->
         return
     others = [f"--database {shlex.quote(schema)}" for schema in obstacles if not obstacles[schema]]
     refusal = Refused(
-        f"{server.flavour} does not support these: {'; '.join(named)}",
+        f"{server.flavour} {server.version} does not support these: {'; '.join(named)}",
         hint="change or drop them in the source, or in a restored copy of it, and back that up",
         code="restore.cannot_move",
     )
@@ -158,15 +180,17 @@ def _converted_entry(conversion: Conversion, schema: str, stored: SchemaEntry) -
 
 
 def _chosen_accounts(
-    context: EngineContext, server: Server, source: RestoreSource, conversion: Conversion, *, only_adds: bool
+    context: EngineContext,
+    server: Server,
+    source: RestoreSource,
+    conversion: Conversion,
+    converted: Mapping[str, MovedAccount],
 ) -> dict[str, MovedAccount]:
-    """Return the converted accounts that the restore may create, and note those left out.
+    """Return the `converted` accounts that the restore may create, and note those left out.
 
     An account that would be created locked is left out if it could take over the logins of an existing one.
     """
-    accounts = _read_accounts(context, server, source)
-    if only_adds:  # such a restore creates no account
-        return accounts
+    accounts = dict(converted)
     existing = read_account_names(context, server)
     for name in catalog_of(source.manifest)["accounts"]:
         if name not in accounts:
@@ -178,28 +202,37 @@ def _chosen_accounts(
     return accounts
 
 
-def _read_accounts(context: EngineContext, server: Server, source: RestoreSource) -> dict[str, MovedAccount]:
-    """Read the snapshot's users and convert them for this server. Roles and mysql@localhost are skipped."""
-    names = catalog_of(source.manifest)["accounts"]
-    users = [name for name in names if split_account_name(name)[1] is not None and name != _INSTALLED]
+def _read_accounts(
+    source: RestoreSource, conversion: Conversion, plugins: Mapping[str, str]
+) -> dict[str, MovedAccount]:
+    """Read the snapshot's users and convert them for a server whose `plugins` have these states.
+
+    Roles and MariaDB's mysql@localhost are skipped.
+    """
+    users = [
+        name for name in catalog_of(source.manifest)["accounts"] if split_account_name(name)[1] is not None
+    ]
+    if not conversion.is_upgrade:
+        users = [name for name in users if name != _INSTALLED]
     if not users:
         return {}
     rights = read_grants(source, users)
-    # Only hashes of this plugin carry over. Other accounts are locked, with a random password.
-    has_native = any(
-        row[:2] == ["mysql_native_password", "ACTIVE"] for row in server.table(context, "SHOW PLUGINS")
-    )
-    return {
-        section.name: moved_account(
+    accounts = {}
+    for section, chunks in source.read([f"account:{name}" for name in users]):
+        create = b"".join(map(bytes, chunks))
+        grants = without_password_hashes(rights[section.name])
+        if conversion.is_upgrade and plugins.get(plugin_of(create)) == "ACTIVE":
+            accounts[section.name] = MovedAccount(create, grants, notes=[], keeps_password=True)
+            continue
+        accounts[section.name] = moved_account(
             section.name,
-            b"".join(map(bytes, chunks)),
-            without_password_hashes(rights[section.name]),
-            into=server.flavour,
-            has_native=has_native,
+            create,
+            grants,
+            into=conversion.into,
+            has_native=plugins.get(_NATIVE_PLUGIN) == "ACTIVE",
             random_hex=secrets.token_hex(20),
         )
-        for section, chunks in source.read([f"account:{name}" for name in users])
-    }
+    return accounts
 
 
 @dataclass(slots=True)
@@ -223,8 +256,11 @@ class _Rehearsal:
         for section, chunks in source.read(keys):
             if section.kind == "tables":
                 self._tables(section.name, chunks)
-            else:
-                self._programs(section.name, b"".join(map(bytes, chunks)))
+                continue
+            text = b"".join(map(bytes, chunks))
+            if section.kind == "views":
+                self._check_views(section.name, text)
+            self._programs(section.name, text)
         for essential, reason in unsupported_definitions(self.context, self.server, self.essentials).items():
             self.obstacles[essential.schema].append(f"{essential} ({reason})")
         _refuse_obstacles(self.server, self.obstacles)
@@ -259,6 +295,17 @@ class _Rehearsal:
         if table := self.options.table:
             text = b"" if self.options.rename else only_triggers(text, triggers_of(self.server, text, table))
         self.essentials += essential_programs(schema, converted_programs(self.conversion, schema, text))
+
+    def _check_views(self, schema: str, views: bytes) -> None:
+        """Raise Refused if an upgrade would lose views to removed functions, and nothing may be skipped."""
+        if not self.conversion.is_upgrade or self.options.may_skip or self.options.table:
+            return
+        if functions := removed_functions(MaskedSql(views)):
+            raise Refused(
+                f"views of {schema} call functions that MySQL 8 has removed: {', '.join(functions)}",
+                hint="--skip-broken restores the rest, and lists these views with their SQL",
+                code="restore.cannot_move",
+            )
 
     def _check_trust(self) -> None:
         """Raise Refused if the server's binary log would make it reject some of the stored functions.

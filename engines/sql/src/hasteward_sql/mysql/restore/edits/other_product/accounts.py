@@ -24,6 +24,7 @@ _RESTRICTIONS = re.compile(
     r"| WITH(?: MAX_\w+(?:_HOUR|_CONNECTIONS) \d+)+"
     r"| PASSWORD EXPIRE(?: DEFAULT| NEVER| INTERVAL \d+ DAY)?"
 )
+_PLUGIN = re.compile(rb" IDENTIFIED WITH '(\w+)'")
 _OF_ROLES = ("GRANT `", "SET DEFAULT ROLE ")
 
 
@@ -35,6 +36,12 @@ class MovedAccount:
     grants: list[str]
     notes: list[str]
     keeps_password: bool
+
+
+def plugin_of(create: bytes) -> str:
+    """Return the authentication plugin in MySQL's CREATE USER, or "" if it names none."""
+    plugin = _PLUGIN.search(create)
+    return plugin[1].decode() if plugin else ""
 
 
 def moved_account(

@@ -58,6 +58,8 @@ class Conversion:
     utf8mb4_default: str
     #: each kind of change, with the objects that it applies to
     changes: dict[str, set[str]] = field(default_factory=dict)
+    #: whether the source is no other product, but MySQL 5.7
+    is_upgrade: bool = False
 
     def note(self, change: str, subject: str) -> None:
         """Record a change for the plan and the result."""

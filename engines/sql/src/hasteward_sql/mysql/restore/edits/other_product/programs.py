@@ -13,6 +13,7 @@ from hasteward_sql.mysql.restore.edits.other_product.collations import (
 )
 from hasteward_sql.mysql.restore.edits.other_product.conversion import Conversion, MaskedSql
 from hasteward_sql.mysql.restore.edits.other_product.expressions import use_regexp_operator
+from hasteward_sql.mysql.restore.edits.other_product.upgrade import removed_functions
 
 SQL_MODE = re.compile(rb"/\*!\d+ SET sql_mode += '([\w,]*)'")
 #: The modes that each product lacks, and whether it behaves that way without them.
@@ -49,6 +50,10 @@ def _converted(conversion: Conversion, schema: str, unit: Unit) -> bytes:
     sql = MaskedSql(unit.data, unit.dialect)
     sql.code = _RESULT.sub(lambda result: with_explicit_collations(conversion, result[0]), sql.code, count=1)
     convert_collations(conversion, sql, schema)
+    if conversion.is_upgrade:
+        # The server accepts such a program, and reports the function only when the program runs.
+        for function in removed_functions(sql):
+            conversion.note(f"views and programs that call {function} fail, because it was removed", schema)
     if conversion.into is Flavour.MARIADB:
         use_regexp_operator(sql)
         sql.replace(" PRESERVE DISABLE ON REPLICA ", " PRESERVE DISABLE ON SLAVE ")

@@ -27,6 +27,7 @@ from hasteward_sql.mysql.restore.edits.other_product.expressions import (
     remove_introducers,
     use_regexp_operator,
 )
+from hasteward_sql.mysql.restore.edits.other_product.upgrade import upgraded_table
 
 #: A pattern, its replacement, and the note for the plan; "" if only the spelling differs.
 _Rule = tuple[str, str, str]
@@ -96,6 +97,8 @@ class TableConverter:
         A CREATE TABLE is converted. MySQL rejects values for generated columns, so an INSERT sends them to
         spare columns, which are dropped after the table's rows.
         """
+        if self.conversion.is_upgrade:
+            return upgraded_table(self.conversion, self.schema, unit)
         if title := created_table(unit):
             self._table, self._columns = title[1], []
             return self._convert_definition(unit.data)
