@@ -11,7 +11,7 @@ SERVER_FUNCTIONS = r"""
 run_apart() {
   for n in "unshare --net" "unshare --map-current-user --net" ""; do $n true 2>/dev/null && break; done
   if command -v setsid >/dev/null; then exec $n setsid "$@"; fi
-  # MySQL's image lacks setsid. Job control gives a new group too, but only bash has it without a terminal.
+  # Some images lack setsid. Job control gives a new group too, but only bash has it without a terminal.
   if command -v bash >/dev/null; then exec $n bash -c 'set -m; "$@" & set +m; wait $!' bash "$@"; fi
   exec $n "$@"
 }
