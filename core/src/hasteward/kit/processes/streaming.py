@@ -79,13 +79,22 @@ class _Ending:
     stderr: bytearray = field(default_factory=bytearray)
 
     def stderr_tail(self) -> str:
-        """Return the end of what the command wrote to stderr."""
-        return self.stderr[-_STDERR_KEPT:].decode("utf-8", "replace")
+        """Return the end of what the command wrote to stderr. A line that is too long loses its middle."""
+        lines = [_shortened(line) for line in self.stderr.split(b"\n")]
+        return b"\n".join(lines)[-_STDERR_KEPT:].decode("utf-8", "replace")
 
     def stderr_suffix(self) -> str:
         """Return the end of stderr after a colon, to append to an error message; "" if stderr is empty."""
         text = self.stderr_tail().strip()
         return f": {text}" if text else ""
+
+
+def _shortened(line: bytearray) -> bytearray:
+    """Cut a line, such as a quoted statement, that would push the error before it out of a message."""
+    if len(line) <= _STDERR_KEPT // 2:
+        return line
+    end_length = _STDERR_KEPT // 4
+    return line[:end_length] + b" ... " + line[-end_length:]
 
 
 def stream_mark(place: Place, host: Host | None = None, via: HostRef | None = None) -> str:

@@ -4,8 +4,18 @@ from __future__ import annotations
 
 from typing import Any
 
-from hasteward import ClusterRef, DumpOptions, DumpProof, DumpSink, EngineContext, Known
+from hasteward import (
+    ClusterRef,
+    DumpOptions,
+    DumpProof,
+    DumpSink,
+    EngineContext,
+    Known,
+    SectionWriter,
+    Warned,
+)
 from hasteward_cnpg.analyse import Analysis, analyse
+from hasteward_cnpg.analyse.members import server_of
 from hasteward_cnpg.collect import collect
 from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.dump.choose import ChosenMember, choose, primary_instead, staleness_gaps
@@ -15,6 +25,7 @@ from hasteward_cnpg.resources import pod_of
 from hasteward_sql.postgresql.collect.catalog import read_globals
 from hasteward_sql.postgresql.collect.replica import unlogged_tables
 from hasteward_sql.postgresql.dump import Source, select, write
+from hasteward_sql.postgresql.dump.damage import DamagedTableError
 from hasteward_sql.postgresql.facts.release import Release
 
 
@@ -51,9 +62,37 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     if databases.incomplete:
         options.flag_incomplete(databases.incomplete)
     source = source_of(cluster, analysis, choice)
-    writer, catalog = write(context, source, sink, server_globals, databases, unlogged=unlogged)
+    # Damage is usually of one member's files, so the primary may have a sound copy of a replica's table.
+    has_other_copy = (
+        options.instance is None
+        and choice.server.in_recovery
+        and server_of(evidence.member(analysis.primary)) is not None
+    )
+    try:
+        writer, catalog = write(
+            context, source, sink, server_globals, databases, unlogged=unlogged, salvage=not has_other_copy
+        )
+    except DamagedTableError as error:
+        if not SectionWriter(context, sink, server_globals.algorithm).restart():
+            raise
+        replica = choice.member
+        context.reporter.emit(Warned("dump.again", f"the dump begins again on the primary; {error.message}"))
+        choice = primary_instead(context, cluster, evidence, analysis, f"{replica} cannot read a table")
+        source = source_of(cluster, analysis, choice)
+        writer, catalog = write(context, source, sink, server_globals, databases, salvage=True)
+        if error.table not in catalog.get("without_rows", {}).get(error.database, ()):
+            context.reporter.emit(_damaged_replica_warning(cluster, replica))
     return DumpProof(
         choice.member, choice.server.version, writer.sections, catalog | _position(evidence, choice)
+    )
+
+
+def _damaged_replica_warning(cluster: ClusterRef, replica: str) -> Warned:
+    ordinal = replica.rpartition("-")[2]
+    return Warned(
+        "dump.damaged_member",
+        f"{replica} has a damaged table that is sound on the primary, and a failover to it would lose that"
+        f" table; to clone it again: hasteward repair {cluster.flags} -i {ordinal} --force",
     )
 
 

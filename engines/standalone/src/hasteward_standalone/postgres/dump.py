@@ -49,7 +49,7 @@ def dump(
     if databases.incomplete:
         options.flag_incomplete(databases.incomplete)
     source = source_of(context, server)
-    writer, catalog = write(context, source, sink, server_globals, databases, unlogged=unlogged)
+    writer, catalog = write(context, source, sink, server_globals, databases, unlogged=unlogged, salvage=True)
     require_not_swapped(context, login, server_globals, databases)
     return DumpProof(str(login), server.release.text, writer.sections, catalog)
 

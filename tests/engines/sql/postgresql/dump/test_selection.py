@@ -47,15 +47,22 @@ def test_a_selection_says_what_it_breaks_and_is_verified_and_restored(app: Postg
     assert app.psql(asked, "app").split() == ["0", "1", "2", "f"]
 
 
-def test_a_selection_that_could_not_be_restored_makes_no_backup(app: Postgres, keeper: Any) -> None:
+def test_a_key_of_a_partitioned_table_into_excluded_rows_is_restored(app: Postgres, keeper: Any) -> None:
     app.psql(
-        "CREATE TABLE p (t int REFERENCES t) PARTITION BY LIST (t); CREATE TABLE d PARTITION OF p DEFAULT",
+        "CREATE TABLE p (t int REFERENCES t) PARTITION BY LIST (t); CREATE TABLE d PARTITION OF p DEFAULT;"
+        "INSERT INTO p VALUES (1)",
         "app",
     )
 
+    keeper.backup(exclude_table_data=("t",))
+    keeper.restore("app", rename="copy")
+
+    asked = "TABLE p; SELECT convalidated FROM pg_constraint WHERE conrelid = 'd'::regclass"
+    assert app.psql(asked, "copy").split() == ["1", "f"]
+
+
+def test_a_database_that_does_not_exist_makes_no_backup(app: Postgres, keeper: Any) -> None:
     with pytest.raises(InvalidInput, match="has no database shop"):
         keeper.backup(databases=("app", "shop"))
-    with pytest.raises(Refused, match="on a partitioned table it could not be restored"):
-        keeper.backup(exclude_table_data=("t",))
 
-    assert keeper.repository.listed == []
+    assert (app.names(), keeper.repository.listed) == (["app"], [])

@@ -300,6 +300,13 @@ def ownership_queries(major: int, *, superuser: bool = False) -> dict[str, str]:
     }
 
 
-def catalog_statements(major: int, *, superuser: bool) -> dict[str, str]:
-    """Return all catalog queries that a backup runs in a database, by the name of their result."""
-    return {"counts": COUNTS} | ownership_queries(major, superuser=superuser) | {"sizes": SIZES}
+def catalog_statements(major: int, *, superuser: bool, large_objects: bool = True) -> dict[str, str]:
+    """Return all catalog queries that a backup runs in a database, by the name of their result.
+
+    Without `large_objects`, they describe the database as if it had none.
+    """
+    queries = {"counts": COUNTS} | ownership_queries(major, superuser=superuser) | {"sizes": SIZES}
+    if large_objects:
+        return queries
+    listing = "FROM pg_largeobject_metadata"
+    return {name: sql.replace(listing, f"{listing} WHERE false") for name, sql in queries.items()}

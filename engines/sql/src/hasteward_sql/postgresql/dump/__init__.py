@@ -64,11 +64,14 @@ def write(
     choice: Choice,
     *,
     unlogged: Sequence[str] = (),
+    salvage: bool = False,
 ) -> tuple[SectionWriter, dict[str, Any]]:
     """Dump the roles, the databases in `choice` and the server-wide settings to `sink`.
 
     Return the writer, which holds each section's digest, and the catalog for the manifest. `found` holds the
     server's shared catalogs. `unlogged` names the tables whose rows a standby lacks.
+
+    A damaged table raises DamagedTableError. With `salvage` it is dumped without rows instead, and is a gap.
     """
     end_orphans(context, source.login.place)
     reporter = context.reporter
@@ -99,19 +102,23 @@ def write(
         options=pg_dump_options,
         choice=choice,
         width=width,
+        salvage=salvage,
     )
     entries = databases.write(choice.databases)
     while entries is None:
-        # A schema change has spoiled the dump, and all output was discarded. Start again.
+        # A schema change or a damaged table has spoiled the dump, and all output was discarded. Start again.
         _write_globals(writer, found)
         entries = databases.write(choice.databases)
+    for database in entries:
+        for damage in databases.damaged.get(database, ()):
+            reporter.emit(gaps.unread_table_gap(database, damage))
     parameter_grants = parameters.result() if parameters else []
     # The settings for all roles come last, so that they do not affect the load when the dump is replayed.
     writer.text("everybody", "", global_settings_sql(found.settings, parameter_grants, found.superuser))
     excluded = [*choice.excluded, *databases.gone]
     catalog = catalog_entry(found, parameter_grants) | {"databases": entries, "excluded": excluded}
     catalog["standby"] = source.in_recovery
-    return writer, catalog | _omissions(choice, dumped=entries)
+    return writer, catalog | _omissions(replace(choice, without_rows=databases.without_rows), dumped=entries)
 
 
 def _omissions(choice: Choice, dumped: Container[str]) -> dict[str, Any]:

@@ -13,8 +13,10 @@ JSON::
                           "rows", "referenced", "cyclic": see `DumpProof`; only if the dump was understood,
                           "spans": ["KIND LENGTH WORK TABLE", ...], see `facts.spans`; only if it is large,
                           "left_out": [table of an extension whose rows are not in the dump, ...],
-                          "emptied": [[schema, table whose rows were excluded], ...], and with it
+                          "emptied": [[schema, table whose rows were excluded or unread], ...], and with it
                           "not_valid": [[schema, table, foreign key into one of them], ...],
+                          "on_partitions": [{"key": one of those, "partitions": [[schema, table], ...]}, ...]
+                          for keys that their partitioned table cannot have NOT VALID,
                           "roles": [role that its content and rights name, ...],
                           "incomplete": true, only if it had traces of a load, see `dump.incomplete`,
                           "unlogged": [SCHEMA.TABLE that has lost its rows, ...], only after a recovery,
@@ -29,7 +31,7 @@ JSON::
      "configuration": {NAME: value of a setting of the server on which a load depends},
      "parameters": [{"name", "grantor", "grantee" (null: PUBLIC), "privilege", "grantable"}, ...],
      "memberships": [{"role", "member", "grantor", "admin", "inherit", "set"}, ...],
-     "without_rows": {NAME: [SCHEMA.TABLE whose rows were excluded, ...]}, only if there are any,
+     "without_rows": {NAME: [SCHEMA.TABLE whose rows were excluded or unread, ...]}, only if there are any,
      "unseen": [what was not dumped, ...], only if the login was no superuser,
      "standby": whether the server was a standby, so that unlogged tables have no rows,
      "excluded": [NAME, ...], "tablespaces": [{"name", "owner", "location", "options"}, ...]}
@@ -44,10 +46,14 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from hasteward_sql.postgresql.collect.catalog import EXTENSION_INDEXES, ServerGlobals
+from hasteward_sql.postgresql.facts.encoding import printable
+from hasteward_sql.postgresql.facts.excluded_rows import ExcludedRows
 from hasteward_sql.postgresql.facts.memberships import membership_entry
 from hasteward_sql.postgresql.facts.ownership import Ownership
 
 _PROVIDERS = {"c": "libc", "i": "icu", "b": "builtin", "d": "libc"}
+#: since this version a partitioned table can have a foreign key that is NOT VALID
+_NOT_VALID_FROM = 18
 
 
 def database_entry(row: Mapping[str, Any]) -> dict[str, Any]:
@@ -87,6 +93,24 @@ def content_entry(counts: dict[str, int] | None, ownership: Ownership) -> dict[s
         "superuser": list(ownership.superuser),
         "extensions": [dict(extension) for extension in ownership.extensions],
     }
+
+
+def excluded_entry(excluded: ExcludedRows, counts: Mapping[str, int] | None, major: int) -> dict[str, Any]:
+    """Return the part of a database's manifest entry about the rows that its dump leaves out."""
+    entry: dict[str, Any] = {
+        "emptied": excluded.tables,
+        "not_valid": [[*key.table, key.name] for key in excluded.keys],
+    }
+    moved = [key for key in excluded.keys if key.partitioned and major < _NOT_VALID_FROM]
+    if moved:
+        entry["on_partitions"] = [
+            {"key": [*key.table, key.name], "partitions": key.partitions} for key in moved
+        ]
+        # A restore then creates fewer constraints than the server has counted.
+        entry["counts"] = counts and {
+            kind: number for kind, number in counts.items() if kind != "constraints"
+        }
+    return printable(entry)
 
 
 def role_entry(row: Mapping[str, Any]) -> dict[str, Any]:

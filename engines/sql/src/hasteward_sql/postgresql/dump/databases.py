@@ -1,6 +1,7 @@
 """Dumps the databases of a server in order.
 
-A database that is dropped or renamed meanwhile is left out with a warning.
+A database that is dropped or renamed meanwhile is left out with a warning. One with damaged tables is dumped
+again without their rows.
 """
 
 # ruff: noqa: S608 - every name and value is quoted
@@ -13,7 +14,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from itertools import takewhile
-from typing import Any
+from typing import Any, NoReturn
 
 from hasteward import (
     Download,
@@ -33,8 +34,9 @@ from hasteward_sql.postgresql.collect.lock_diagnosis import explain_timeout
 from hasteward_sql.postgresql.collect.ownership import catalog_statements
 from hasteward_sql.postgresql.collect.replica import read_sequence_values
 from hasteward_sql.postgresql.dump import gaps
-from hasteward_sql.postgresql.dump.catalog import content_entry, database_entry
+from hasteward_sql.postgresql.dump.catalog import content_entry, database_entry, excluded_entry
 from hasteward_sql.postgresql.dump.create import DatabaseCreation
+from hasteward_sql.postgresql.dump.damage import DamageSearch
 from hasteward_sql.postgresql.dump.dump_program import (
     CATALOG_TIMEOUT_SECONDS,
     CHANGED,
@@ -49,9 +51,10 @@ from hasteward_sql.postgresql.dump.failures import (
 )
 from hasteward_sql.postgresql.dump.incomplete import without_load_role
 from hasteward_sql.postgresql.dump.sections import connect_sql, sequences_sql
-from hasteward_sql.postgresql.dump.selection import Choice
+from hasteward_sql.postgresql.dump.selection import Choice, warn_of_foreign_keys
+from hasteward_sql.postgresql.facts.damage import Damage
 from hasteward_sql.postgresql.facts.encoding import printable
-from hasteward_sql.postgresql.facts.excluded_rows import ExcludedRows
+from hasteward_sql.postgresql.facts.excluded_rows import LARGE_OBJECTS, ExcludedRows, shown
 from hasteward_sql.postgresql.facts.inventory import title
 from hasteward_sql.postgresql.facts.memberships import Row
 from hasteward_sql.postgresql.facts.obstacles import obstacles
@@ -132,20 +135,24 @@ class DatabaseWriter:
         options: Sequence[str],
         choice: Choice,
         width: int,
+        salvage: bool,
     ) -> None:
         """Prepare to dump from `source` into `writer`, with up to `width` runs of pg_dump at a time.
 
-        `options` are for pg_dump. `choice` says which tables are dumped without their rows.
+        `options` are for pg_dump. `choice` says which tables are dumped without their rows. With `salvage`,
+        damaged tables are too.
         """
         self._context = context
         self._source = source
         self._writer = writer
         self._globals = server_globals
         self._options = options
-        self._without_rows = choice.without_rows
+        #: by database, the rows that the user has excluded, and those of the `damaged` tables
+        self.without_rows = dict(choice.without_rows)
+        self.damaged: dict[str, list[Damage]] = {}
+        self._salvage = salvage
         self._excludes = choice.excludes
         self._width = width
-        self._statements = catalog_statements(source.release.major, superuser=source.login.superuser)
         self._running: dict[str, tuple[ExitStack, Download]] = {}
         #: by database, the attempts that schema changes have used up
         self._attempts_used = Counter[str]()
@@ -203,8 +210,44 @@ class DatabaseWriter:
                     self.gone.append(name)
                     self._context.reporter.emit(warning)
                     return None
-                self._prepare_retry(error, name, partly_stored=partly_stored)
+                if not self._leave_out_damage(error, row, partly_stored=partly_stored):
+                    self._prepare_retry(error, name, partly_stored=partly_stored)
                 rows = [row]
+
+    def _leave_out_damage(self, error: HastewardError, row: Row, *, partly_stored: bool) -> bool:
+        """Return whether damaged tables have caused `error`. If so, the next attempt leaves out their rows.
+
+        If the attempt is `partly_stored`, the whole dump starts again, so that no part of a table stays.
+        """
+        if schema_change_in(error):
+            return False
+        name = str(row["datname"])
+        excluded = self._excluded_in(name)
+        search = DamageSearch(self._context, self._source.login, name, str(row["encoding_name"]), excluded)
+        found = search.run(error, salvage=self._salvage)
+        if found is None:
+            return False
+        self.without_rows[name] = found.excluded
+        self.damaged.setdefault(name, []).extend(found.damaged)
+        tables = some([shown(damage.table) for damage in found.damaged])
+        self._warn("dump.again", f"the dump of database {name} begins again without the rows of {tables}")
+        new_keys = [key for key in found.excluded.keys if key not in excluded.keys]
+        warn_of_foreign_keys(self._context, name, new_keys)
+        if partly_stored:
+            self._restart(error, name)
+        return True
+
+    def _excluded_in(self, name: str) -> ExcludedRows:
+        return self.without_rows.get(name, ExcludedRows())
+
+    def _catalog_statements(self, name: str) -> dict[str, str]:
+        """Return the queries about the objects that the dump of the database `name` holds."""
+        source = self._source
+        return catalog_statements(
+            source.release.major,
+            superuser=source.login.superuser,
+            large_objects=LARGE_OBJECTS not in self._excluded_in(name).tables,
+        )
 
     def _prepare_retry(self, error: HastewardError, name: str, *, partly_stored: bool) -> None:
         """Prepare another attempt to dump the database `name`, or raise if a retry cannot help.
@@ -260,10 +303,14 @@ class DatabaseWriter:
         else:
             self._warn("dump.again", f"the dump of database {name} begins again; {schema_change_in(error)}")
         if partly_stored or is_last_attempt:
-            self._context.check_lease()
-            if not self._writer.restart(changing=[name] if is_last_attempt else []):
-                raise self._explain_failure(error, name) from error
-            raise _RestartedError from error
+            self._restart(error, name, changing=[name] if is_last_attempt else [])
+
+    def _restart(self, error: HastewardError, name: str, *, changing: Sequence[str] = ()) -> NoReturn:
+        """Discard all output after the `error` of the database `name`, or raise that if the sink cannot."""
+        self._context.check_lease()
+        if not self._writer.restart(changing=changing):
+            raise self._explain_failure(error, name) from error
+        raise _RestartedError from error
 
     def _explain_failure(self, error: HastewardError, name: str) -> HastewardError:
         """Return the error of a database's dump with a hint, and with the lock that blocked it, if any."""
@@ -305,11 +352,11 @@ class DatabaseWriter:
 
         for row in (rows[0], *takewhile(may_wait, rows)):
             if row["datname"] not in self._running:
-                self._start_dump(row, list(self._statements.values()))
-        content, appendix = self._receive(str(rows[0]["datname"]))
-        catalog = dict(
-            zip(self._statements, parse_catalog_results(self._source.login, appendix), strict=True)
-        )
+                self._start_dump(row, list(self._catalog_statements(row["datname"]).values()))
+        name = str(rows[0]["datname"])
+        content, appendix = self._receive(name)
+        results = parse_catalog_results(self._source.login, appendix)
+        catalog = dict(zip(self._catalog_statements(name), results, strict=True))
         # An object without a name was dropped since the snapshot. An error with `CHANGED` causes a retry.
         if nameless := [kind.lower() for kind, name, _ in catalog["owners"] if name is None]:
             raise RunFailed(f"{CHANGED} {some(nameless)}")
@@ -323,8 +370,8 @@ class DatabaseWriter:
         """
         name = str(row["datname"])
         login = self._source.login
-        tables = tables_sql(self._without_rows.get(name, ExcludedRows()).tables)
-        queries = {"tables": f"SELECT to_json(array({tables}))", **self._statements}
+        tables = tables_sql(self._excluded_in(name).tables)
+        queries = {"tables": f"SELECT to_json(array({tables}))", **self._catalog_statements(name)}
 
         def read_catalog() -> Row:
             results = query_all(
@@ -348,7 +395,7 @@ class DatabaseWriter:
         context = self._context
         source = self._source
         name = str(row["datname"])
-        tables = self._without_rows.get(name, ExcludedRows()).tables
+        tables = self._excluded_in(name).tables
         command = dump_command(
             context, source.login, row, self._options, without_rows=tables, statements=statements
         )
@@ -446,9 +493,8 @@ class DatabaseWriter:
         if spans and size <= self._span_bytes_left:
             entry["spans"] = spans
             self._span_bytes_left -= size
-        if emptied := self._without_rows.get(name):
-            entry["emptied"] = printable(emptied.tables)
-            entry["not_valid"] = printable([[*key.table, key.name] for key in emptied.keys])
+        if emptied := self.without_rows.get(name):
+            entry |= excluded_entry(emptied, entry["counts"], self._source.release.major)
         entry["left_out"] = self._report_missing(name, ownership)
         return entry
 

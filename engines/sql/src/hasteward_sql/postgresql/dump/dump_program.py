@@ -19,7 +19,7 @@ from hasteward import EngineContext, Question
 from hasteward_sql.postgresql.collect.client import Login, decode, environment, read_only_session
 from hasteward_sql.postgresql.collect.definition_changes import changes_sql
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, codec_of, decoded
-from hasteward_sql.postgresql.facts.excluded_rows import Name
+from hasteward_sql.postgresql.facts.excluded_rows import LARGE_OBJECTS, Name
 from hasteward_sql.postgresql.facts.quoting import conninfo, identifier
 from hasteward_sql.postgresql.names import AIDS_SCHEMA, NEW_PREFIX, OLD_PREFIX
 
@@ -82,6 +82,8 @@ def dump_command(
     # The shell reads them up to an empty line, and pg_dump expects them in the database's encoding.
     listed = "".join(f"{identifier(schema)}.{identifier(table)}\n" for schema, table in without_rows)
     feed = decoded(f"{listed}\n".encode(codec_of(encoding), "surrogateescape"))
+    if LARGE_OBJECTS in without_rows:
+        options = [*options, "--no-blobs"]
     if statements:
         psql = ["psql", "-XAtq", "-vON_ERROR_STOP=1", *login.options, "-d", conninfo(name)]
         shell = [_WITHOUT_ROWS + _IN_SNAPSHOT, "sh", shlex.join(psql), _CHECK_CHANGES]

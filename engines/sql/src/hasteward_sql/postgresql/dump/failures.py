@@ -7,10 +7,9 @@ import re
 from hasteward import HastewardError, RunFailed
 from hasteward_sql.postgresql.collect.client import Login, one_line, without_prompt
 from hasteward_sql.postgresql.dump.dump_program import CHANGED
+from hasteward_sql.postgresql.facts.damage import is_row_too_large
 from hasteward_sql.postgresql.facts.quoting import conninfo
 
-#: messages of the server for a row whose text exceeds 1 GB; "out of memory" alone has other causes too
-_TOO_LARGE = ("invalid memory alloc request size", "Cannot enlarge string buffer")
 _COPIED = re.compile(r"COPY (.+) \((.+)\) TO stdout")
 _CHANGED = re.compile(f"{CHANGED}.*")
 #: a function of the server has not found an object of the snapshot
@@ -71,7 +70,7 @@ def explain_dump_failure(
             code="dump.recovery_conflict",
         )
     copied = _COPIED.search(one_line(error.message))
-    if copied and any(words in error.message for words in _TOO_LARGE):
+    if copied and is_row_too_large(error.message):
         table, columns = copied.groups()
         sizes = " + ".join(f"pg_column_size({column})" for column in columns.split(", "))
         sql = f"SELECT ctid, {sizes} AS bytes FROM {table} ORDER BY 2 DESC LIMIT 5"  # noqa: S608  quoted by pg_dump

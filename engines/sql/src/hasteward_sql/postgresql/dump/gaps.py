@@ -7,7 +7,9 @@ from typing import Any
 
 from hasteward import Gap, Warned
 from hasteward_sql.gaps import ARCHIVE_SECONDS, LAG_SECONDS, or_without_database, or_without_rows, stale
-from hasteward_sql.postgresql.facts.excluded_rows import Name
+from hasteward_sql.postgresql.facts.damage import Damage, is_row_too_large
+from hasteward_sql.postgresql.facts.encoding import printable
+from hasteward_sql.postgresql.facts.excluded_rows import Name, shown
 from hasteward_sql.postgresql.facts.marks import has_our_name
 from hasteward_sql.postgresql.facts.quoting import identifier
 
@@ -63,6 +65,17 @@ def unlogged_table_gap(listed: str) -> Gap:
     text = f"table {subject} is saved empty: it is unlogged, and the server is a replica"
     hint = or_without_rows("back up the primary", database, *table.split(".", 1))
     return Gap("dump.unlogged", text, subject=subject, missing=True, database=database, hint=hint)
+
+
+def unread_table_gap(database: str, damage: Damage) -> Gap:
+    """Return the gap for a damaged table, which is saved without rows."""
+    subject = f"{database}.{shown(damage.table)}"
+    text = f"the rows of {subject} could not be read, and are not in the backup: {damage.reason}"
+    remedy = "repair the table, or restore it from a backup"
+    if is_row_too_large(damage.reason):
+        remedy = f"split any row that is longer than 1 GB as text (a bytea counts twice); or {remedy}"
+    hint = or_without_rows(remedy, database, *printable(damage.table))
+    return Gap("dump.unread_table", text, subject=subject, missing=True, database=database, hint=hint)
 
 
 def extension_rows(database: str, table: Name, quoted: str, extension: str) -> Warned:

@@ -20,7 +20,9 @@ from hasteward_sql.postgresql.dump.incomplete import mark_of, unmarked
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.excluded_rows import (
     ExcludedRows,
+    ForeignKey,
     Name,
+    Row,
     check_pattern,
     shown,
     without_rows,
@@ -30,8 +32,6 @@ from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 
 _SECONDS = 60
-#: since this version a partitioned table can have a foreign key that is NOT VALID
-_NOT_VALID_FROM = 18
 _RELATIONS = f"FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE {USER_SCHEMA}"
 _NOT_IN_EXTENSION = (
     "c.oid NOT IN (SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'e')"
@@ -44,6 +44,7 @@ SELECT coalesce(json_agg(json_build_object('oid', c.oid, 'schema', nspname, 'nam
 {_RELATIONS} AND relkind IN ('r', 'p')
 """
 _TABLES = f"{_ALL_TABLES} AND {_NOT_IN_EXTENSION}"
+_TABLES_WITH_CONFIG = f"{_ALL_TABLES} AND ({_NOT_IN_EXTENSION} OR {_CONFIG})"
 #: the tables of extensions whose rows pg_dump never dumps
 _OF_EXTENSIONS = f"{_ALL_TABLES} AND NOT ({_NOT_IN_EXTENSION} OR {_CONFIG})"
 _READS_ALL = "SELECT to_json(pg_has_role(to_regrole('pg_read_all_data')::oid, 'USAGE') IS TRUE)"
@@ -138,7 +139,7 @@ def choose_databases(found: ServerGlobals) -> Choice:
 def select(
     context: EngineContext,
     login: Login,
-    major: int,
+    major: int,  # noqa: ARG001  released engines pass it
     found: ServerGlobals,
     selection: Selection,
     *,
@@ -169,7 +170,7 @@ def select(
     if not choice.databases:
         raise InvalidInput(f"no database of {login} is left to dump", code="dump.no_such_database")
     if selection.exclude_table_data:
-        choice = _exclude_table_data(context, login, major, choice, selection.exclude_table_data)
+        choice = _exclude_table_data(context, login, choice, selection.exclude_table_data)
     if any(mark_of(row) for row in choice.databases):
         choice = _with_incomplete(context, login, found, choice)
     return choice
@@ -317,7 +318,7 @@ def _read_access(
 
 
 def _exclude_table_data(
-    context: EngineContext, login: Login, major: int, choice: Choice, patterns: Sequence[str]
+    context: EngineContext, login: Login, choice: Choice, patterns: Sequence[str]
 ) -> Choice:
     """Return `choice` with the tables that match the `patterns` of ``--exclude-table-data``."""
     statements = [(name, (_TABLES, _KEYS, _OF_EXTENSIONS)) for name in choice.names]
@@ -333,23 +334,22 @@ def _exclude_table_data(
         if pattern not in matched:
             context.reporter.emit(Warned("dump.no_match", f"--exclude-table-data {pattern} matches no table"))
     for name, excluded in of_users.items():
-        _check_foreign_keys(context, major, name, excluded)
+        warn_of_foreign_keys(context, name, excluded.keys)
     emptied = {name: excluded for name, excluded in of_users.items() if excluded.tables}
     return replace(choice, without_rows=emptied, of_extensions=of_extensions)
 
 
-def _check_foreign_keys(context: EngineContext, major: int, database: str, excluded: ExcludedRows) -> None:
-    """Warn about each foreign key that refers to excluded rows, because a restore creates it NOT VALID.
+def read_dumped_tables(context: EngineContext, login: Login, database: str) -> tuple[list[Row], list[Row]]:
+    """Return the catalog rows of the tables whose rows pg_dump reads, and those of the foreign keys."""
+    tables, keys = query_all(
+        context, login, (_TABLES_WITH_CONFIG, _KEYS), database=database, seconds=_SECONDS
+    )
+    return tables, keys
 
-    Raises Refused where that is impossible: on a partitioned table before PostgreSQL 18.
-    """
-    for key in excluded.keys:
+
+def warn_of_foreign_keys(context: EngineContext, database: str, keys: Sequence[ForeignKey]) -> None:
+    """Warn about each foreign key that refers to excluded rows, because a restore creates it NOT VALID."""
+    for key in keys:
         table = f"{database}.{shown(key.table)}"
         text = f"foreign key {printable(key.name)} of {table} refers to excluded rows of {shown(key.into)}"
-        if key.partitioned and major < _NOT_VALID_FROM:
-            raise Refused(
-                f"{text}; on a partitioned table it could not be restored",
-                hint=f"keep those rows, or add --exclude-table-data {shlex.quote(table)}",
-                code="dump.foreign_key",
-            )
         context.reporter.emit(Warned("dump.foreign_key", f"{text}; a restore creates it NOT VALID"))

@@ -648,6 +648,10 @@ def _omission_notes(catalog: Mapping[str, Any], server: ServerSurvey, wanted: Se
             f"foreign key {key} of {name}.{schema}.{table} refers to excluded rows, and is created NOT VALID"
             for schema, table, key in entry.get("not_valid", ())
         ]
+        notes += [
+            f"each partition of {name}.{schema}.{table} gets {key} by itself, and a later partition lacks it"
+            for schema, table, key in (moved["key"] for moved in entry.get("on_partitions", ()))
+        ]
         left_out += entry.get("left_out", ())
     if left_out:
         notes.append(f"not in the snapshot: the rows of {', '.join(left_out)}, which belong to extensions")

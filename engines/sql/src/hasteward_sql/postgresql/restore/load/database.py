@@ -31,7 +31,7 @@ from hasteward_sql.postgresql.facts.errors import (
     sqlstate,
     what_to_provide,
 )
-from hasteward_sql.postgresql.facts.excluded_rows import not_valid
+from hasteward_sql.postgresql.facts.excluded_rows import not_valid, on_partitions
 from hasteward_sql.postgresql.facts.obstacles import beyond_load_role
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
 from hasteward_sql.postgresql.facts.quoting import connect
@@ -204,6 +204,8 @@ class DatabaseLoader:
         if keys := entry.get("not_valid"):
             # A foreign key into a table whose rows are not in the dump cannot be validated.
             yield partial(not_valid, keys=keys, encoding=entry["encoding"])
+        if keys := entry.get("on_partitions"):
+            yield partial(on_partitions, keys=keys, encoding=entry["encoding"])
         if entry.get("incomplete"):
             yield _without_load_triggers
         # The lists differ if the dump has publications that only a superuser can create.

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from hasteward import EngineContext, Refused, RunFailed, counted
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.collect.damage import ServerGoneError, find_damage
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.facts.table.definition import column_signature
@@ -75,6 +76,8 @@ END
 """
 _COUNTED = f"""SELECT json_build_array(current_setting('hasteward.rows')::bigint, sum(pg_table_size(id)))
 FROM ({FAMILY}) family"""
+_STORED = f"""SELECT coalesce(json_object_agg(c.oid, ARRAY[nspname, relname]), json_build_object())
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid IN ({FAMILY}) AND relkind = 'r'"""
 _ESTIMATED = f"""SELECT json_build_array(
   coalesce(sum(greatest(reltuples::bigint, pg_stat_get_live_tuples(oid))), 0),
   coalesce(sum(relpages), 0) * 8192)
@@ -181,6 +184,22 @@ def count_rows(context: EngineContext, login: Login, table: ExistingTable) -> Li
         count, size = query(context, login, _ESTIMATED.format(oid=table.oid), database=table.database)
         return LiveRows(count, size, is_estimate=True)
     return LiveRows(count, size)
+
+
+def find_live_damage(context: EngineContext, login: Login, table: ExistingTable) -> str:
+    """Read the table and its partitions, and return the server's message about their damage; "" if none."""
+    stored = query(context, login, _STORED.format(oid=table.oid), database=table.database)
+    members = {int(oid): (schema, name) for oid, (schema, name) in stored.items()}
+    try:
+        damaged = find_damage(context, login, table.database, members)
+    except ServerGoneError as gone:
+        raise RunFailed(
+            f"the server went away while table {table} was read, and may have crashed on it: {gone.message}",
+            hint="see in the server's log whether it crashed; if so, drop the table before you restore it,"
+            " or restore the database: leave out --table",
+            code="restore.server_gone",
+        ) from gone
+    return damaged[0].reason if damaged else ""
 
 
 def check_replaceable(login: Login, table: ExistingTable) -> None:

@@ -6,7 +6,8 @@ looks for orphans, and no superuser is needed. Other sessions see none of this.
 
 A "holder" is a table in a schema of its own that holds the incoming rows, or the kept rows.
 
-Rows are deleted, because after TRUNCATE a transaction with an older snapshot would see an empty table.
+Rows are deleted, because after TRUNCATE a transaction with an older snapshot would see an empty table. Only a
+damaged table is truncated, since its rows cannot be read.
 """
 
 # ruff: noqa: S608 - every name and value is quoted
@@ -149,6 +150,7 @@ class RowExchange:
     kept: QualifiedName | None
     scratch: str
     expected_rows: int | None = None
+    is_damaged: bool = False
 
     @property
     def incoming_rows(self) -> str:
@@ -297,7 +299,7 @@ class RowExchange:
         target = f"{live.sql} ({', '.join(names)})" if names else live.sql
         new_rows = f"SELECT {', '.join(new_values)} FROM {self.incoming.sql}"
         statements = [
-            execute(f"DELETE FROM {live.sql}"),
+            execute(f"TRUNCATE {live.sql}" if self.is_damaged else f"DELETE FROM {live.sql}"),
             execute(f"INSERT INTO {target} OVERRIDING SYSTEM VALUE {new_rows}"),
             "GET DIAGNOSTICS inserted = ROW_COUNT;",
         ]

@@ -37,6 +37,7 @@ from hasteward_sql.postgresql.restore.table.existing_table import (
     check_columns,
     check_replaceable,
     count_rows,
+    find_live_damage,
     read_existing,
 )
 from hasteward_sql.postgresql.restore.table.key_check import doubts_of_undo, record_sql
@@ -57,6 +58,8 @@ class RowReplacement:
     kept: QualifiedName | None
     #: known only once the incoming rows have been compared with the live rows
     doubts: KeyDoubts = field(default_factory=KeyDoubts)
+    #: why the live rows cannot be read; "" for a sound table
+    damage: str = ""
 
     @classmethod
     def planned(
@@ -64,11 +67,20 @@ class RowReplacement:
     ) -> RowReplacement:
         """Plan to replace the rows of `table`: refuse if that cannot work, and count the live rows.
 
-        With `keep`, the live rows will be saved in a side table, for an undo.
+        With `keep`, the live rows will be saved in a side table, for an undo. That is refused if the table is
+        damaged: its readable rows may be newer than the backup, and only a person can give them up.
         """
         check_replaceable(login, table)
+        damage = find_live_damage(context, login, table)
+        if damage and keep:
+            raise Refused(
+                f"table {table} is damaged, so its rows cannot be kept: {damage}",
+                hint="--no-keep-old gives them up, also the readable ones; --as NAME restores a copy"
+                " beside it; a restore without --table keeps the whole damaged database",
+                code="restore.damaged_table",
+            )
         kept = QualifiedName(kept_schema(context.run.job), f"{OLD_PREFIX}rows") if keep else None
-        return cls(table, count_rows(context, login, table), kept)
+        return cls(table, count_rows(context, login, table), kept, damage=damage)
 
     @property
     def kept_names(self) -> tuple[str, ...]:
@@ -96,6 +108,8 @@ class RowReplacement:
     def notes(self) -> Iterator[str]:
         """Yield the plan's notes about keys in doubt, locks, triggers, large objects and subscribers."""
         table = self.table
+        if self.damage:
+            yield f"the table is damaged, so it is truncated: {self.damage}"
         yield from self.doubts.notes
         locked = dict.fromkeys([table.name, *(link.table for link in table.links)])
         yield f"reads and writes wait while the rows are replaced: {some([str(name) for name in locked])}"
@@ -159,7 +173,9 @@ class RowReplacement:
         table = self.table
         run = locked.context.run
         scratch = scratch_schema(locked.context, locked.destination.login)
-        exchange = RowExchange(table, incoming, self.kept, scratch, expected_rows)
+        exchange = RowExchange(
+            table, incoming, self.kept, scratch, expected_rows, is_damaged=bool(self.damage)
+        )
         if self.kept:
             rows_of = RowsOf(table.name.schema, table.name.name, table.signatures)
             database = locked.survey.databases[table.database].oid
