@@ -19,6 +19,7 @@ from tests.engines.cnpg.support.cnpg_kit import (
     MemorySink,
     Server,
     Stored,
+    caught_up,
     context_for,
     objects_for,
     plan_of,
@@ -125,3 +126,39 @@ def test_a_designated_primary_is_called_so_and_warned_of_if_it_does_not_stream(
 
     api.cluster["spec"]["externalClusters"] = [{"name": "origin", "plugin": {"name": "archive"}}]
     assert planned(api) == (chosen, []), "an archive feeds it"
+
+
+class RestartableSink(MemorySink):
+    def restart(self, _without: Sequence[str], _changing: Sequence[str]) -> None:
+        self.data.clear()
+
+
+@pytest.mark.parametrize(
+    ("damaged", "without_rows", "warning"),
+    [
+        (["pg-2"], None, "dump.damaged_member"),
+        (["pg-1", "pg-2"], {"app": ["public.orders"]}, "dump.unread_table"),
+    ],
+)
+def test_a_table_that_the_replica_cannot_read_is_tried_on_the_primary(
+    api: LocalKubernetes,
+    pair: dict[str, Server],
+    small: Server,
+    damaged: list[str],
+    without_rows: object,
+    warning: str,
+) -> None:
+    small.psql("CREATE TABLE orders AS SELECT 'the only order'", "app")
+    file = small.psql("SELECT pg_relation_filepath('orders')", "app")
+    caught_up(pair)
+    for member in damaged:
+        with (pair[member].data / file).open("ab") as pages:
+            pages.write(b"\xff" * 8192)
+    context, sink = context_for(api), RestartableSink()
+
+    proof = plugin.dump(context, CLUSTER, sink, DumpOptions())
+
+    assert (proof.member, proof.catalog.get("without_rows")) == ("pg-1", without_rows)
+    assert (b"the only order" in sink.data) is (without_rows is None)
+    assert sum(section.length for section in proof.sections) == len(sink.data)
+    assert set(reporter_of(context).warnings()) == {"dump.again", warning}
