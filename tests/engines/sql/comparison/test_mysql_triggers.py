@@ -57,7 +57,7 @@ def test_a_row_of_the_application_is_not_taken_for_that_of_a_trigger(shop: Shop,
         shop.sql(f"DELETE FROM {table} WHERE film = 3")  # noqa: S608  a name from the test
         other = [shop.server.kind, "-uroot", "--init-command=SET innodb_lock_wait_timeout = 1", DATABASE]
         meanwhile += f"system {shlex.join([*other, '-e', write])}\n"
-    script = shop.script.read_text().replace("-- Put the rows back.\n", meanwhile)
+    script = shop.script.read_text().replace("-- Put the rows back.\n", f"DO 0 */;\n{meanwhile}/*!\n")
 
     session = f"SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED;\n{script}"
     done = shop.server.client(session.encode(), DATABASE)
