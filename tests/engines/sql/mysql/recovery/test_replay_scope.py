@@ -48,6 +48,7 @@ LEFT_OUT = "-"
             "-CREATE DATABASE IF NOT EXISTS percona; -CREATE INDEX i ON percona.t (n); -DROP SCHEMA percona",
         ),
         ("", "CREATE DATABASE percona; CREATE TABLE percona.t (n INT); -CREATE SCHEMA IF NOT EXISTS mysql"),
+        ("", "CREATE DATABASE a$1; DELETE FROM `a$1`.t; CREATE DATABASE Sys; DELETE FROM Sys.t"),
         ("shop", "ALTER DATABASE CHARACTER SET ascii; -ALTER DATABASE percona COLLATE ascii_bin"),
         ("mysql", "-ALTER DEFINER=`a`@`b` EVENT e ENABLE; -DROP PROCEDURE p; DROP PROCEDURE IF EXISTS p"),
         ("mysql", "CREATE FUNCTION f() RETURNS INT RETURN 1; DROP FUNCTION f; DROP VIEW v, shop.v"),

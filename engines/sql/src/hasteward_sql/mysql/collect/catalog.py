@@ -11,7 +11,14 @@ from hasteward import EngineContext, RunFailed
 from hasteward_sql.mysql.collect.client import Flavour, Row, Server, as_hex
 from hasteward_sql.mysql.facts.compatibility import without_default_role
 from hasteward_sql.mysql.facts.privileges import with_quoted_grantee
-from hasteward_sql.mysql.facts.quoting import account, batches, literal, qualified, text_literal, with_escaped_hashes
+from hasteward_sql.mysql.facts.quoting import (
+    account,
+    batches,
+    literal,
+    qualified,
+    text_literal,
+    with_escaped_hashes,
+)
 
 #: schemas that a restore is loading, and schemas that it has replaced and kept
 NEW_PREFIX = "hasteward_new_"

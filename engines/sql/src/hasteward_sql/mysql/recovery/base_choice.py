@@ -195,7 +195,7 @@ def _first_scope(logs: BinaryLogs, base: RestoreSource) -> ReplayScope:
     catalog = catalog_of(base.manifest)
     # Time zones that it has loaded from its own files have other ids than those in the log.
     has_own_zones = needs_time_zones(catalog) or has_time_zones(logs.context, logs.server)
-    unread = set()
+    unread: set[ObjectName] = set()
     for schema, entry in catalog["schemas"].items():
         names = tables_without_rows(catalog, schema) - entry["tables"].keys()
         unread.update(ObjectName(schema, name) for name in names)

@@ -16,6 +16,7 @@ from hasteward_sql.mysql.collect.catalog import SYSTEM, is_ours
 from hasteward_sql.mysql.facts.scanner import ANY_NAME, unquoted
 from hasteward_sql.mysql.recovery.binlog.log_events import (
     GTID,
+    LOAD,
     QUERY,
     ROWS,
     STATEMENT_END,
@@ -108,8 +109,6 @@ class ReplayScope:
         A name that is not ASCII counts as held, because a statement may spell it in another character set.
         """
         name = schema.lower()
-        if name in SYSTEM:
-            return False
         return name in self.schemas or name in self.parents or is_ours(name) or not (name and name.isascii())
 
     def holds(self, table: ObjectName) -> bool:
@@ -155,7 +154,8 @@ class ReplayScope:
         is_unnamed = verb == b"ALTER" and word.upper() in _SCHEMA_OPTIONS
         name = selected if is_unnamed else unquoted(word)
         # IF NOT EXISTS is also logged for a schema that exists, with tables that the backup has left out.
-        if verb == b"CREATE" and (not if_exists or self.selection.holds(name)):
+        may_lack_tables = if_exists and (name in SYSTEM or not self.selection.holds(name))
+        if verb == b"CREATE" and not may_lack_tables:
             self.schemas.add(name.lower())
         if verb == b"DROP" or (verb == b"CREATE" and not if_exists):
             self.unread = {table for table in self.unread if table.schema != name}
@@ -232,9 +232,10 @@ def _with_existing_default_schema(event: LogEvent, scope: ReplayScope) -> LogEve
     schema = selected.decode(errors="replace")
     if scope.holds_schema(schema) or schema.lower() in SYSTEM:
         return event
-    if event.kind != QUERY or _ASKS_FOR_SCHEMA.search(text):
+    if event.kind == LOAD or _ASKS_FOR_SCHEMA.search(text):
         return event
-    return event.changed(event.query_head(event.variables, b"information_schema") + text, QUERY)
+    head = event.query_head(event.variables, b"information_schema", event.error)
+    return event.changed(head + text, QUERY)
 
 
 def _held_rows(events: Iterable[LogEvent], scope: ReplayScope) -> Iterator[LogEvent]:

@@ -149,10 +149,11 @@ class LogEvent(NamedTuple):
         end = len(head) - len(schema) - 1
         return head[end - variables_length : end]
 
-    def query_head(self, variables: bytes, schema: bytes) -> bytes:
-        """Return what precedes the SQL of a QUERY that ran when this statement did, but without an error."""
+    def query_head(self, variables: bytes, schema: bytes, error: int = 0) -> bytes:
+        """Return what precedes the SQL of a QUERY that ran when this statement did."""
         thread, seconds, *_ = _STATEMENT.unpack_from(self.body)
-        return _STATEMENT.pack(thread, seconds, len(schema), 0, len(variables)) + variables + schema + b"\0"
+        fixed = _STATEMENT.pack(thread, seconds, len(schema), error, len(variables))
+        return fixed + variables + schema + b"\0"
 
     def no_op(self, *, standalone: bool) -> LogEvent:
         """Return a statement that does nothing, in this one's place. DDL is `standalone`, and must commit."""

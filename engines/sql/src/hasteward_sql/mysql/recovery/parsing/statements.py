@@ -7,7 +7,7 @@ import re
 from hasteward_sql.mysql.facts.scanner import ANY_NAME, NAME, TEXT, unquoted
 
 _QUOTED_NAME = rb'%b|"(?:[^"\\]|\\.)*"' % NAME
-_LITERAL = rb"%b|'.*|\b(?:0x\w+|\d+)\b" % TEXT
+_LITERAL = rb"%b|'.*|(?<!\$)\b(?:0x\w+|\d+)\b(?!\$)" % TEXT
 #: of an executable comment, only the brackets
 _COMMENT = rb"/\*M?!\d*|\*/|/\*.*?\*/|(?:--\s|#)[^\n]*"
 _NOISE = re.compile(rb"(?s)(%b)|(%b)|%b" % (_QUOTED_NAME, _LITERAL, _COMMENT))
