@@ -68,8 +68,8 @@ def quoted(text: str) -> str:
 def with_escaped_hashes(statement: str) -> str:
     """Return a line of SHOW CREATE USER or SHOW GRANTS as valid SQL.
 
-    MariaDB prints a hash of caching_sha2_password as it is, and its random salt often has a quote or a
-    backslash. A salt that MySQL has made can also have line breaks.
+    The random salt of caching_sha2_password often has a quote or a backslash, which only recent patch
+    releases of MariaDB escape. A salt that MySQL has made can also have line breaks.
     """
 
     def escaped(password_hash: re.Match[str]) -> str:
