@@ -12,6 +12,7 @@ import pytest
 from own_machine import Machine
 
 from tests.engines.sql.mysql.support.binlog_kit import CONTENT, LOGGING, LoggedSite, logged_site, moment
+from tests.engines.sql.mysql.support.mysql_kit import MySQL, needs_mysql
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
@@ -184,3 +185,14 @@ def test_too_little_space_is_refused(site: LoggedSite) -> None:
     assert re.search(
         "free, but the recovery needs .* nearest backup", site.tool.shell(f"{small} {words}").stdout
     )
+
+
+@pytest.mark.long
+@needs_mysql
+def test_a_missing_server_program_is_reported_before_the_confirmation() -> None:
+    with logged_site(mysql=True) as site:
+        site.said("backup")
+        assert isinstance(site.server, MySQL)
+        (site.server.path / "mysqld").unlink()
+
+        assert "needs the programs of MySQL" in site.said("restore", "--at", moment(), "--dry-run", status=4)

@@ -72,7 +72,7 @@ from hasteward_sql.mysql.recovery.scratch_server import (
     RecoveredMariadb,
     check_no_restore_in_progress,
     load_base,
-    programs_on_path,
+    require_server_program,
     start_scratch_like,
 )
 from hasteward_sql.mysql.restore.preflight.plan import preview
@@ -153,6 +153,7 @@ def recover(
         check_doubts(selected_doubts(route, options), restore)
         plan = preview(context, cluster, server, base, restore, schemas=names)
     needed_bytes = _scratch_bytes(base, route)
+    require_server_program(context, server, _scratch_host(server), options.scratch.programs)
     require_scratch_space(context, needed_bytes, beside=_scratch_host(server))
     last = f", up to {route.gtid} of {format_utc(route.time)}" if route.gtid else ""
     steps = (
@@ -252,9 +253,8 @@ def _run_recovery(
     catalog = catalog_of(base.manifest)
     # the server may have been upgraded since the dump, and its programs with it
     manifest = replace(base.manifest, server_version=live.version)
-    programs = options.scratch.programs or programs_on_path(context, live) or MYSQL.programs(manifest)
     with scratch_folder(
-        context, programs, _scratch_bytes(base, route), beside=_scratch_host(live)
+        context, options.scratch.programs, _scratch_bytes(base, route), beside=_scratch_host(live)
     ) as location:
         try:
             scratch = start_scratch_like(

@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 
 from hasteward import (
     ClusterRef,
+    DependencyError,
     DrillOptions,
     DumpOptions,
     DumpProof,
@@ -25,8 +26,8 @@ from hasteward import (
     Selection,
     SkippedObject,
     Untried,
-    capture,
     keep_scratch,
+    like_scratch,
     scratch_command,
 )
 from hasteward_sql.mysql.collect.accounts import drop_accounts_sql
@@ -40,6 +41,7 @@ from hasteward_sql.mysql.facts.manifest import DoubtEntry, catalog_of
 from hasteward_sql.mysql.facts.quoting import account, identifier
 from hasteward_sql.mysql.restore.server.checks import read_global_variables
 from hasteward_sql.mysql.scratch import MysqlScratch, start
+from hasteward_sql.mysql.scratch_programs import find_server
 
 #: they change what a statement does, and neither the log nor the manifest has them
 _UNLOGGED = (
@@ -71,15 +73,15 @@ _OFFSETS = (
 )
 
 
-def programs_on_path(context: EngineContext, live: Server) -> str:
-    """Return the folder of the ``mysqld`` on the PATH, from which a scratch server can be started.
+def require_server_program(context: EngineContext, live: Server, host: HostRef, programs: str) -> None:
+    """Raise Untried unless a scratch server like `live` can run on `host`. `programs` is searched first.
 
-    Return "" unless the live server is MySQL, and that program has the same version.
+    This is for the plan, so that nobody confirms a recovery that cannot start.
     """
-    answer = capture(context, live.place, ["sh", "-c", "command -v mysqld && mysqld --no-defaults --version"])
-    program, _, version = answer.stdout.decode(errors="replace").partition("\n")
-    is_same = live.flavour is Flavour.MYSQL and f" {live.version.partition('-')[0]}" in version
-    return program.rpartition("/")[0] if is_same else ""
+    try:
+        find_server(context, like_scratch(context, host, "", programs), live.flavour, live.version)
+    except DependencyError as error:
+        raise Untried(error.message, hint="--programs DIR") from error
 
 
 def start_scratch_like(
