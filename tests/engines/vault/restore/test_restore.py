@@ -249,7 +249,7 @@ def test_members_that_stay_sealed_are_told_with_what_opens_them(stage: Stage, st
     ]
     events = stage.reporter.events
     installed = events.index(StepDone("restore", "the server has installed the snapshot"))
-    assert events[installed + 1] == Warned(
+    assert events[installed + 2] == Warned(
         "wait.needs_help",
         "waiting for the restored cluster, which needs your help: bao-0, bao-1, bao-2 are sealed;"
         f" {advice}: {'; '.join(commands)}",

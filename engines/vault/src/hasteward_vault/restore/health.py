@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, EngineContext, RunFailed, Wait, Warned
+from hasteward import ClusterRef, EngineContext, PhaseStarted, RunFailed, Wait, Warned
 from hasteward_vault.analyse import Analysis, analyse, lacks_token, status_of
 from hasteward_vault.collect import collect
 from hasteward_vault.diagnose.advice import cli_command, needs_keys
@@ -19,6 +19,7 @@ def wait_until_healthy(context: EngineContext, cluster: ClusterRef, target: Rest
     Returns a sentence for the outcome's list of checks. If the restored data does not know our token, no
     leader can be proven; that is only a warning.
     """
+    context.reporter.emit(PhaseStarted("restore", "checking that the members are unsealed and have a leader"))
     wait = Wait(context, "restore", "the restored cluster", context.tuning.heal_seconds)
     announced: set[str] = set()
     while True:
