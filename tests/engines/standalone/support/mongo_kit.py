@@ -62,7 +62,7 @@ class Mongo:
 def mongod(folder: Path, *options: str) -> Iterator[int]:
     """Run a server; yields its port."""
     port = free_port()
-    (folder / "data").mkdir()
+    (folder / "data").mkdir(exist_ok=True)
     words = [str(PROGRAMS / "mongod"), f"--dbpath={folder}/data", f"--port={port}", "--nounixsocket"]
     words += ["--bind_ip=127.0.0.1,127.0.0.2", "--wiredTigerCacheSizeGB=0.25", *options]
     with (folder / "log").open("wb") as log, subprocess.Popen(words, stdout=log, stderr=log) as process:

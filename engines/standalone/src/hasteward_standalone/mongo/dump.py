@@ -6,6 +6,7 @@ import contextlib
 import hashlib
 import re
 from collections import Counter, defaultdict
+from collections.abc import Collection
 from datetime import datetime
 from typing import Any
 
@@ -22,6 +23,7 @@ from hasteward import (
     Refused,
     RunFailed,
     Section,
+    SectionWriter,
     Selection,
     Step,
     StepDone,
@@ -42,7 +44,8 @@ from hasteward_standalone.mongo.collect.archive import (
     Piece,
     Prelude,
 )
-from hasteward_standalone.mongo.collect.client import Client
+from hasteward_standalone.mongo.collect.client import ONE_AT_A_TIME, Client
+from hasteward_standalone.mongo.collect.damage import DamagedCollectionError
 from hasteward_standalone.mongo.collect.journal import (
     Phase,
     ServerState,
@@ -55,6 +58,7 @@ from hasteward_standalone.mongo.collect.journal import (
 )
 from hasteward_standalone.mongo.collect.lock import require_free
 from hasteward_standalone.mongo.collect.oplog import entries_of, operations
+from hasteward_standalone.mongo.collect.partial_dump import dump_without
 from hasteward_standalone.mongo.collect.privileges import check_restore
 from hasteward_standalone.mongo.collect.selection import Selector, matches
 
@@ -87,7 +91,7 @@ def dump(
     steps = tuple(Step(f"dump database {name}") for name in databases)
     title = f"dump {cluster} from MongoDB {listing.version} in {client}"
     notes = [note]
-    if selection.exclude_table_data or (selection and not _database_option(listing, selection)):
+    if selection and not (selection.exclude_table_data or _database_option(listing, selection)):
         notes.append("mongodump also reads what the selection leaves out; it is not stored")
     if limit := check_restore(context, client, listing, selection):
         context.reporter.emit(Warned("dump.restore_rights", f"{limit.what}; {limit.remedy}"))
@@ -97,7 +101,7 @@ def dump(
     options.announce(databases)
     if incomplete := sorted({name.database for name in state.incomplete} & set(databases)):
         options.flag_incomplete(incomplete)
-    proof = write(context, client, sink, listing, selection)
+    proof = _write_readable(context, client, sink, listing, selection)
     if gone := sorted(set(selection.databases) - proof.catalog["databases"].keys()):
         raise RunFailed(f"database {', '.join(gone)} was dropped before it was dumped", code="dump.failed")
     if _restore_fingerprint(read_state(context, client)) != _restore_fingerprint(state):
@@ -208,18 +212,49 @@ def _listing(context: EngineContext, client: Client) -> tuple[Prelude, str]:
     return client.listing(context), text
 
 
-def write(
+def _write_readable(
     context: EngineContext, client: Client, sink: DumpSink, listing: Prelude, selection: Selection
+) -> DumpProof:
+    """Write the archive. After each damaged collection, begin again without its documents: a gap."""
+    damaged: dict[CollectionName, DamagedCollectionError] = {}
+    while True:
+        try:
+            proof = write(context, client, sink, listing, selection, unread=damaged)
+            break
+        except DamagedCollectionError as error:
+            context.check_lease()
+            if error.name in damaged or not SectionWriter(context, sink, client.algorithm).restart():
+                raise
+            damaged[error.name] = error
+            context.reporter.emit(Warned("dump.again", f"the dump begins again without {error.name}"))
+    for name, damage in damaged.items():
+        if selection.holds(name.database) and is_live(name):
+            text = f"the documents of {name} could not be read, and are not in the backup: {damage.reason}"
+            gap = Gap(
+                "dump.unread_table", text, str(name), missing=True, database=name.database, hint=damage.hint
+            )
+            context.reporter.emit(gap)
+    return proof
+
+
+def write(
+    context: EngineContext,
+    client: Client,
+    sink: DumpSink,
+    listing: Prelude,
+    selection: Selection,
+    *,
+    unread: Collection[CollectionName] = (),
 ) -> DumpProof:
     """Run mongodump and write the selected part of its archive to `sink`, as the backup's only section.
 
-    Report a gap if the oplog shows that this member lags behind.
+    Excluded and `unread` collections are not read. Report a gap if the oplog shows that this member lags.
     """
     writer = ArchiveWriter()
     digest = hashlib.sha256()
     contents = _CatalogBuilder()
-    selector = Selector(lambda name: selection.holds(name.database), selection.exclude_table_data)
-    needs_filter = selection or any(map(is_ours, listing.names))
+    selector = Selector(lambda name: selection.holds(name.database), selection.exclude_table_data, unread)
+    needs_filter = selection or unread or any(map(is_ours, listing.names))
 
     def take(dumped: Piece) -> None:
         """Filter a piece from mongodump, count it for the catalog, and write it to the sink."""
@@ -231,13 +266,18 @@ def write(
             digest.update(data)
             sink.write(data)
 
-    # collections that are not interleaved give the same bytes each time, which the repository stores once
-    options = ["--numParallelCollections=1"]
+    def skips(name: CollectionName) -> bool:
+        return selector.empties(name) or not selection.holds(name.database) or is_ours(name)
+
+    options = [ONE_AT_A_TIME]
     if listing.has_oplog:
         options.append("--oplog")
     begun = context.clock.now()
     with contextlib.closing(selector):
-        client.dump(context, take, *options, *_database_option(listing, selection))
+        if unread or selection.exclude_table_data:
+            dump_without(context, client, take, skips=skips, with_oplog=listing.has_oplog)
+        else:
+            client.dump(context, take, *options, *_database_option(listing, selection))
     # even an idle primary writes to the oplog every ten seconds
     if contents.reached and (begun - contents.reached).total_seconds() > LAG_SECONDS:
         why = f"the oplog of this member ends at {contents.reached:%Y-%m-%d %H:%M} UTC"

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import bson
+from bson import json_util
 
 from hasteward import (
     Algorithm,
@@ -41,6 +42,7 @@ from hasteward_standalone.mongo.collect.archive import (
     Piece,
     Prelude,
 )
+from hasteward_standalone.mongo.collect.damage import collection_error
 from hasteward_standalone.mongo.collect.oplog import as_pieces
 
 PORT = 27017
@@ -50,12 +52,29 @@ EXTERNAL = "$external"
 BYPASS = "--bypassDocumentValidation"
 #: part of the error when a validator rejects a document
 VALIDATION_FAILED = "failed validation"
+#: Collections that are not interleaved give the same bytes each time, which the repository stores once.
+ONE_AT_A_TIME = "--numParallelCollections=1"
 #: With --quiet, the tools do not say why they fail. Without, their progress bars would hide a stall.
 _DUMP = r"""trap : TERM
 { said=$(trap : TERM; mongodump --archive --config=/dev/stdin "$@" 2>&1 >&3); } 3>&1 && exit
 status=$?
+printf '%s\n' "$said" | grep -E '[[:space:]](writing|done dumping) ' | tail -n 1 >&2
 printf '%s\n' "$said" | tail -n 5 >&2
 exit "$status"
+"""
+#: Kills mongodump when it announces its first collection, which follows the prelude. Left to go on, it would
+#: read ahead, and a damaged collection can crash the server.
+_LIST = r"""trap : TERM
+exec 3>&1
+sh -c 'echo $$; exec mongodump -j 1 --archive --config=/dev/stdin "$@" 2>&1 >&3' sh "$@" | {
+  trap : TERM; read -r pid; said=
+  while IFS= read -r line; do
+    case $line in *'writing '*' to archive on stdout') kill -KILL "$pid"; exit 0 ;; esac
+    said="$said$line
+"
+  done
+  printf %s "$said" | tail -n 5 >&2; exit 1
+}
 """
 #: Arguments: seconds, a database that the login can read, the program, its options in quotes, those of the
 #: connection. An index is built in silence, so a line is printed whenever the server answers another client;
@@ -82,6 +101,8 @@ status=$?
 [ "$status" = 0 ] || printf '%s\n' "$said" | tail -n 5 | cut -c 1-1500 >&2
 exit "$status"
 """
+#: the exit status of a shell for a program that is not installed
+_NOT_FOUND = 127
 #: heartbeats per stall timeout
 _HEARTBEATS = 4
 _FAILED = re.compile(r"(?<=exited with 1: ).*\tFailed: ([^\n]*).*", re.DOTALL)
@@ -132,30 +153,49 @@ class Client:
             raise _Listed(piece)
 
         try:
-            self.dump(context, stop, *options)
+            self._run_dump(context, _LIST, stop, options)
         except _Listed as listed:
             return listed.prelude
         raise AssertionError  # an archive without a prelude is Unproven
 
     def dump(self, context: EngineContext, take: Callable[[Piece], None], *options: str) -> None:
         """Run mongodump and pass each piece to `take`. The archive is verified only when this returns."""
+        self._run_dump(context, _DUMP, take, options)
+
+    def _run_dump(
+        self, context: EngineContext, script: str, take: Callable[[Piece], None], options: Sequence[str]
+    ) -> None:
         reader = ArchiveReader()
 
         def write(data: bytes | memoryview) -> None:
             for piece in reader.feed(data):
                 take(piece)
 
-        argv = [*self._shell_command(_DUMP), *self._login_options(), *options]
+        argv = [*self._shell_command(script), *self._login_options(), *options]
         with self.explaining_errors():
-            feed = self._configuration(context)
+            # A server that has crashed on a collection may be back in time for the driver's second attempt.
+            feed = self._configuration(context, retryReads="false")
             download(context, self.place, argv, write, what="mongodump", algorithm=self.algorithm, feed=feed)
         reader.finish()
 
     def dump_collection(
-        self, context: EngineContext, take: Callable[[Piece], None], name: CollectionName
+        self, context: EngineContext, take: Callable[[Piece], None], name: CollectionName, *options: str
     ) -> None:
         """Dump a single collection, and pass each piece of the archive to `take`."""
-        self.dump(context, take, f"--db={name.database}", f"--collection={name.collection}")
+        self.dump(context, take, f"--db={name.database}", f"--collection={name.collection}", *options)
+
+    def export(self, context: EngineContext, name: CollectionName, *options: str) -> list[dict[str, Any]]:
+        """Return the few documents that these options select. Only mongoexport can sort."""
+        argv = [*self._shell_command('exec mongoexport --config=/dev/stdin "$@"'), *self._login_options()]
+        argv += [f"--db={name.database}", f"--collection={name.collection}", *options]
+        answer = capture(context, self.place, argv, feed=self._configuration(context))
+        if answer.exit_status == _NOT_FOUND:
+            raise missing_tool_error("mongoexport", self.place)
+        if answer.exit_status != 0:
+            with self.explaining_errors():
+                message = f"mongoexport in {self.place} exited with {answer.exit_status}: {answer.stderr}"
+                raise RunFailed(message, code="dump.failed")
+        return [json_util.loads(line) for line in answer.stdout.splitlines()]
 
     def documents(self, context: EngineContext, name: CollectionName) -> list[dict[str, Any]]:
         """Return all documents of a small collection, sorted by ``_id``."""
@@ -246,13 +286,13 @@ class Client:
             login.append(f"--authenticationDatabase={self.auth_database or 'admin'}")
         return ["--serverSelectionTimeout=10", *login]
 
-    def _configuration(self, context: EngineContext) -> str:
+    def _configuration(self, context: EngineContext, **uri_options: str) -> str:
         """Return the YAML for the tools' ``--config``, with the connection URI and the password.
 
         This keeps both off the command line.
         """
         address = self.address
-        query = {"appName": f"hasteward-{context.run.id}"}
+        query = {"appName": f"hasteward-{context.run.id}", **uri_options}
         if address.tls is Tls.REQUIRE:
             query |= {"tls": "true", "tlsInsecure": "true"}
         elif address.tls is Tls.VERIFY or address.cert:
@@ -278,6 +318,8 @@ class Client:
         try:
             yield
         except RunFailed as error:
+            if of_collection := collection_error(error.message):
+                raise of_collection from error
             message = _FAILED.sub(r"\1", error.message)
             hints = (hint for pattern, hint in _HINTS.items() if re.search(pattern, message))
             hint = connection_hint(message, self.place, given=bool(self.password)) or next(hints, error.hint)

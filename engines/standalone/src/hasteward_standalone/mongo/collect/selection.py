@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
 
@@ -37,13 +37,19 @@ def matches(name: CollectionName, pattern: str) -> bool:
 class Selector:
     """Filters an archive down to the `wanted` collections.
 
-    Collections that match `patterns` keep their definitions, but lose their documents.
+    Collections that match `patterns`, or are `unread`, keep their definitions, but lose their documents.
     """
 
-    def __init__(self, wanted: Callable[[CollectionName], bool], patterns: Sequence[str] = ()) -> None:
+    def __init__(
+        self,
+        wanted: Callable[[CollectionName], bool],
+        patterns: Sequence[str] = (),
+        unread: Collection[CollectionName] = (),
+    ) -> None:
         """Keep the collections for which `wanted` is true. `patterns` are from ``--exclude-table-data``."""
         self._wanted = wanted
         self._patterns = patterns
+        self._unread = unread
         self._renamer = Renamer(self._stored, self._written)
 
     def select(self, piece: Piece) -> Iterator[Piece]:
@@ -58,9 +64,9 @@ class Selector:
         yield from self._renamer.rename(piece)
 
     def empties(self, name: CollectionName) -> bool:
-        """Return whether the collection is saved without its documents (``--exclude-table-data``)."""
+        """Return whether the collection is saved without its documents."""
         # `owner` turns system.buckets.X into its time series X, the name that users know.
-        return any(matches(name.owner, pattern) for pattern in self._patterns)
+        return name.owner in self._unread or any(matches(name.owner, pattern) for pattern in self._patterns)
 
     def close(self) -> None:
         """Remove the temporary file."""

@@ -11,9 +11,10 @@ import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from hasteward import EngineContext, HastewardError, KeptData
+from hasteward import EngineContext, HastewardError, KeptData, Warned
 from hasteward_standalone.mongo.collect.archive import Collection, Documents, Piece
 from hasteward_standalone.mongo.collect.client import Client
+from hasteward_standalone.mongo.collect.damage import DamagedCollectionError, ServerGoneError
 from hasteward_standalone.mongo.collect.journal import read_state
 from hasteward_standalone.mongo.restore.session import Session
 
@@ -62,8 +63,14 @@ def record_digests(session: Session, run: str) -> None:
     with contextlib.suppress(HastewardError):
         for collection in session.state.listing.collections:
             if collection.uuid in record.outgoing and context.clock.monotonic() < deadline:
-                with contextlib.suppress(_TooLarge):
+                try:
                     digests[collection.uuid] = str(_read_digest(context, session.client, collection))
+                except (_TooLarge, DamagedCollectionError):
+                    continue
+                except ServerGoneError as error:
+                    text = f"{error.message}; the swap is done: start the server, and drop that collection"
+                    context.reporter.emit(Warned("restore.server_gone", text))
+                    return
         if digests:
             session.write(replace(record, digests=digests))
 
