@@ -84,7 +84,8 @@ class Session(Inputs):
         self.journal.detail(f"run {self.execution.run.id}: hasteward {command}")
         if settings.file.exposed:
             self.execution.warn(
-                "config.exposed", f"{settings.file.path} holds a secret and others can read it"
+                "config.exposed",
+                f"{settings.file.path} holds a secret and others can read it; protect it with chmod 600",
             )
         if settings.file.hidden:
             self.execution.warn(

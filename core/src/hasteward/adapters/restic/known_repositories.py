@@ -85,7 +85,8 @@ class KnownRepositories:
         if repository_id not in allowed:
             raise Refused(
                 f"the repository at {key} is {repository_id[:8]}, but it was {allowed[0][:8]} when last used",
-                hint="check that the right volume is mounted and the URL is correct; if it is intended: "
+                hint="check that the right volume is mounted and the URL is correct; if it is intended,"
+                " this accepts the repository and forgets the former one: "
                 + command_for(location, named, "init", "--force"),
                 code="repository.changed",
             )
@@ -129,7 +130,8 @@ class KnownRepositories:
         except ValidationError as error:
             raise InvalidInput(
                 f"{self._file} is damaged, so it is not known whether this is the same repository",
-                hint="delete the file to accept the repository",
+                hint="check the mounts and URLs, then delete the file; the repository that is found next "
+                "is accepted",
                 code="state.damaged",
             ) from error
 

@@ -134,7 +134,10 @@ def cluster_tables(file: ConfigFile, run: Execution) -> dict[str, Table]:
     for named in clusters_of_plugins(file, run):
         table = Table(file, "clusters", named.name, named.values, named.origin, named.policy, named.problem)
         if named.name in clusters:
-            run.warn("containers.hidden", f"{table} is not used: {clusters[named.name].origin} has its name")
+            run.warn(
+                "containers.hidden",
+                f"{table} is not used: {clusters[named.name].origin} has its name; rename one of them",
+            )
         else:
             clusters[named.name] = _validated_table(table, engine_settings(run.plugins.options))
     return clusters

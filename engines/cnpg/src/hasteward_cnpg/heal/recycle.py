@@ -76,7 +76,8 @@ def warn_of_gap(context: EngineContext, cluster: ClusterRef, ordinal: int, snaps
     """Warn that the WAL archive gets a gap, and say how to export the missing WAL from `snapshot`."""
     export_options = f"-i {ordinal} --raw --snapshot {snapshot[:8]} -o wal.tar"
     text = (
-        f"the WAL archive gets a gap. Make a base backup: hasteward backup {cluster.flags} --method native."
+        "the WAL archive gets a gap, which a recovery to a point in time cannot cross."
+        f" Make a base backup: hasteward backup {cluster.flags} --method native."
         f" Export the missing WAL with: hasteward export {cluster.flags} {export_options}"
     )
     context.reporter.emit(Warned("heal.archive_gap", text))

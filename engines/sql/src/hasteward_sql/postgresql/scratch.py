@@ -182,7 +182,11 @@ class PostgresScratch:
             if error.code == OBJECT_FAILED and not self._is_fault_of_backup(error):
                 raise RunFailed(error.message, hint=error.hint, code="load.failed") from error
             if self.like_source and is_constraint_violation(error.message):
-                raise Unproven(f"it does not load: {error.message}", code="verify.unloadable") from error
+                raise Unproven(
+                    f"it does not load: {error.message}",
+                    hint="fix the named object in the source, and back up again",
+                    code="verify.unloadable",
+                ) from error
             raise
 
     def _is_fault_of_backup(self, error: RunFailed) -> bool:
@@ -332,7 +336,12 @@ def start(
     in_pod = isinstance(place, PodRef)
     if "open" in output and not in_pod:
         text = "the scratch server has network access, so code in the dump could connect to other machines"
-        context.reporter.emit(Warned("scratch.open", text))
+        context.reporter.emit(
+            Warned(
+                "scratch.open",
+                f"{text}; test a backup that you do not trust in a pod, or on an isolated machine",
+            )
+        )
     rejected = ", ".join(line.removeprefix("without ") for line in output if line.startswith("without "))
     if rejected:
         text = f"the scratch server does not accept these settings of the source: {rejected}"

@@ -67,7 +67,11 @@ class MongoScratch:
         except RunFailed as error:
             # a dump without an oplog may hold a value twice that a unique index allows once
             if "E11000" in error.message:
-                raise Unproven(f"it does not load: {error.message}", code="verify.unloadable") from error
+                raise Unproven(
+                    f"it does not load: {error.message}",
+                    hint="fix the named object in the source, and back up again",
+                    code="verify.unloadable",
+                ) from error
             raise
 
     def dump(self, sink: DumpSink) -> DumpProof:
