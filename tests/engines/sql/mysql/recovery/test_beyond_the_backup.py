@@ -44,7 +44,10 @@ def fails(site: LoggedSite, sql: str) -> None:
 
 @pytest.mark.parametrize("mysql", FLAVOURS)
 def test_what_a_provider_writes_into_the_system_schema_is_left_out(mysql: bool) -> None:
-    with logged_site("--binlog-format=ROW", mysql=mysql) as site:
+    options = ["--log-bin-compress", "--log-bin-compress-min-len=10"]
+    if mysql:
+        options = ["--gtid-mode=ON", "--enforce-gtid-consistency", "--binlog-rows-query-log-events"]
+    with logged_site("--binlog-format=ROW", *options, mysql=mysql) as site:
         site.sql(OF_THE_PROVIDER)
         site.said("backup")
         site.sql(BY_THE_PROVIDER)
