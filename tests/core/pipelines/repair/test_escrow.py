@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from nightly_site import Site
 
+from hasteward import Gap
 from hasteward.domain.capability import EngineInfo
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
@@ -31,3 +33,18 @@ def test_an_engine_that_cannot_dump_cannot_save_before_a_reseed() -> None:
 def test_a_capture_without_a_repository_is_refused() -> None:
     with pytest.raises(Refused, match="no repository was given"):
         Escrow(NOBODY, NOBODY, CLUSTER, None).require()
+
+
+def test_a_repair_stops_if_the_cluster_has_a_damaged_table_until_that_is_accepted() -> None:
+    site = Site()
+    world = site.world
+    site.server.events = (Gap("dump.unread_table", "t is torn", "main.t", missing=True, database="main"),)
+
+    def save() -> None:
+        world.clock.sleep(60)
+        Escrow(world.engine, world.context(), world.cluster, site.store).cluster_dump()
+
+    with pytest.raises(Refused, match="the backup before the repair is not whole: t is torn"):
+        save()
+    site.accept()
+    save()

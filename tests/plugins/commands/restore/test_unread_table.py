@@ -136,3 +136,49 @@ def test_the_last_backup_with_the_table_is_still_named_after_the_table_was_exclu
     done = box("restore", "--snapshot", excluding, "--yes")
 
     assert f"the last backup that has them is {good} of " in done.err
+
+
+def test_a_copy_under_another_name_is_pointed_to_a_copy_of_the_older_backup(box: Box) -> None:
+    good = box.backup()
+    box.damage()
+    box.backup()
+
+    done = box("restore", "--from-cluster", "db/box", "--database", "box", "--as", "copy", "--yes")
+
+    (advice,) = (line for line in printed(done) if "for a copy of database box" in line)
+    assert advice.endswith(f"--snapshot {good} --database box --from-cluster toy/db/box --as box_{good}")
+    assert box.run_printed(advice).code == 0
+
+
+def test_an_engine_without_parts_is_pointed_to_the_older_database(box: Box) -> None:
+    box.cli.toy.features = frozenset()
+    good = box.backup()
+    box.damage()
+    box.backup()
+
+    assert printed(box("restore", "--yes"))[-1].endswith(f"--snapshot {good} --database box")
+
+
+def test_a_table_that_a_summary_of_gaps_hides_is_protected_too(box: Box) -> None:
+    good = box.backup()
+    box.damage()
+    box.cli.toy.events = (*(replace(UNREAD, subject=f"box.a{number}") for number in range(20)), UNREAD)
+    box.backup()
+    box.backup()
+
+    done = box("restore", "--database", "box", "--table", "audit_log", "--as", "old", "--yes")
+
+    assert f"the last backup that has them is {good} of " in done.err
+
+
+def test_a_comparison_of_the_table_is_sent_to_the_older_backup(box: Box) -> None:
+    good = box.backup()
+    box.damage()
+    box.backup()
+
+    of_table = box("diff", "--rows", "--database", "box", "--table", "audit_log")
+    of_all = box("diff", "--rows", "--database", "box")
+
+    assert (of_table.code, of_all.code) == (3, 0)
+    for done in (of_table, of_all):
+        assert f"{good} --database box --table audit_log" in done.err

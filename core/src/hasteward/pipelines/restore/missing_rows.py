@@ -107,7 +107,7 @@ class MissingRows:
         date = f"{older.time:%Y-%m-%d %H:%M} UTC"
         words = ["--snapshot", older.short_id, "--database", table.database]
         if source := self.options.from_cluster:
-            words += ["--from-cluster", f"{source.namespace}/{source.name}"]
+            words += ["--from-cluster", str(source)]
         if Feature.TABLE in self.features and not self.options.rename:
             purpose = f"for the rows of {table} as of {date}"
             words += ["--table", table.name, "--replace-table"]

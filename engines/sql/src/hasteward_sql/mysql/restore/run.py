@@ -58,6 +58,7 @@ from hasteward_sql.mysql.restore.server.replication_group import Group
 from hasteward_sql.mysql.restore.server.write_barriers import remove_barriers
 from hasteward_sql.mysql.restore.swap.schemas import SwapNames, finish_interrupted, finish_swaps, swap
 from hasteward_sql.mysql.restore.swap.single_table import add_table
+from hasteward_sql.mysql.restore.table.damaged_tables import take_out
 from hasteward_sql.mysql.restore.table.dropped_table import TableAttachments, warn_of_incoming
 from hasteward_sql.mysql.restore.table.row_replacement.run import replace_rows
 from hasteward_sql.parallel import with_oom_kill
@@ -159,6 +160,7 @@ class _Restore:
                 loading = self._load_with_placeholders(group)
                 if self.target.items[0].replaces_rows:
                     return self._replace_rows(loading)
+                self._take_out_damaged_tables()
                 if self.options.table:
                     return RestoreOutcome(restored=(self._add_table(),), checks=tuple(loading.checks))
                 self._make_live(loading)
@@ -180,6 +182,11 @@ class _Restore:
                         placeholder_sequences(self.context, self.server, item.live, item.entry)
                     )
             return self._load(group)
+
+    def _take_out_damaged_tables(self) -> None:
+        for item in self.target.items:
+            for table in item.damaged:
+                take_out(self.context, self.server, table)
 
     def _complete(self, loading: LoadState) -> RestoreOutcome:
         """Finish a restore whose schemas are live: add grants, keep or drop the old schemas, and report."""

@@ -61,6 +61,7 @@ from hasteward_sql.mysql.restore.server.checks import check_movable, local_names
 from hasteward_sql.mysql.restore.server.cleanup import drop_ours
 from hasteward_sql.mysql.restore.server.write_barriers import WriteBarriers
 from hasteward_sql.mysql.restore.swap.schemas import SwapNames
+from hasteward_sql.mysql.restore.table.damaged_tables import DamagedTable
 from hasteward_sql.mysql.restore.table.dropped_table import TableAttachments
 
 #: bytes of the files in which indexes are sorted, for each byte of rows in the dump
@@ -86,6 +87,8 @@ class RestoreItem:
     barriers: WriteBarriers | None = None
     #: whether the table exists, and gets the loaded rows
     replaces_rows: bool = False
+    #: the damaged tables that are taken out of the live schema first; `live` is without them
+    damaged: tuple[DamagedTable, ...] = ()
 
 
 @dataclass(slots=True)

@@ -71,7 +71,7 @@ def _check_new_table(server: Server, live: Schema | None, item: RestoreItem, nam
             hint="restore it beside the live one: --as NEW_NAME",
             code="restore.exists",
         )
-        raise error.of_existing_table() if local_name in live.tables else error
+        raise error if local_name in live.views else error.of_existing_table()
     engine = str(item.entry["tables"][item.table])
     if engine.lower() in _NO_ROWS:
         raise InvalidInput(

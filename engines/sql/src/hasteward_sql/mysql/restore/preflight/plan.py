@@ -40,7 +40,13 @@ from hasteward_sql.mysql.collect.privilege_checks import check_schema_privileges
 from hasteward_sql.mysql.collect.remote_servers import missing_servers
 from hasteward_sql.mysql.collect.tablespaces import missing_tablespaces
 from hasteward_sql.mysql.dump.dump_program import check_ignored
-from hasteward_sql.mysql.facts.manifest import SchemaEntry, catalog_of, may_have_events
+from hasteward_sql.mysql.facts.manifest import (
+    Catalog,
+    SchemaEntry,
+    catalog_of,
+    may_have_events,
+    tables_without_rows,
+)
 from hasteward_sql.mysql.facts.privileges import TABLE_PRIVILEGES
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite, User, definers_in
 from hasteward_sql.mysql.restore.counters import forecast
@@ -80,6 +86,7 @@ from hasteward_sql.mysql.restore.server.checks import (
 from hasteward_sql.mysql.restore.server.cleanup import leftover_steps
 from hasteward_sql.mysql.restore.server.replication_group import check_replicated
 from hasteward_sql.mysql.restore.swap.schemas import SwapNames
+from hasteward_sql.mysql.restore.table import damaged_tables
 from hasteward_sql.mysql.restore.table.dropped_table import read_attachments
 from hasteward_sql.revived_accounts import revival_note
 
@@ -146,7 +153,9 @@ def prepare(
 
     # Filtered replicas, which may not be visible from here, follow only what is loaded under its own name.
     in_place = followers.logged or not _can_load_beside(context, server, manifest, entries)
-    items = _build_items(context, server, entries, survey.schemas, options, in_place=in_place)
+    items = _build_items(
+        context, server, entries, survey.schemas, options, catalog=catalog_of(manifest), in_place=in_place
+    )
     moved = _schemas_in_renames(items)
     loaded = [item.names.live for item in items if item.names.in_place]
     notes += followers.check(moved=moved, loaded=loaded, force=options.force)
@@ -488,6 +497,7 @@ def _build_items(
     schemas: Mapping[str, Schema],
     options: RestoreOptions,
     *,
+    catalog: Catalog,
     in_place: bool,
 ) -> tuple[RestoreItem, ...]:
     """Return a `RestoreItem` for each schema to restore, with its live, temporary and kept names.
@@ -509,13 +519,37 @@ def _build_items(
         )
         taken.add(old)
         names = SwapNames(live_name, new, old, fresh=fresh)
-        items.append(RestoreItem(name, names, entries[name], live, table=options.table))
+        item = RestoreItem(name, names, entries[name], live, table=options.table)
+        if reasons := _find_damage(context, server, item, options):
+            kept_in = kept_name(job, live_name, taken, lower_case=bool(server.lower_case))
+            taken.add(kept_in)
+            damaged = damaged_tables.plan_removal(context, server, live, reasons, options, kept_in=kept_in)
+            # Core refuses to replace a table that the snapshot lacks, and names a better snapshot.
+            lacking = local_names(server, tables_without_rows(catalog, name))
+            damaged_tables.require_consent(server, [table for table in damaged if table.name not in lacking])
+            item = replace(item, live=damaged_tables.without_tables(live, reasons), damaged=damaged)
+            schemas = {**schemas, live_name: item.live}
+        items.append(item)
     if _replaces_table(server, items[0].live, options):
         items = [_as_row_replacement(items[0])]
         _check_space_for_rows(context, server, items[0], options)
     if options.only_adds:
         check_new_name(server, schemas, items[0], options.rename or options.table)
     return tuple(items)
+
+
+def _find_damage(
+    context: EngineContext, server: Server, item: RestoreItem, options: RestoreOptions
+) -> dict[str, str]:
+    """Return the damaged live tables that are in the way of `item`, with the server's errors."""
+    if options.may_replace_table:
+        (name,) = local_names(server, [item.table])
+        return damaged_tables.find_unreadable_rows(context, server, item.live, name)
+    if options.only_adds or item.names.fresh:
+        return {}
+    # A swap leaves alone what the catalog could not open, unless a restored table needs the name.
+    in_the_way = {*item.live.tables, *local_names(server, item.entry["tables"])}
+    return damaged_tables.find_unopened(context, server, item.live, in_the_way)
 
 
 def _as_row_replacement(item: RestoreItem) -> RestoreItem:
@@ -647,6 +681,8 @@ def _plan(
         if item.replaces_rows:
             replacing = plan_restore(context, server, item, keep_old=options.keep_old)
             return replace(replacing, title=title, steps=(*steps, *replacing.steps))
+        steps += [table.step for table in item.damaged]
+        gives_up += [f"the damaged table {table}" for table in item.damaged]
         steps += _move_steps(item, options)
         if names.fresh or item.table:
             continue
