@@ -44,8 +44,14 @@ def test_only_errors_about_the_files_of_a_table_are_damage(
 @pytest.mark.parametrize(
     ("message", "found"),
     [
-        ("Couldn't execute 'SELECT `n` FROM `a``b`': torn (1712)", TableFailure("a`b", 1712, "torn", True)),
-        ("Couldn't execute 'SHOW CREATE TRIGGER `stamp`': torn (130)", TableFailure("log", 130, "torn", False)),
+        (
+            "Couldn't execute 'SELECT `n` FROM `a``b`': torn (1712)",
+            TableFailure("a`b", 1712, "torn", opens=True),
+        ),
+        (
+            "Couldn't execute 'SHOW CREATE TRIGGER `stamp`': torn (130)",
+            TableFailure("log", 130, "torn", opens=False),
+        ),
         ("Couldn't execute 'show create table `other`': torn (130)", None),
         ("Got error: 2002: Can't connect to local server", None),
     ],

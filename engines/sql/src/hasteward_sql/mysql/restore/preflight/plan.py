@@ -41,11 +41,9 @@ from hasteward_sql.mysql.collect.remote_servers import missing_servers
 from hasteward_sql.mysql.collect.tablespaces import missing_tablespaces
 from hasteward_sql.mysql.dump.dump_program import check_ignored
 from hasteward_sql.mysql.facts.manifest import (
-    Catalog,
     SchemaEntry,
     catalog_of,
     may_have_events,
-    tables_without_rows,
 )
 from hasteward_sql.mysql.facts.privileges import TABLE_PRIVILEGES
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite, User, definers_in
@@ -154,7 +152,13 @@ def prepare(
     # Filtered replicas, which may not be visible from here, follow only what is loaded under its own name.
     in_place = followers.logged or not _can_load_beside(context, server, manifest, entries)
     items = _build_items(
-        context, server, entries, survey.schemas, options, catalog=catalog_of(manifest), in_place=in_place
+        context,
+        server,
+        entries,
+        survey.schemas,
+        options,
+        without_rows=manifest.catalog.get("without_rows", {}),
+        in_place=in_place,
     )
     moved = _schemas_in_renames(items)
     loaded = [item.names.live for item in items if item.names.in_place]
@@ -382,9 +386,8 @@ def preview(
     blank = SchemaEntry(charset="", collation="", bytes=0, tables={options.table: ""}, counts=None)
     survey = read_survey(context, server)
     notes = _admit(context, server, look, survey.schemas, options)
-    items = _build_items(
-        context, server, dict.fromkeys(schemas, blank), survey.schemas, options, in_place=False
-    )
+    entries = dict.fromkeys(schemas, blank)
+    items = _build_items(context, server, entries, survey.schemas, options, without_rows={}, in_place=False)
     check_schema_privileges(server, TABLE_PRIVILEGES, [item.names.live for item in items])
     replaced = _replaced_schemas(items)
     _check_replaceable(context, server, replaced)
@@ -497,13 +500,14 @@ def _build_items(
     schemas: Mapping[str, Schema],
     options: RestoreOptions,
     *,
-    catalog: Catalog,
+    without_rows: Mapping[str, Sequence[str]],
     in_place: bool,
 ) -> tuple[RestoreItem, ...]:
     """Return a `RestoreItem` for each schema to restore, with its live, temporary and kept names.
 
     `schemas` are the server's schemas. With `in_place`, a missing or empty schema is loaded under its own
-    name. Raise if the name for a copy is taken, or if there is no space to replace a table's rows.
+    name. `without_rows` are the tables whose rows the snapshot lacks. Raise if the name for a copy is taken,
+    if there is no space to replace a table's rows, or if a damaged table would be dropped without consent.
     """
     renames_schema = options.rename and not options.table
     live_names = local_names(server, [options.rename] if renames_schema else entries)
@@ -525,7 +529,7 @@ def _build_items(
             taken.add(kept_in)
             damaged = damaged_tables.plan_removal(context, server, live, reasons, options, kept_in=kept_in)
             # Core refuses to replace a table that the snapshot lacks, and names a better snapshot.
-            lacking = local_names(server, tables_without_rows(catalog, name))
+            lacking = local_names(server, without_rows.get(name, ()))
             damaged_tables.require_consent(server, [table for table in damaged if table.name not in lacking])
             item = replace(item, live=damaged_tables.without_tables(live, reasons), damaged=damaged)
             schemas = {**schemas, live_name: item.live}
