@@ -112,6 +112,7 @@ def restore(
     for doubt in doubts:
         context.reporter.emit(Warned("recovery.doubt", doubt))
     for text in move.notes(target.accounts):
+        #: A definition was converted for another product or version. Review the change.
         context.reporter.emit(Warned("restore.converted", text))
     checks += [*outcome.checks, *counters.raised]
     skipped = (*skipped_objects(doubted_tables, options), *omissions.skipped)
@@ -443,7 +444,12 @@ class _Restore:
         finish_swaps(context, server, swaps, pending_views)
         for names in swaps:
             text = f"the incomplete schema {names.live} is set aside as {names.old}"
-            context.reporter.emit(Warned("restore.set_aside", text))
+            context.reporter.emit(
+                Warned(
+                    "restore.set_aside",
+                    f"{text}; save any new writes from it, then remove it with `hasteward discard`",
+                )
+            )
 
     def _drop_old(self, item: RestoreItem, schemas: Mapping[str, Schema]) -> bool:
         """Drop the schema that holds the replaced data, and return whether it was dropped.
@@ -456,7 +462,12 @@ class _Restore:
         added = sorted(replaced_tables - set(item.live.content))
         if added:
             text = f"{old} is kept, because it has tables that were created after the plan: {some_of(added)}"
-            self.context.reporter.emit(Warned("restore.old_stayed", text))
+            self.context.reporter.emit(
+                Warned(
+                    "restore.old_stayed",
+                    f"{text}; save what you need, then remove it with `hasteward discard`",
+                )
+            )
             return False
         self.context.check_lease()
         try:
