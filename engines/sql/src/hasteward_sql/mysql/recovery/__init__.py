@@ -116,6 +116,10 @@ def window(
             "statements were logged during the last backup: their replay can spread an inconsistency from a"
             " non-transactional table to other tables; binlog_format=ROW prevents that"
         )
+    try:
+        require_server_program(context, server, _scratch_host(server), options.scratch.programs)
+    except Untried as error:
+        notes.append(f"a recovery cannot start without --programs DIR: {error.message}")
     return RecoveryWindow(
         "the binary logs",
         datetime.fromtimestamp(first, UTC),

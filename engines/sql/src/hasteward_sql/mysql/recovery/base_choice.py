@@ -223,10 +223,10 @@ def check_left_out(route: ReplayRoute, *, force: bool) -> list[str]:
         tables = some_of(sorted(map(str, route.with_unknown_triggers)))
         text = (
             f"statements have written {tables}, which the backup lacks:"
-            " what they wrote into other tables through a trigger, view or function, is missing"
+            " any rows that they wrote elsewhere through a trigger, view or function are missing"
         )
         if not force:
-            hint = "if there is no such trigger, view or function, add --force"
+            hint = "check that these tables have no trigger and are no views; then nothing is missing"
             raise Refused(text, hint=hint, code="recovery.log_format").forcible()
         warnings.append(text)
     return warnings
