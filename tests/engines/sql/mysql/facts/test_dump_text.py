@@ -6,7 +6,7 @@ import pytest
 
 from hasteward import InvalidInput, Unproven
 from hasteward_sql.mysql.collect.privilege_checks import missing_backup_privileges
-from hasteward_sql.mysql.facts.privileges import Privileges, escape_wildcards
+from hasteward_sql.mysql.facts.privileges import Privileges, escape_wildcards, with_quoted_grantee
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite, definers_in
 from hasteward_sql.mysql.facts.table_filter import (
     detached_definition,
@@ -121,3 +121,11 @@ def test_partial_revokes_that_hide_nothing_do_not_stop_a_backup() -> None:
         "REVOKE SELECT ON `pay`.* FROM `a`@`%`",
     ]
     assert missing_backup_privileges(grants, ["pay"]) == []
+
+
+def test_the_grantee_of_mysql_5_7_gets_backticks_and_nothing_else_changes() -> None:
+    granted = "GRANT SELECT ON `a TO 'b`.* TO {} WITH GRANT OPTION"
+    current = granted.format("`o'neil`@`%`")
+
+    assert with_quoted_grantee(granted.format("'o'neil'@'%'")) == current
+    assert with_quoted_grantee(current) == current

@@ -414,6 +414,8 @@ def read_accounts(
         for line in server.lines(context, setting + "; ".join(batch)):
             if line == separator:
                 outputs.append([])
+            elif server.is_mysql_5:
+                outputs[-1].append(with_quoted_grantee(line))
             else:
                 outputs[-1].append(with_escaped_hashes(line))
     return [_parse_account(user, host, lines) for (user, host), lines in zip(names, outputs, strict=True)]
@@ -427,7 +429,7 @@ def _parse_account(user: str, host: str | None, lines: list[str]) -> Account:
     if host is None:
         return Account(user, host, f"CREATE ROLE IF NOT EXISTS {account(user, host)}", tuple(lines))
     create, roles = without_default_role(lines[0].replace("CREATE USER ", "CREATE USER IF NOT EXISTS ", 1))
-    grants = [with_quoted_grantee(line) for line in lines[1:]]
+    grants = lines[1:]
     if roles:
         grants.append(f"SET DEFAULT ROLE {roles} TO {account(user, host)}")
     return Account(user, host, create, tuple(grants))

@@ -109,7 +109,7 @@ class Privileges:
 
 
 def with_quoted_grantee(grant: str) -> str:
-    """Return a line of SHOW GRANTS with its account in backticks, as all servers but MySQL 5.7 print it."""
+    """Return a line of SHOW GRANTS with its account in backticks, as MySQL prints it since 8.0."""
     match = _GRANTEE_IN_QUOTES.fullmatch(grant)
     if match is None:
         return grant
