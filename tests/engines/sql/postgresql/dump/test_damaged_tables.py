@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 import contextlib
+import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,8 @@ from tests.engines.standalone.support.standalone_kit import PASSWORD, Watched
 pytestmark = pytest.mark.servers
 
 PAGE = 8192
+READY = "ready to accept connections"
+CRASHED = "was terminated by signal"
 #: The sound rows before the last page are more than a backup can take back.
 ORDERS = """
 CREATE TABLE orders (id serial PRIMARY KEY, note text);
@@ -150,6 +153,8 @@ def test_every_kind_of_damage_is_found_in_one_search(app: Postgres, keeper: Any)
         "app.public.no_status": "could not access status of transaction",
         "app.public.part_1": "invalid page",
     }
+    if app.psql("SHOW data_checksums") == "on":
+        reasons |= {f"app.public.{name}": "invalid page" for name in ("compressed", "length", "no_status")}
     assert sorted(gaps) == sorted(reasons)
     assert [text for subject, text in gaps.items() if reasons[subject] not in text] == []
     assert keeper.reporter.warnings().count("dump.again") == 1
@@ -202,13 +207,14 @@ def test_a_table_on_which_the_server_crashes_is_read_once_and_can_be_excluded(
     )
     damage(app, *damaged_before)
     log = app.folder / "log"
-    crashes = log.read_text().count("was terminated by signal")
+    earlier = log.read_text()
 
     with pytest.raises(RunFailed, match=r"went away while table app\.public\.traps was read") as failed:
         keeper.backup()
 
-    with stopped(app):
-        assert log.read_text().count("was terminated by signal") == crashes + 1
+    while log.read_text().count(READY) == earlier.count(READY):
+        time.sleep(0.05)
+    assert log.read_text().count(CRASHED) == earlier.count(CRASHED) + 1
     assert keeper.repository.listed == []
     assert failed.value.hint.endswith("--exclude-table-data app.public.traps")
     assert len(unread(keeper, exclude_table_data=("app.public.traps",))) == len(damaged_before)
