@@ -13,6 +13,7 @@ from hasteward import HostRef, RunFailed
 
 from tests.engines.standalone.support.mongo_kit import (
     PREFIX,
+    PROGRAMS,
     Mongo,
     connected,
     mongod,
@@ -77,6 +78,21 @@ def test_invalid_documents_are_a_gap_and_the_rest_is_of_one_moment(server: Mongo
     keeper.restore(force=True)
     assert (list(shop.orders.find()), list(shop.first.find())) == ([], [{"_id": 1}, {"_id": 2}])
     assert "n_1" in shop.orders.index_information()
+
+
+def test_a_collection_is_excluded_also_without_mongoexport(
+    server: Mongo, keeper: Steward, tmp_path: Path
+) -> None:
+    for program in ("mongodump", "mongorestore"):
+        (tmp_path / program).symlink_to(PROGRAMS / program)
+    keeper.via = HostRef(("env", f"PATH={tmp_path}:/usr/bin:/bin"))
+
+    keeper.backup(exclude_table_data=("orders",))
+    server.wipe()
+    keeper.restore(force=True)
+
+    shop = server.client.shop
+    assert (list(shop.orders.find()), list(shop.totals.find())) == ([], [{"_id": 1}])
 
 
 def test_an_excluded_time_series_is_restored_empty_beside_a_whole_one(server: Mongo, keeper: Steward) -> None:

@@ -91,7 +91,8 @@ def dump(
     steps = tuple(Step(f"dump database {name}") for name in databases)
     title = f"dump {cluster} from MongoDB {listing.version} in {client}"
     notes = [note]
-    if selection and not (selection.exclude_table_data or _database_option(listing, selection)):
+    reads_less = _skips_excluded(context, client, listing, selection) or _database_option(listing, selection)
+    if selection and not reads_less:
         notes.append("mongodump also reads what the selection leaves out; it is not stored")
     if limit := check_restore(context, client, listing, selection):
         context.reporter.emit(Warned("dump.restore_rights", f"{limit.what}; {limit.remedy}"))
@@ -212,6 +213,11 @@ def _listing(context: EngineContext, client: Client) -> tuple[Prelude, str]:
     return client.listing(context), text
 
 
+def _skips_excluded(context: EngineContext, client: Client, listing: Prelude, selection: Selection) -> bool:
+    """Return whether excluded collections are not even read. With an oplog, that takes mongoexport."""
+    return bool(selection.exclude_table_data) and (not listing.has_oplog or client.can_export(context))
+
+
 def _write_readable(
     context: EngineContext, client: Client, sink: DumpSink, listing: Prelude, selection: Selection
 ) -> DumpProof:
@@ -274,7 +280,7 @@ def write(
         options.append("--oplog")
     begun = context.clock.now()
     with contextlib.closing(selector):
-        if unread or selection.exclude_table_data:
+        if unread or _skips_excluded(context, client, listing, selection):
             dump_without(context, client, take, skips=skips, with_oplog=listing.has_oplog)
         else:
             client.dump(context, take, *options, *_database_option(listing, selection))

@@ -184,6 +184,10 @@ class Client:
         """Dump a single collection, and pass each piece of the archive to `take`."""
         self.dump(context, take, f"--db={name.database}", f"--collection={name.collection}", *options)
 
+    def can_export(self, context: EngineContext) -> bool:
+        """Return whether mongoexport is installed. Some hosts have only the tools to dump and restore."""
+        return capture(context, self.place, self._shell_command("command -v mongoexport")).exit_status == 0
+
     def export(self, context: EngineContext, name: CollectionName, *options: str) -> list[dict[str, Any]]:
         """Return the few documents that these options select. Only mongoexport can sort."""
         argv = [*self._shell_command('exec mongoexport --config=/dev/stdin "$@"'), *self._login_options()]
