@@ -10,7 +10,7 @@ from hasteward.domain.hosts.command_secrets import secrets_in
 from hasteward.ports.host import Host, HostRef
 from hasteward.ports.kubernetes import Channel, ExecStream, ExitStatus, Output
 
-#: a password that may also be the name of a user or a database, as in ``MYSQL_PWD=wordpress``
+#: a password that may also be the name of a user or a database, as in ``DB_PASSWORD=wordpress``
 _NAME_LIKE = re.compile(r"[a-z][a-z0-9_]*")
 
 

@@ -346,7 +346,7 @@ class RemovePod(Remove):
         except HastewardError as error:
             text = f"{act.member} may lose commits when its server starts: {error.message}"
             context.reporter.emit(
-                Warned("undo.not_marked", f"{text}; save it with `hasteward backup -i` before that")
+                Warned("undo.not_marked", f"{text}; save it with `hasteward capture` before that")
             )
 
 
