@@ -113,3 +113,23 @@ def test_a_listing_names_a_table_only_if_no_other_cluster_can_be_meant(
     accept = printed_commands(cli("get", "backups").out)[-1]
 
     assert accept.startswith(f"hasteward accept {suggested} --gap ")
+
+
+@pytest.mark.parametrize(
+    ("repository", "suggested"),
+    [("usb", "{here}/usb"), ("local:usb", "{here}/usb"), ("far", "far"), ("sftp:far:usb", "sftp:far:usb")],
+)
+def test_a_command_that_was_typed_with_relative_paths_can_be_pasted_in_another_directory(
+    cli: Cli, config: Path, monkeypatch: pytest.MonkeyPatch, repository: str, suggested: str
+) -> None:
+    monkeypatch.delenv("HASTEWARD_CONFIG")
+    monkeypatch.chdir(config.parent)
+
+    restore = first_suggestion(
+        cli, "backup", "-c", "shop", "--backups-path", repository, "--config", config.name
+    )
+
+    location = suggested.format(here=config.parent)
+    assert restore == ["restore", "-c", "shop", "--backups-path", location, "--config", str(config)]
+    monkeypatch.chdir("/")
+    assert cli(*restore, "--yes").code == 0

@@ -10,9 +10,9 @@ import sys
 from pathlib import Path, PurePath
 
 from hasteward import __version__
-from hasteward.adapters.restic.location import local_path
 from hasteward.adapters.stores.variables import ALL_CREDENTIALS
 from hasteward.cli.flags import joined_flags
+from hasteward.cli.local_paths import local_paths
 from hasteward.cli.parsing.parser import Invocation
 from hasteward.cli.run import typed_settings
 from hasteward.config.resolve import Origin, Resolved, Settings
@@ -21,8 +21,6 @@ from hasteward.domain.option import Kind
 
 #: tools/release writes the name of the published image here
 IMAGE = "hasteward"
-#: the files that hasteward itself reads, besides those with `is_path`; others are where the database is
-_OWN_PATHS = {"config", "kubeconfig", "directory", "tokens_file", "secret_file", "unseal_keys"}
 _ASSIGNED_SECRET = re.compile(r"(?i)(?:pass|pwd|secret|token|key)\w*=|sshpass|://\S*:\S*@")
 
 
@@ -66,7 +64,7 @@ class _DockerRun:
     def _add_setting(self, given: Resolved, settings: Settings) -> None:
         """Pass one setting into the container: a path as a mount, a secret by a variable, else as a flag."""
         setting = given.setting
-        if paths := _local_paths(given, settings):
+        if paths := local_paths(given, settings):
             mounted = [self._mount(path, file=setting.metavar == "FILE") for path in paths]
             values = mounted if setting.kind is Kind.LIST else [":".join(mounted)]
             self._words += [f"{setting.flag}={value}" for value in values]
@@ -117,26 +115,6 @@ def _may_hold_secret(given: Resolved) -> bool:
         return True
     is_masked = setting.is_command and given.shown != given.value
     return is_masked or bool(_ASSIGNED_SECRET.search(str(given.value)))
-
-
-def _local_paths(given: Resolved, settings: Settings) -> list[Path]:
-    """Return the paths on this machine that a setting names, which the container must mount."""
-    setting = given.setting
-    text = str(given.value)
-    if not setting.has_flag or text in {"", "-"}:
-        return []
-    if setting.name == "backups_path":
-        tables = settings.file.tables.get("repositories")
-        is_name = text.startswith("kubernetes:") or (isinstance(tables, dict) and text in tables)
-        path = None if is_name else local_path(text)
-        return [path] if path else []
-    if setting.name == "kubeconfig":
-        return [Path(name) for name in text.split(os.pathsep) if name]
-    # With an empty --via, the database is on this machine, and so are the paths in an engine's options.
-    is_local = "via" in settings and settings.resolved("via").value == ""
-    if setting.is_path or setting.name in _OWN_PATHS or (is_local and setting.metavar in {"FILE", "DIR"}):
-        return list(map(Path, settings.items(setting.name) or [text]))
-    return []
 
 
 def _container_path(path: PurePath) -> str:

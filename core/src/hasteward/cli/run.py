@@ -34,7 +34,7 @@ from hasteward.cli.policy_repository import may_be_in_kubernetes
 from hasteward.cli.render.console import Console, Log, OutputMode
 from hasteward.cli.render.envelope import print_envelope
 from hasteward.cli.session import Session, hide_environment
-from hasteward.cli.short_commands import shorten_command, shorten_listed_command
+from hasteward.cli.short_commands import shorten_command, shorten_listed_command, with_absolute_paths
 from hasteward.cli.suggestions import complete_command
 from hasteward.cli.termination_message import is_kubernetes_job, write_summary
 from hasteward.config.file import ConfigFile
@@ -142,6 +142,7 @@ def _complete_settings(command: TypedCommand) -> None:
     session = command.session
     console = session.console
     console.complete = partial(complete_command, session.settings)
+    console.anchor = partial(with_absolute_paths, session)
     if not command.asked.verb.cluster_is_filter:
         _infer_from_cluster(command)
     # suggested commands repeat the repository's name, not the values of its table

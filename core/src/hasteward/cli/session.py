@@ -182,7 +182,7 @@ class Session(Inputs):
         """Add what notifications need to `work`: names, repository, selection and the last success."""
         from hasteward.cli.notifications.assignment import describe_work, identify_command
 
-        described = describe_work(work, self.settings, self.console.complete, self.console.shorten)
+        described = describe_work(work, self.settings, self.console.complete, self.console.finish)
         return identify_command(described, self.settings, answer)
 
     def _traced(self, world: World) -> World:

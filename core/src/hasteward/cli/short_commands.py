@@ -14,6 +14,7 @@ from hasteward.cli.catalog import installed
 from hasteward.cli.flags import shown_flags
 from hasteward.cli.inference.clusters import LOCATION_SETTINGS, cluster_inputs, default_repository
 from hasteward.cli.inputs import Inputs
+from hasteward.cli.local_paths import local_paths
 from hasteward.cli.render.hints import is_command, verb_of
 from hasteward.cli.shared import ACCESS, REPOSITORY
 from hasteward.cli.shared.selection import SHARE
@@ -113,6 +114,26 @@ def shorten_listed_command(inputs: Inputs, command: str) -> str:
     line.replace("cluster", "-c", table)
     if _has_default_repository(line, settings):
         line.remove("backups_path")
+    return str(line)
+
+
+def with_absolute_paths(inputs: Inputs, command: str) -> str:
+    """Return a command with the run's relative paths made absolute.
+
+    Pasted in another directory, a relative path would name another repository or configuration file.
+    """
+    settings = inputs.settings
+    if not _is_plain_command(command):
+        return command
+    line = _CommandLine(shlex.split(command), settings)
+    for given in settings.all():
+        paths = local_paths(given, settings) if given.value else []
+        if len(paths) != 1 or not line.repeats(given):
+            continue
+        # Those who read a path expand a leading ~ themselves.
+        if not str(paths[0]).startswith(("/", "~")):
+            with suppress(FileNotFoundError):  # the working directory was deleted
+                line.replace(given.setting.name, given.setting.flag, str(paths[0].absolute()))
     return str(line)
 
 

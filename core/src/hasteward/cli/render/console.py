@@ -86,6 +86,8 @@ class Console:
         self.complete: Callable[[str], str] = lambda command: command
         #: names tables of the configuration file in place of a complete command's flags
         self.shorten: Callable[[str], str] = lambda command: command
+        #: makes the paths in a suggested command absolute
+        self.anchor: Callable[[str], str] = lambda command: command
         #: the time to print before each message; None to print none
         self.clock: Callable[[], datetime] | None = None
         #: how many messages were printed as text on standard error
@@ -156,7 +158,11 @@ class Console:
 
     def suggest(self, command: str) -> str:
         """Return a suggested command as it is printed: with the flags that it needs, and no others."""
-        return self.shorten(self.complete(command))
+        return self.finish(self.complete(command))
+
+    def finish(self, command: str) -> str:
+        """Return a complete command in its shortest form that works in any directory."""
+        return self.anchor(self.shorten(command))
 
     def _wrap_for_terminal(self, lines: Iterable[str], stream: TextIO) -> Iterable[str]:
         """On a terminal, wrap long lines between words."""
