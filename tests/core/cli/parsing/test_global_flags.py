@@ -43,3 +43,13 @@ def test_one_without_effect_is_warned_of_and_not_in_the_help(cli: Any, where: tu
     assert (done.code, done.err.splitlines()[:-1]) == (0, ["warning: --no-escrow has no effect on triage"])
     assert "--no-escrow" not in cli("triage", "--help-all").out
     assert "--instance has no effect on undo" in cli("undo", *where, "-i", "2").err
+
+
+@pytest.mark.parametrize("command", ["undo", "get kept", "discard"])
+def test_the_commands_after_a_restore_take_its_repository_flags(command: str) -> None:
+    flags = ["--backups-path", "/x", "--restic-password-file", "/y", "--require-mount"]
+
+    asked = parser.parse([*command.split(), "-c", "box", *flags], built_in)
+
+    assert asked.given == {"cluster": "box"}
+    assert asked.ignored == ["--backups-path", "--restic-password-file", "--require-mount"]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hasteward.cli.shared import COMMON, SNAPSHOT
+from hasteward.cli.shared import ACCESS, COMMON, REPOSITORY, SNAPSHOT
 from hasteward.config.setting import Kind, Setting, per_run
 
 #: only the spelling of these flags; the commands that use them define their meaning
@@ -23,9 +23,11 @@ HARMLESS_FLAGS = frozenset({"force", "no_escrow", "restic_password", "heal_timeo
 GLOBAL_FLAGS = HARMLESS_FLAGS.union(
     ("engine", "cluster", "namespace", "backups_path", "instance", "method", "snapshot")
 )
+#: For `Command.ignores`, if the command opens no repository, but users give it the options of their backup.
+REPOSITORY_FLAGS = frozenset(setting.name for setting in REPOSITORY if setting not in ACCESS)
 
 
-def unused_flags(used: Iterable[Setting]) -> list[Setting]:
+def unused_flags(used: Iterable[Setting], ignores: frozenset[str]) -> list[Setting]:
     """Return the global flags that a command with the settings `used` does not have, by name or spelling.
 
     The parser adds them as hidden options, because scripts pass the same flags to every command.
@@ -33,5 +35,5 @@ def unused_flags(used: Iterable[Setting]) -> list[Setting]:
     taken: set[str] = set()
     for setting in used:
         taken.update(word for word in (setting.name, setting.flag, setting.short) if word)
-    flags = (setting for setting in LEADING if setting.name in GLOBAL_FLAGS)
+    flags = (setting for setting in LEADING if setting.name in GLOBAL_FLAGS | ignores)
     return [setting for setting in flags if taken.isdisjoint((setting.name, setting.flag, setting.short))]

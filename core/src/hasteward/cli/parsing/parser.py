@@ -173,7 +173,7 @@ class VerbCommand(TyperCommand):
         self._catalog = catalog
         self._wants_full_help = False
         self._of_engines = [setting for setting in _merge_engine_options(self.engines) if setting.has_flag]
-        self._unused = unused_flags((*self.settings, *self._of_engines)) if verb.ignores else []
+        self._unused = unused_flags((*self.settings, *self._of_engines), verb.ignores) if verb.ignores else []
         parameters = [_argument(argument) for argument in verb.arguments]
         parameters += [
             _option(setting, verb.notes.get(setting.name, ""))

@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Argument, Command, Work
+from hasteward.cli.parsing.global_flags import REPOSITORY_FLAGS
 from hasteward.cli.shared import ACCESS, CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, VIA, YES
 from hasteward.cli.shared.cluster import FORCE, STALL_TIMEOUT
 from hasteward.cli.shared.selection import SHARE
@@ -70,6 +71,7 @@ GET = Command(
     " leftovers of interrupted runs, with size and age. They use disk space until you run `hasteward"
     " discard`.",
     settings=_CLUSTER,
+    ignores=REPOSITORY_FLAGS,
     exit_codes=_CODES,
     data="hasteward_commands.kept.request:KeptListData",
     examples=("hasteward get kept -c shop -n db", "hasteward get kept -c shop -n db --output json"),
@@ -81,6 +83,7 @@ DISCARD = Command(
     " deleted. Copies that are in use or were modified after the restore are skipped. Live data is never"
     " deleted.",
     settings=(_OLDER_THAN, _MARK, _FORCE, YES, CONFIRM, DRY_RUN, *_CLUSTER),
+    ignores=REPOSITORY_FLAGS,
     exit_codes={
         **_CODES,
         ExitCode.PARTIAL: "some copies are in use and were skipped",

@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Argument, Command, Work
+from hasteward.cli.parsing.global_flags import REPOSITORY_FLAGS
 from hasteward.cli.shared import CLUSTER, CONFIRM, YES
 from hasteward.cli.shared.selection import SHARE
 from hasteward.domain.errors import ExitCode
@@ -40,6 +41,7 @@ COMMAND = Command(
     "Otherwise, `undo` reverts the last restore: the pre-restore copy becomes live again, and the restored"
     " data is kept as a copy. To undo an earlier run, give its id as RUN.",
     settings=(YES, CONFIRM, OBJECT, *CLUSTER, *SHARE),
+    ignores=REPOSITORY_FLAGS,
     exit_codes={
         ExitCode.INVALID: "a value is invalid, or the unfinished repair belongs to another run",
         ExitCode.DEPENDENCY: "the Kubernetes API cannot be reached, or a privilege is missing",
