@@ -248,9 +248,21 @@ class Execution:
         # if there are several, only restic's adapter knows whose password was rejected
         self.password_source = "" if self._repositories else secret.source
         repository = self.world.repository(request, secret)
+        self._report_waits(repository, request, is_new=self.command == "init" and beside is None)
+        if provides(repository, traits.RecoverableRepository):
+            repository.on_missing(lambda: self._recovery_hint(request))
+        if for_backup and provides(repository, SharedRepository):
+            repository.probe_lock()
+        repository.prefetch("open")
+        self._repositories.append(repository)
+        self._opened.append(request)
+        return repository
+
+    def _report_waits(self, repository: Repository, request: RepositoryRequest, *, is_new: bool) -> None:
+        """Let a repository say why it takes long. `is_new` means that this run creates it."""
 
         def retrying(reason: str) -> None:
-            if self.command == "init" and beside is None and "bucket does not exist" in reason:
+            if is_new and "bucket does not exist" in reason:
                 return  # `init` creates the bucket; only its source is opened `beside` another repository
             # restic retries until the stall timeout, and the user should know why it takes so long
             text = "the repository does not answer, restic is retrying"
@@ -264,16 +276,10 @@ class Execution:
             repository.on_retry(retrying)
         if provides(repository, traits.WaitingRepository):
             repository.on_lock_wait(lambda text: self.recorder.emit(StepDone("lock", text, waiting=True)))
+        if provides(repository, traits.QueriedRepository):
+            repository.on_query(self.recorder.show_repository_wait)
         if provides(repository, traits.UnlockedReadRepository):
             repository.on_unlocked_read(reading_unlocked)
-        if provides(repository, traits.RecoverableRepository):
-            repository.on_missing(lambda: self._recovery_hint(request))
-        if for_backup and provides(repository, SharedRepository):
-            repository.probe_lock()
-        repository.prefetch("open")
-        self._repositories.append(repository)
-        self._opened.append(request)
-        return repository
 
     def _recovery_hint(self, request: RepositoryRequest) -> str:
         """Return the first plugin's hint on how to recover a deleted repository; "" if there is none."""
@@ -284,12 +290,7 @@ class Execution:
 
     def launcher(self, request: RepositoryRequest) -> Launcher:
         """Open the repository, check that its id is the pinned id, and return its restic launcher."""
-        repository = self.repository(request)
-        self.recorder.show_activity("opening the repository")
-        try:
-            return launcher_of(repository)
-        finally:
-            self.recorder.show_activity("")
+        return launcher_of(self.repository(request))
 
     def secret(self, password: Password, access: Access) -> Secret:
         """Read a password, and hide it in all output from now on. Raises InvalidInput, RunFailed and the Api*

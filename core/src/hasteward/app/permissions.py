@@ -131,9 +131,7 @@ def require(
         # import the engine's code while the repository opens in the background
         for capability in capabilities:
             engine.load(capability)
-        run.recorder.show_activity("opening the repository")
         repository.open()
-        run.recorder.show_activity("")
 
 
 def require_scratch(run: Execution, request: ClusterRequest, namespace: str) -> None:

@@ -91,6 +91,9 @@ class Recorder:
     def show_activity(self, text: str) -> None:
         """Name what the run is doing until its next phase; "" if that is unknown. This is not an event."""
 
+    def show_repository_wait(self, location: str) -> None:
+        """Name the repository whose answer the run waits for; "" after the answer. This is not an event."""
+
     def show_failed_step(self, subject: str, step: str) -> None:
         """Show in which `step` a command or job has failed, if steps are hidden. This is not an event."""
 

@@ -148,6 +148,13 @@ class WaitingRepository(Protocol):
         """Call `report` with a message when a wait begins."""
 
 
+class QueriedRepository(Protocol):
+    """A repository whose answers may take long."""
+
+    def on_query(self, report: Callable[[str], None]) -> None:
+        """Call `report` with the location before waiting for an answer, and with "" after it."""
+
+
 class UnlockedReadRepository(Protocol):
     """A repository that is read without a lock if the wait for that lock runs out."""
 

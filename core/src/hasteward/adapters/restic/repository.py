@@ -121,6 +121,7 @@ class ResticRepository:
         self._is_probe_due = False
         self._must_wait = False
         self._on_unlocked_read: Callable[[str], None] = lambda _: None
+        self._on_query: Callable[[str], None] = lambda _: None
         self.disk = disk_of(location)
         self._where = redact_location(location)
         self._pending: dict[tuple[str, ...], PendingQuery] = {}
@@ -138,6 +139,10 @@ class ResticRepository:
     def on_lock_wait(self, report: Callable[[str], None]) -> None:
         """Call `report` with a message when a command begins to wait for another process's lock."""
         self.launcher.retries.on_lock_wait = report
+
+    def on_query(self, report: Callable[[str], None]) -> None:
+        """Call `report` with the location before waiting for the answer to a query, and with "" after it."""
+        self._on_query = report
 
     def on_unlocked_read(self, report: Callable[[str], None]) -> None:
         """Call `report` with the reason when a reader stops waiting, and goes on without its lock."""
@@ -188,12 +193,19 @@ class ResticRepository:
         """Return the output of a query, using the prefetched command if there is one."""
         query = self._pending.pop(question) if question in self._pending else self._start_query(*question)
         try:
-            with contextlib.closing(query):
-                return query.answer()
+            return self._wait_for(query)
         except RepositoryLocked:  # only the probe takes a lock
             self._must_wait = True
-        with contextlib.closing(self._start_query(*question)) as query:
-            return query.answer()
+        return self._wait_for(self._start_query(*question))
+
+    def _wait_for(self, query: PendingQuery) -> bytes:
+        """Return the answer to a query, and close it."""
+        with contextlib.closing(query):
+            self._on_query(self._where)
+            try:
+                return query.answer()
+            finally:
+                self._on_query("")
 
     def open(self) -> RepositoryInfo:
         """Check that the repository exists and the password is correct."""

@@ -85,6 +85,11 @@ class EventPrinter(Recorder):
         with self._lock:
             self._heartbeat.set_activity(text)
 
+    def show_repository_wait(self, location: str) -> None:
+        """Name the repository that the run waits for, in case it takes long."""
+        with self._lock:
+            self._heartbeat.set_repository(location)
+
     def start_heartbeat(self) -> None:
         """Until `close`, show what a silent run is doing. Applies only to text without ``--quiet``."""
         if self._console.mode is OutputMode.HUMAN and not (self.quiet or self._console.structured):

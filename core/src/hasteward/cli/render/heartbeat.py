@@ -44,6 +44,9 @@ class Heartbeat:
         self._monotonic = monotonic
         self._activity: PhaseStarted | Progress
         self._wait: _CurrentWait | None = None
+        #: the repository whose answer the run waits for, and since when
+        self._repository = ""
+        self._asked = 0.0
         self.set_activity("")
         self._delay = _LIVE_SECONDS if isinstance(meter, LiveMeter) else _FIRST_LINE_SECONDS
         self._postpone(self._delay)
@@ -51,6 +54,11 @@ class Heartbeat:
     def set_activity(self, text: str) -> None:
         """Take note of what the command does outside of any phase; "" if that is unknown."""
         self.follow(PhaseStarted(self._command, text or "still working"))
+
+    def set_repository(self, location: str) -> None:
+        """Take note that the current activity waits for the answer of a repository; "" after the answer."""
+        self._repository = location
+        self._asked = self._monotonic()
 
     def follow(self, event: Event) -> None:
         """Take note of an event that begins or ends an activity."""
@@ -101,6 +109,8 @@ class Heartbeat:
         now = self._monotonic()
         waited = now - self._since
         if isinstance(self._activity, PhaseStarted):
+            if self._repository:
+                return f"waiting for the repository {self._repository}, {seconds(now - self._asked)}"
             return f"{self._activity.text}, {seconds(waited)}"
         text = format_progress(self._activity, now - self._meter.begun)
         return f"{text}, unchanged for {seconds(waited)}" if waited >= _UNCHANGED_SECONDS else text
