@@ -26,6 +26,6 @@ def blame_table(error: HastewardError, schema: str, table: str, *, is_certain: b
     """
     what = f"table {schema}.{table}" if is_certain else f"table {schema}.{table} or one just after it"
     error.message = f"the server went away while {what} was read, and nothing was saved: {error.message}"
-    remedy = "see the server's log; if it has crashed on this table, restore or drop the table"
+    remedy = "see the server's log; if it has crashed on this table, drop the table and then restore it"
     error.hint = or_without_rows(remedy, schema, table)
     error.code = SERVER_GONE

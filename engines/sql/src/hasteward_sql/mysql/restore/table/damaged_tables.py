@@ -106,7 +106,7 @@ def find_unreadable_rows(context: EngineContext, server: Server, live: Schema, n
         if _LOST_CONNECTION in error.message:
             error.hint = (
                 f"if the server has crashed on table {live.name}.{name} (see its log), drop that table and"
-                " restore it, or restore the whole schema, which does not read it"
+                " then restore it"
             )
             raise
     return {}  # After a lock or a missing privilege too: the replacement deals with these itself.
