@@ -479,7 +479,7 @@ def test_a_dropped_database_stands_for_its_tables_and_is_not_back_without_them(
     assert named(site.night()) == ["orders", "users", "notes"]
 
 
-def test_a_database_that_was_restored_after_a_drop_is_listed_tables_as_before(site: Site) -> None:
+def test_a_database_that_was_restored_after_a_drop_is_watched_as_before(site: Site) -> None:
     site.databases["main"] = 500_000
     site.server.tables["logs"] = {"orders": ORDERS}
     site.night()
@@ -590,3 +590,39 @@ def test_an_unread_table_is_not_hidden_among_many_other_gaps(site: Site) -> None
     gaps = site.night(*others, unread("users")).gaps
 
     assert [gap.subject for gap in gaps if gap.lacks_data] == ["main.users"]
+
+
+@pytest.mark.parametrize("left", [None, 0, 0.3])
+def test_a_table_whose_damage_ends_without_its_rows_stays_a_gap_until_they_are_back(
+    site: Site, tables: dict[str, range], left: float | None
+) -> None:
+    rows = tables["users"]
+    good = site.night().snapshot
+    tables["users"] = NONE
+    site.server.unread = ("users",)
+    for _ in range(5):
+        site.night(unread("users"))
+    site.server.unread = ()
+    if left is None:
+        del tables["users"]
+    else:
+        tables["users"] = rows[: int(left * len(rows))]
+
+    for _ in range(2):
+        (gap,) = site.night().gaps
+        assert (gap.lacks_data, [loss.name for loss in gap.losses]) == (True, ["users"])
+        assert gap.needed_backups == {good}
+    tables["users"] = rows
+    assert not site.night().gaps
+
+
+def test_a_table_that_is_whole_after_its_damage_is_no_gap(site: Site, tables: dict[str, range]) -> None:
+    rows = tables["users"]
+    site.night()
+    tables["users"] = NONE
+    site.server.unread = ("users",)
+    site.night(unread("users"))
+    tables["users"] = rows
+    site.server.unread = ()
+
+    assert not site.night().gaps

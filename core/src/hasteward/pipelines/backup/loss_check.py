@@ -21,7 +21,7 @@ from hasteward.domain.backups.losses import TABLE_KINDS, Backup, Comparison, Siz
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, sizes_of
 from hasteward.domain.events import Gap
-from hasteward.domain.snapshots.gaps import SHRUNK, StoredGap, StoredLoss, digest, new_gap
+from hasteward.domain.snapshots.gaps import SHRUNK, UNREAD_TABLE, StoredGap, StoredLoss, digest, new_gap
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotType
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, DataKind, LostData, describe_losses
 from hasteward.domain.snapshots.manifest import Manifest
@@ -91,7 +91,7 @@ class LossCheck:
             if self._is_still_open(gap, history.named_by(gap.key)):
                 gaps[gap.key] = gap
         history = history.with_gaps(lambda part, key: key in gaps and not self._is_silenced(part))
-        for alert in self._new_alerts():
+        for alert in (*self._new_alerts(), *self._alerts_after_damage()):
             key = digest(SHRUNK, alert.subject.container)
             if key in gaps or len(gaps) < _MAX_GAPS:
                 gaps[key] = self._opened(alert, gaps.get(key))
@@ -162,11 +162,14 @@ class LossCheck:
     @cached_property
     def _open_gaps(self) -> list[StoredGap]:
         """The last backup's gaps about lost data that nobody has accepted."""
+        return self._unaccepted_gaps(SHRUNK)
+
+    def _unaccepted_gaps(self, code: str) -> list[StoredGap]:
         earlier = self._earlier
         if earlier.tags.type != SnapshotType.BACKUP:
             return []
         gaps = earlier.gaps(last_compared(earlier.comparable))
-        return [gap for gap in gaps if gap.code == SHRUNK and gap.id not in earlier.accepted]
+        return [gap for gap in gaps if gap.code == code and gap.id not in earlier.accepted]
 
     def _subject_of(self, gap: StoredGap) -> BackupPart:
         """Return what a gap is about. Its stored subject may be truncated, so its key finds the name."""
@@ -233,6 +236,21 @@ class LossCheck:
             for alert in alerts
             if alert.subject == WHOLE or (judges_parts and not all(map(self._is_explained, alert.missing)))
         ]
+
+    def _alerts_after_damage(self) -> Iterator[Alert]:
+        """Yield an alert for each table that the last backup could not read, and whose rows are not back.
+
+        A repair, a TRUNCATE or a DROP ends the damage and its gap, but not the loss.
+        """
+        if self._earlier.tags.reason:
+            return
+        unread = {gap.subject for gap in self._unaccepted_gaps(UNREAD_TABLE)}
+        sizes = self._new.sizes
+        for part, loss in self._comparison.history.missing.items():
+            was_unread = f"{part.container}.{part.member}" in unread and part.owner in sizes.of
+            if was_unread and not (loss.gap or self._is_explained(part) or self._is_silenced(part)):
+                usual = sizes.size(part.owner) - sizes.size(part) + loss.copy.size
+                yield Alert(part.owner, usual, {part: loss})
 
     @cached_property
     def _is_like_last(self) -> bool:
