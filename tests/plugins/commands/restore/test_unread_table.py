@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -182,3 +183,18 @@ def test_a_comparison_of_the_table_is_sent_to_the_older_backup(box: Box) -> None
     assert (of_table.code, of_all.code) == (3, 0)
     for done in (of_table, of_all):
         assert f"{good} --database box --table audit_log" in done.err
+
+
+def test_an_export_and_a_restore_test_say_what_the_backup_lacks(box: Box, tmp_path: Path) -> None:
+    good = box.backup()
+    assert "gap" not in box("export", "-o", str(tmp_path / "whole")).err
+    box.damage()
+    box.backup()
+
+    for done in (
+        box("export", "-o", str(tmp_path / "torn")),
+        box("verify", "--scratch-namespace", "scratch"),
+    ):
+        assert done.code == 0
+        assert "this backup has a gap: audit_log is torn" in done.err
+        assert f"--snapshot {good}" in done.err

@@ -12,6 +12,7 @@ from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, ma
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.pipelines.restore.destination import require_in_backup
 from hasteward.pipelines.snapshots.catalog import find_snapshot
+from hasteward.pipelines.snapshots.gap_notes import warnings_about_lacking_data
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.manifests import manifest_of, require_proven
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
@@ -90,6 +91,8 @@ def _write_snapshot(
     sections = 0
     if entry.proven:
         manifest: Manifest = manifest_of(repository, entry)
+        for warning in warnings_about_lacking_data(entry, manifest, options.databases):
+            context.reporter.emit(warning)
         require_in_backup(manifest, options.databases, options.table)
         source_type = StoredTree if snapshot.is_tree else StoredSections
         source = source_type(context, repository, snapshot, lambda: manifest)

@@ -20,7 +20,7 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
 from hasteward.domain.server_states import DataOperation, ServerState, reaction_to
 from hasteward.domain.snapshots.branch import BranchPosition
-from hasteward.domain.snapshots.gaps import FORKED, SHRUNK, BackupGap
+from hasteward.domain.snapshots.gaps import SHRUNK
 from hasteward.domain.snapshots.identity import Identity, describe
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, entries, manifest_path
 from hasteward.domain.snapshots.manifest import Manifest
@@ -36,6 +36,7 @@ from hasteward.pipelines.snapshots.branches import OTHER_BRANCH, branch_chooser,
 from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, LatestChooser
 from hasteward.pipelines.snapshots.dropped_data import OLDER_SNAPSHOT
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, is_capture
+from hasteward.pipelines.snapshots.gap_notes import gap_note
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.manifests import manifest_of, require_format, require_proven
 from hasteward.pipelines.snapshots.missing_rows import MissingTable, missing_tables
@@ -414,7 +415,7 @@ class _RestoreRun:
         notes = [
             *plan.notes,
             *destination.plan_notes(entry.snapshot, self.cluster, options),
-            *map(_gap_note, entry.gaps),
+            *map(gap_note, entry.gaps),
         ]
         original_may_run = not (options.original_is_gone or options.only_adds)
         if original_may_run and self.owner and self.owner.is_foreign(entry.snapshot):
@@ -496,15 +497,6 @@ def with_alternatives(plan: Plan, command: str, options: RestoreOptions) -> Plan
 
 def _is_same_series(first: Snapshot, second: Snapshot) -> bool:
     return first.path == second.path and first.tags.selection == second.tags.selection
-
-
-def _gap_note(gap: BackupGap) -> str:
-    """Return the plan's note about a gap in the backup, which names the last backup without the gap."""
-    text = f"this backup has {'an accepted' if gap.accepted else 'a'} gap: {gap.text}"
-    if gap.last_without_time and gap.code != FORKED:  # The other branch's backup is no better.
-        text += f"; the last backup without the gap is from {gap.last_without_time:%Y-%m-%d %H:%M} UTC"
-        text += f" (--snapshot {gap.last_without[:8]})"
-    return text
 
 
 def _previous_backup_hint(repository: Repository, taken: SnapshotEntry, command: str) -> str:

@@ -22,6 +22,7 @@ from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.pipelines.common.approval import guarded
 from hasteward.pipelines.snapshots.catalog import LATEST, find_snapshot
 from hasteward.pipelines.snapshots.dump_choice import dump_filter
+from hasteward.pipelines.snapshots.gap_notes import warnings_about_lacking_data
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.manifests import read_manifest, require_format
 from hasteward.pipelines.snapshots.ownership import describe_succession
@@ -80,6 +81,8 @@ def verify(
         warn(Warned("verify.other_series", f"{text}; --snapshot {newer.short_id} tries it"))
     manifest = read_manifest(repository, entry)
     require_format(entry.snapshot, manifest, engine.info.name, layout)
+    for warning in warnings_about_lacking_data(entry, manifest):
+        warn(warning)
     hold = snapshot_hold(repository, entry.snapshot, purpose=LockPurpose.READ)
     with guarded(context, hold=hold) as guarded_context, ExitStack() as stack:
         writer = VerdictWriter(context, repository, entry, stack)
