@@ -145,8 +145,20 @@ def test_a_backup_that_leaves_out_a_schema_serves_for_the_others(mysql: bool) ->
         site.sql("SET binlog_format = STATEMENT; INSERT INTO b.t VALUES (3, '')")
 
         assert "leaves out schemas" in site.refusal(*as_rows)
-        assert "statements have written b.t" in site.refusal("--at", moment(), "--database", "a")
+        assert "statements have used b.t" in site.refusal("--at", moment(), "--database", "a")
         said = site.said("restore", *as_rows, "--database", "a", "--as", "c", "--yes")
 
         assert site.numbers("c.t") == "1,2"
         assert "the backup lacks b, so" in said
+
+
+def test_what_a_function_of_a_schema_that_the_backup_lacks_has_written_is_not_lost_silently() -> None:
+    with logged_site("--binlog-format=MIXED") as site:
+        site.sql(
+            "DELIMITER //\nCREATE FUNCTION b.book(n INT) RETURNS INT DETERMINISTIC"
+            " BEGIN INSERT INTO a.t VALUES (n, ''); RETURN n; END"
+        )
+        site.said("backup", "--exclude-database", "b")
+        site.sql("SELECT b.book(2)")
+
+        assert "statements have used b.book," in site.refusal("--at", moment(), "--database", "a")

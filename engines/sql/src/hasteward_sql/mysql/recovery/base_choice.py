@@ -219,10 +219,10 @@ def check_left_out(route: ReplayRoute, *, force: bool) -> list[str]:
     warnings = []
     if schemas:
         warnings.append(f"the backup lacks {some_of(schemas)}, so the changes there are left out")
-    if route.with_unknown_triggers:
-        tables = some_of(sorted(map(str, route.with_unknown_triggers)))
+    if route.with_unknown_code:
+        names = some_of(sorted(map(str, route.with_unknown_code)))
         text = (
-            f"statements have written {tables}, which the backup lacks:"
+            f"statements have used {names}, which the backup lacks:"
             " any rows that they wrote elsewhere through a trigger, view or function are missing"
         )
         if not force:

@@ -133,8 +133,8 @@ class ReplayRoute:
     tables: Mapping[ObjectName, TableDoubt] = field(default_factory=dict)
     #: the tables whose rows the log changes, and the replay does not
     left_out: set[ObjectName] = field(default_factory=set)
-    #: the tables of `left_out` that statements have written, whose unknown triggers may have written others
-    with_unknown_triggers: set[ObjectName] = field(default_factory=set)
+    #: the tables and functions that left-out statements have used, whose unknown code may have written others
+    with_unknown_code: set[ObjectName] = field(default_factory=set)
 
     def tables_in_doubt(self, *, only_of_base: bool = False) -> list[DoubtEntry]:
         """Return the user's tables that may be wrong after the replay.
@@ -285,8 +285,10 @@ def _track_left_out(
     route.tracker.take_left_out(access, transaction, scope)
     route.tracker.lacks_time_zones |= not access.written.isdisjoint(TIME_ZONE_TABLES)
     route.left_out |= access.written
-    # The system schemas have no triggers or views that write the tables of a user.
-    route.with_unknown_triggers.update(table for table in access.written if table.schema not in SYSTEM)
+    # A SELECT names no table. It is logged because the function that it calls has written one.
+    used = access.written or {function for function in access.calls if not scope.holds(function)}
+    # The system schemas have no triggers, views or functions that write the tables of a user.
+    route.with_unknown_code.update(name for name in used if name.schema not in SYSTEM)
 
 
 def _track_failure(event: LogEvent, transaction: str, tracker: DoubtTracker) -> bytes:
