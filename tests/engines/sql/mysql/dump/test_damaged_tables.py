@@ -79,3 +79,23 @@ def test_a_table_that_does_not_open_and_cannot_be_kept_is_dropped_only_with_forc
 
     shop.sql("INSERT INTO erp.log VALUES (501, '')")
     assert shop.sql("SELECT COUNT(*), MAX(body) FROM erp.entries") == "501\tstamped\n"
+
+
+def test_a_view_on_a_table_that_does_not_open_keeps_its_security_and_follows_a_copy(
+    shop: Any, steward: Any
+) -> None:
+    shop.sql(ERP)
+    shop.sql(
+        "USE erp; CREATE TABLE pay (n INT) ENGINE MyISAM;"
+        " CREATE SQL SECURITY INVOKER VIEW wages AS SELECT n FROM pay WHERE n > 0 WITH CHECK OPTION"
+    )
+    file_of(shop, "pay.MYD").unlink()
+    assert unread(steward) == ["erp.pay"]
+    shop.sql("DROP TABLE erp.pay; CREATE TABLE erp.pay (n INT); INSERT INTO erp.pay VALUES (7)")
+
+    steward.restore("erp", rename="erp_copy")
+
+    shop.sql("CREATE TABLE erp_copy.pay (n INT); INSERT INTO erp_copy.wages VALUES (8)")
+    assert shop.sql("SELECT n FROM erp.pay") == "7\n"
+    view = "SELECT SECURITY_TYPE, CHECK_OPTION FROM information_schema.VIEWS WHERE TABLE_NAME = 'wages'"
+    assert shop.sql(f"{view} AND TABLE_SCHEMA = 'erp_copy'") == "INVOKER\tCASCADED\n"

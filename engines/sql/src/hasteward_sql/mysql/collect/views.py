@@ -18,7 +18,15 @@ from hasteward_sql.mysql.collect.client import Server, as_hex
 from hasteward_sql.mysql.collect.schema_order import needed_first
 from hasteward_sql.mysql.facts.charsets import CODECS
 from hasteward_sql.mysql.facts.damage import damage_in
-from hasteward_sql.mysql.facts.quoting import batches, encoded, identifier, qualified, text_literal, use
+from hasteward_sql.mysql.facts.quoting import (
+    account,
+    batches,
+    encoded,
+    identifier,
+    qualified,
+    text_literal,
+    use,
+)
 from hasteward_sql.mysql.facts.scanner import INVALID_VIEW_COMMENT, NAME_STR, Unit, UnitKind, scan, unquoted
 
 #: marks the DROP statements of a restore, so that they are not taken for accidents in the binary log
@@ -150,13 +158,24 @@ def _show_views(
             views += _show_views(context, server, schema, {show: name})
         return views
     (name,) = name_by_query.values()
-    ((definition,),) = server.rows(
+    return [View(name, _create_from_catalog(context, server, schema.name, name), "", "", reason)]
+
+
+def _create_from_catalog(context: EngineContext, server: Server, schema: str, name: str) -> str:
+    """Return a view's CREATE statement, put together from information_schema.
+
+    Without its definer and security, the view would come back with the privileges of whoever restores it.
+    """
+    columns = ", ".join(map(as_hex, ("VIEW_DEFINITION", "DEFINER", "SECURITY_TYPE", "CHECK_OPTION")))
+    ((query, definer, security, check),) = server.rows(
         context,
-        f"SELECT {as_hex('VIEW_DEFINITION')} FROM information_schema.VIEWS WHERE"  # noqa: S608 - quoted
-        f" TABLE_SCHEMA = BINARY {text_literal(schema.name)} AND TABLE_NAME = BINARY {text_literal(name)}",
+        f"SELECT {columns} FROM information_schema.VIEWS WHERE"  # noqa: S608 - quoted
+        f" TABLE_SCHEMA = BINARY {text_literal(schema)} AND TABLE_NAME = BINARY {text_literal(name)}",
     )
-    create = f"CREATE VIEW {identifier(name)} AS {definition}"
-    return [View(name, create, "", "", reason)]
+    user, _, host = definer.rpartition("@")
+    owner = f"DEFINER={account(user, host or None)} " if user else ""
+    option = "" if check == "NONE" else f" WITH {check} CHECK OPTION"
+    return f"CREATE {owner}SQL SECURITY {security} VIEW {identifier(name)} AS {query}{option}"
 
 
 def _check_broken_view(context: EngineContext, server: Server, schema: Schema, view: View) -> View:
