@@ -486,5 +486,10 @@ def _compare_object_counts(
         expected = item.entry.get("counts")
         actual = schemas[item.names.live].counts
         if expected is not None and actual != dict(expected):
-            text = f"schema {item.names.live} has {actual}, the snapshot has {dict(expected)}"
+            differing = ", ".join(
+                f"{actual.get(kind, 0)} of {number} {kind}"
+                for kind, number in expected.items()
+                if actual.get(kind) != number
+            )
+            text = f"schema {item.names.live} differs from the snapshot: it has {differing}"
             context.reporter.emit(Warned("restore.counts", text))

@@ -621,10 +621,9 @@ def _warn_of_differences(context: EngineContext, server: Server, item: RestoreIt
         if loaded.tables[name] != engine:
             converted.append(f"{name} ({engine}, now {loaded.tables[name]})")
     if converted:
-        text = f"the server lacks the storage engine of tables of {live}: {', '.join(converted)}"
-        context.reporter.emit(
-            Warned("restore.engine", f"{text}; if you need it, install it and restore again")
-        )
+        text = f"tables of {live} have another storage engine now: {', '.join(converted)}"
+        remedy = "if the server lacks an engine that you need, install it and restore again"
+        context.reporter.emit(Warned("restore.engine", f"{text}; {remedy}"))
     if empty := item.entry.get("without_rows"):
         text = f"the snapshot has no rows of these tables of {live} (ignore-table-data): {', '.join(empty)}"
         context.reporter.emit(Warned("restore.without_rows", text))
