@@ -15,6 +15,7 @@ from pages import Step, unprinted_lines
 from ssh_server import SERVER, SSHD, needs_ssh
 
 from hasteward.domain.hosts.container import LABEL_PREFIX
+from hasteward_lab.conformance.printed_commands import check_output_of_process
 from hasteward_lab.repository import write_repository
 
 from tests.engines.standalone.support.mongo_kit import PROGRAMS, needs_mongo
@@ -127,10 +128,15 @@ def type_in(machine: Machine, preparation: str, steps: list[Step]) -> None:
 
     assert steps
     assert list(unprinted_lines(steps, output.split(marker)[1:])) == [], output
+    check_output_of_process(output, machine.environment)
 
 
 def test_postgresql(machine: Machine) -> None:
     type_in(machine, POSTGRESQL + STANDBY, host_steps("docs/databases/postgresql.md"))
+
+
+def test_mariadb(machine: Machine) -> None:
+    type_in(machine, MARIADB, host_steps("docs/databases/mariadb.md"))
 
 
 @needs_mongo
