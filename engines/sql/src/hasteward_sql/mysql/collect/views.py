@@ -172,7 +172,7 @@ def _create_from_catalog(context: EngineContext, server: Server, schema: str, na
         f"SELECT {columns} FROM information_schema.VIEWS WHERE"  # noqa: S608 - quoted
         f" TABLE_SCHEMA = BINARY {text_literal(schema)} AND TABLE_NAME = BINARY {text_literal(name)}",
     )
-    user, _, host = definer.rpartition("@")
+    user, _, host = (definer or "").rpartition("@")
     owner = f"DEFINER={account(user, host or None)} " if user else ""
     option = "" if check == "NONE" else f" WITH {check} CHECK OPTION"
     return f"CREATE {owner}SQL SECURITY {security} VIEW {identifier(name)} AS {query}{option}"
