@@ -9,7 +9,7 @@
 - A repair that follows an interrupted one starts even if the limit is reached, because failover may be off.
 - After a failure, the next task of the series is delayed, longer each time. Failed backups are retried after
   the delay, and so are other tasks if the error may be temporary; `ledger` queues the rest again. A backup
-  that was saved with a gap is not repeated: the next would have it too.
+  that was saved with a gap is not repeated, nor one that may have crashed its server.
 - STATS is retried soon, because a new BackupRepository may refer to a repository that is created later. When
   STATS finds that a repository has become usable, the tasks that have failed because of that repository are
   no longer delayed.
@@ -28,6 +28,7 @@ from typing import NamedTuple
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
+from hasteward.domain.snapshots.gaps import NOT_RETRIED
 from hasteward.scheduling.backoff import backoff
 from hasteward.scheduling.tasks import Outcome, Series, Task, TaskKind
 from hasteward.scheduling.timers import Timers
@@ -336,8 +337,7 @@ def is_retried(kind: TaskKind, outcome: Outcome) -> bool:
     Backups, copies and the probes of a repository (STATS) are retried after any error; other tasks only if
     the error may be temporary.
     """
-    if _is_saved_with_gap(kind, outcome):
-        # Another backup would have the same gap.
+    if _is_saved_with_gap(kind, outcome) or outcome.error in NOT_RETRIED:
         return False
     return kind is TaskKind.STATS or kind in _BACKUPS or outcome.status in _TEMPORARY
 

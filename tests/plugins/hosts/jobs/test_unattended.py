@@ -69,6 +69,15 @@ def test_only_the_cluster_that_failed_is_retried_and_later_each_time(machine: Ma
     assert machine.due(hours=3) == []
 
 
+def test_a_backup_that_may_have_crashed_its_server_is_not_retried(machine: Machine) -> None:
+    machine.configured(BOTH)
+    machine.breaks("crate", error=RunFailed("the server went away", code="dump.server_gone"))
+    machine.due()
+
+    assert machine.due(hours=3) == []
+    assert machine.due(hours=24) == ["backup box", "backup crate"]
+
+
 def test_after_an_interruption_the_next_run_does_what_is_left(machine: Machine) -> None:
     machine.configured(BOTH + '[jobs.again]\ncommand = "backup"\nclusters = "box"\n')
     machine.breaks("crate", error=KeyboardInterrupt())

@@ -60,6 +60,16 @@ def notify(tmp_path: Path, mailbox: Mailbox) -> Path:
     return tmp_path
 
 
+def test_a_backup_that_may_have_crashed_its_server_waits_for_its_schedule() -> None:
+    site = FastOperator(backupSchedule="1 * * * *")
+    jobs(site, backup=Fate(1, ExitCode.FAILED, "dump.server_gone"))
+
+    site.wait(65)
+
+    assert site.started(TaskKind.BACKUP) == ["12:01", "13:01"]
+    assert "dump.server_gone" in codes(site)
+
+
 @pytest.mark.parametrize("gap", [SHOP, BLOG], ids=["lost", "inconsistent"])
 def test_a_backup_with_a_gap_is_copied_and_verified_but_not_repeated(gap: BackupGap) -> None:
     site = FastOperator(backupSchedule="1 * * * *", verifySchedule="5 * * * *", copyTo=["far"])

@@ -34,6 +34,9 @@ FORKED = "backup.forked"
 UNREAD_TABLE = "dump.unread_table"
 #: the error codes of a backup that is saved, but exits with status 5 because of a gap
 SAVED_WITH_GAP = frozenset({"backup.gap", INCOMPLETE, SHRUNK})
+#: After these errors a backup waits for its next scheduled time. A retry would have the same gap, or would
+#: read the table on which the server may have crashed.
+NOT_RETRIED = SAVED_WITH_GAP | {"dump.server_gone"}
 #: the tag of a backup without gaps; backups of older releases have no tag
 NO_GAPS = "none"
 _MAX_NAME_BYTES = 256

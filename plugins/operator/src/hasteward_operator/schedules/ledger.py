@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 
 from hasteward.app.output.gaps import gaps_of
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP
+from hasteward.domain.snapshots.gaps import NOT_RETRIED
 from hasteward.scheduling.attention import attention_reasons
 from hasteward.scheduling.census import VANISHED, Census, reconcile
 from hasteward.scheduling.evidence import Fact
@@ -364,8 +364,7 @@ class Ledger:
             due = self._restore_grace_end(cluster, promise, now) or min(due or this_second, this_second)
         if due is None or now < due + _LATE:
             return replace(record, due=due, queued=None, begun=None)
-        # A backup that has only reported a gap is saved, and is not repeated.
-        if series not in self._queue and record.error not in SAVED_WITH_GAP:
+        if series not in self._queue and record.error not in NOT_RETRIED:
             # The queue delays the task after a failure. A later minute gives the task a new name.
             self._queue.put(Task(promise.kind, now + _AGAIN, cluster, promise.repository, promise.target))
         if record.error:

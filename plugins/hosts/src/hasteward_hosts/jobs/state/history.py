@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from hasteward.adapters.files import try_lock
 from hasteward.app.state import StateFile
 from hasteward.domain.errors import DependencyError, ExitCode, InvalidInput
-from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP
+from hasteward.domain.snapshots.gaps import NOT_RETRIED
 from hasteward.scheduling.promise import TaskKind
 
 if TYPE_CHECKING:
@@ -233,7 +233,7 @@ def _with_count_and_retry(
 ) -> JobAttempt:
     """Return `failure` with the count of failures continued from `last`, and the time of any retry.
 
-    A cancelled job is not retried, nor is a backup that was saved with a gap: the next would have it too.
+    A cancelled job is not retried, nor is a backup whose error is in `NOT_RETRIED`.
     """
     from hasteward.scheduling.queue import is_retried, retry_delay
     from hasteward.scheduling.tasks import Outcome
@@ -245,7 +245,7 @@ def _with_count_and_retry(
     outcome = Outcome(
         None if failure.error in _TEMPORARY_ERRORS else ExitCode(failure.status), failure.begun, ended
     )
-    retried = failure.error not in {*SAVED_WITH_GAP, _CANCELLED} and is_retried(kind, outcome)
+    retried = failure.error not in {*NOT_RETRIED, _CANCELLED} and is_retried(kind, outcome)
     retry = ended + retry_delay(kind, outcome, failures) if retried else None
     since = last.failing_since or failure.begun
     return replace(failure, failures=failures, failing_since=since, retry=retry, succeeded=last.succeeded)
