@@ -40,3 +40,8 @@ def damage_in(message: str) -> str:
 def is_passing(reason: str) -> bool:
     """Return whether the `reason` for which the catalog could not open a table is not the table's fault."""
     return _PASSING_TROUBLE.search(reason) is not None
+
+
+def has_lost_connection(message: str) -> bool:
+    """Return whether a client's error says that the connection ended in a query, as it does in a crash."""
+    return "ERROR 2013" in message

@@ -7,7 +7,6 @@ table also gets the number of rows of each small table.
 
 from __future__ import annotations
 
-import contextlib
 import json
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
@@ -18,6 +17,7 @@ from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, Schema, read_schem
 from hasteward_sql.mysql.collect.client import Server, as_hex
 from hasteward_sql.mysql.collect.history import read_survey
 from hasteward_sql.mysql.collect.marks import set_mark_sql
+from hasteward_sql.mysql.facts.damage import has_lost_connection
 from hasteward_sql.mysql.facts.quoting import literal, qualified
 from hasteward_sql.mysql.restore.kept_data import check_unneeded
 from hasteward_sql.mysql.restore.server.checks import count_sessions
@@ -44,11 +44,20 @@ class _Baseline:
 def record_baselines(context: EngineContext, server: Server, names: Sequence[str]) -> None:
     """Record the state of schemas that were just set aside, so that later writes to them can be detected.
 
-    A failure is ignored; writes are then detected only by the tables' change times.
+    After a failure, writes are detected only by the tables' change times.
     """
     for start in range(0, len(names), _SCHEMAS_IN_A_QUERY):
-        with contextlib.suppress(HastewardError):
-            _record_together(context, server, names[start : start + _SCHEMAS_IN_A_QUERY])
+        schemas = names[start : start + _SCHEMAS_IN_A_QUERY]
+        try:
+            _record_together(context, server, schemas)
+        except HastewardError as error:
+            if has_lost_connection(error.message):
+                text = (
+                    f"the swap is done, but the server went away while {some_of(schemas)} was read; if it has"
+                    " crashed on a damaged table there, start it and drop that table"
+                )
+                context.reporter.emit(Warned("restore.server_gone", text))
+                return
 
 
 def _record_together(context: EngineContext, server: Server, names: Sequence[str]) -> None:

@@ -27,11 +27,10 @@ from hasteward_sql.mysql.collect.catalog import Schema, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server, plain_each
 from hasteward_sql.mysql.collect.parked_tables import read_links
 from hasteward_sql.mysql.collect.views import OUR_DROP
-from hasteward_sql.mysql.facts.damage import damage_in, is_passing
+from hasteward_sql.mysql.facts.damage import damage_in, has_lost_connection, is_passing
 from hasteward_sql.mysql.facts.quoting import batches, identifier, qualified
 from hasteward_sql.mysql.restore.server.blockers import LockRetry, session_sql
 
-_LOST_CONNECTION = "ERROR 2013"
 _KEEP_FIRST = "if you need what is left of it, repair it or copy its files first"
 
 
@@ -103,7 +102,7 @@ def find_unreadable_rows(context: EngineContext, server: Server, live: Schema, n
     except RunFailed as error:
         if reason := damage_in(error.message):
             return {name: reason}
-        if _LOST_CONNECTION in error.message:
+        if has_lost_connection(error.message):
             error.hint = (
                 f"if the server has crashed on table {live.name}.{name} (see its log), drop that table and"
                 " then restore it"
