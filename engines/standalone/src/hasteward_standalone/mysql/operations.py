@@ -56,9 +56,12 @@ class Operations(DatabaseOperations):
     def identify(self) -> tuple[Identity, Place] | None:
         """Read the server's identifiers."""
         from hasteward_sql.mysql.collect.identity import read_identity
+        from hasteward_sql.mysql.dump.lock_diagnosis import announcing_locks
 
         where = self.place()
-        return read_identity(self.context, self._server(where)), where
+        server = self._server(where)
+        with announcing_locks(self.context, server):  # it reads tables, to see whether they hold data
+            return read_identity(self.context, server), where
 
     def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
         """Back up the server, and report a replica that has fallen behind."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -19,6 +20,27 @@ pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 def warned(steward: Any, code: str) -> list[str]:
     return [one.text for one in steward.reporter.events if isinstance(one, Warned) and one.code == code]
+
+
+@pytest.mark.parametrize("table", ["a0_held", "z_held"], ids=["before the dump", "in the dump"])
+def test_a_backup_names_a_locked_table_while_it_waits(shop: Any, steward: Any, table: str) -> None:
+    shop.sql(f"CREATE TABLE {table} (n INT)", "shop")
+    steward.tuning = Tuning(lock_seconds=20)
+    warnings = []
+    with standalone_kit.idle_after(f"LOCK TABLES shop.{table} WRITE", "mariadb", shop.socket) as holder:
+        number = shop.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Sleep'").strip()
+
+        def end_when_named(event: object) -> None:
+            if isinstance(event, Warned) and event.code == "dump.waiting":
+                warnings.append(event.text)
+                holder.kill()
+
+        steward.reporter = SimpleNamespace(emit=end_when_named)
+        steward.backup()
+
+    (warning,) = warnings
+    assert warning.startswith(f"waiting for a lock on table shop.{table} in ")
+    assert f"it may be session {number} of root@localhost (idle for " in warning
 
 
 @pytest.mark.long

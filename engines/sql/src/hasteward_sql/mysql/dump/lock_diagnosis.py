@@ -1,7 +1,7 @@
 # ruff: noqa: S608 - every name and value goes through quoting.py
 """Finds the lock that has stopped a dump, and who holds it.
 
-The dump program waits silently, so the server is asked afterwards. MySQL lists its metadata locks; MariaDB
+The dump program waits silently, so the server is asked about it. MySQL lists its metadata locks; MariaDB
 does that only with the plugin metadata_lock_info or with the Performance Schema.
 """
 
@@ -9,9 +9,11 @@ from __future__ import annotations
 
 import contextlib
 import re
+import threading
 from collections.abc import Iterator
+from dataclasses import dataclass
 
-from hasteward import EngineContext, HastewardError, RunFailed, Unproven, short
+from hasteward import EngineContext, HastewardError, RunFailed, Unproven, Warned, short
 from hasteward_sql.mysql.collect.client import Flavour, Row, Server, as_hex
 from hasteward_sql.mysql.facts.quoting import batches, qualified, text_literal
 
@@ -30,68 +32,107 @@ _LOCK_HOLDER_QUERIES = (
         " AND OBJECT_SCHEMA = {} AND OBJECT_NAME = {}"
     ),
 )
-#: sessions of clients; first those in a transaction, those that change a table, and those in the schema
+#: Sessions of clients, except waiting readers such as the dump.
+#: First those in a transaction, those that change a table, and those in the schema
 _LIKELY_HOLDERS_FIRST = (
-    "COMMAND IN ('Query', 'Sleep', 'Execute') AND USER <> 'system user' ORDER BY"
-    " ID IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)"
+    "COMMAND IN ('Query', 'Sleep', 'Execute') AND USER <> 'system user'"
+    " AND NOT (IFNULL(STATE, '') LIKE 'Waiting for table%lock' AND LOWER(INFO) REGEXP '^(select|show) ')"
+    " ORDER BY ID IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)"
     " OR IFNULL(INFO, '') REGEXP '^ *(ALTER|DROP|RENAME|TRUNCATE|OPTIMIZE|LOCK)' DESC, DB <=> BINARY {} DESC,"
 )
+#: The statements of a backup that have been waiting for a table. Every login sees its own sessions.
+_WAITING = (
+    "SELECT ID FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for table%lock' AND TIME >= 2"
+    " AND USER = SUBSTRING_INDEX(USER(), '@', 1)"
+    " AND LOWER(INFO) REGEXP '^show |^select 1 from `|sql_no_cache|information_schema'"
+)
+#: the run's lock timeout is divided by this, for the pause between two looks for waiting statements
+_LOOK_DIVISOR = 4
+
+
+@dataclass(frozen=True, slots=True)
+class _TableLock:
+    """A table that cannot be read. `text` names it and its holder, and `hint` says how to end the lock."""
+
+    text: str
+    hint: str
 
 
 @contextlib.contextmanager
 def naming_locks(context: EngineContext, server: Server) -> Iterator[None]:
-    """If the block stalls or waits too long while a table is locked, raise an error that says so."""
+    """Warn while the block waits for a locked table, and name the table in the error if it gives up."""
     try:
-        yield
+        with announcing_locks(context, server):
+            yield
     except (RunFailed, Unproven) as error:
         # A dump that has stalled ends without its trailer.
         if error.code != "proof.no_trailer" and _TIMED_OUT not in error.message:
             raise
-        lock_error = None
+        lock = None
         with contextlib.suppress(RunFailed, Unproven):
-            lock_error = _lock_error(short(context), server)
-        if lock_error is None:
+            lock = _find_lock(short(context), server)
+        if lock is None:
             raise
-        raise lock_error from error
+        raise RunFailed(
+            f"the dump timed out waiting for a lock on {lock.text}",
+            hint=f"run it again when the lock is released; {lock.hint}",
+            code="dump.locked",
+        ) from error
 
 
-def _lock_error(context: EngineContext, server: Server) -> HastewardError | None:
-    """Return an error that names a locked table and who holds it, or None if no table is locked.
+@contextlib.contextmanager
+def announcing_locks(context: EngineContext, server: Server) -> Iterator[None]:
+    """Warn if the block waits for a locked table, because often only a person can end that wait."""
+    ended = threading.Event()
+    watcher = threading.Thread(target=_watch, args=(short(context), server, ended), daemon=True)
+    if not server.scratch:
+        watcher.start()
+    try:
+        yield
+    finally:
+        ended.set()  # not joined: a look at a server that hangs must not delay the error
 
-    If the server does not list its locks, the error names likely sessions and says how to get the list.
+
+def _watch(context: EngineContext, server: Server, ended: threading.Event) -> None:
+    """Look for waiting statements until `ended` is set, and warn once of each wait."""
+    announced = ""
+    while not ended.wait(max(1, context.tuning.lock_seconds / _LOOK_DIVISOR)):
+        with contextlib.suppress(HastewardError):  # the backup reports its own errors
+            waiting = server.plain(context, _WAITING).strip()
+            if waiting and waiting != announced:
+                lock = _find_lock(context, server)
+                if lock and not ended.is_set():
+                    text = f"waiting for a lock on {lock.text}; {lock.hint}"
+                    context.reporter.emit(Warned("dump.waiting", text))
+            announced = waiting
+
+
+def _find_lock(context: EngineContext, server: Server) -> _TableLock | None:
+    """Return a locked table and who holds it, or None if no table is locked.
+
+    If the server does not list its locks, the result names likely sessions and says how to get the list.
     """
     locked = _locked_table(context, server)
     if locked is None:
         return None
-    waited = f"the dump timed out waiting for a lock on table {'.'.join(locked)} in {server.where}"
+    table = f"table {'.'.join(locked)} in {server.where}"
     for query in _LOCK_HOLDER_QUERIES:  # Each needs a plugin or privilege that may be missing.
         with contextlib.suppress(RunFailed):
             ids = query.format(*map(text_literal, locked))
             if rows := server.rows(context, _SESSIONS.format(f"ID IN ({ids}) ORDER BY")):
-                return RunFailed(
-                    f"{waited}, which is held by {_describe_sessions(rows)}",
-                    hint=f"run it again when that has ended; in the server, KILL {rows[0][0]} ends it",
-                    code="dump.locked",
-                )
+                held = f"{table}, which is held by {_describe_sessions(rows)}"
+                return _TableLock(held, f"in the server, KILL {rows[0][0]} ends it")
     sees_all_sessions = any(
         re.match(r"GRANT .*(ALL PRIVILEGES|PROCESS).* ON \*\.\*", grant) for grant in server.grants
     )
     if not sees_all_sessions:
-        suspects = ""
-        advice = f"GRANT PROCESS ON *.* to {server.user}, and this message names the session"
-    else:
-        rows = server.rows(context, _SESSIONS.format(_LIKELY_HOLDERS_FIRST.format(text_literal(locked[0]))))
-        suspects = (
-            f"; the server does not tell who holds it, but it may be {_describe_sessions(rows)}"
-            if rows
-            else ""
-        )
-        advice = "with performance_schema=ON, this message names the session"
-        if server.flavour is Flavour.MARIADB:
-            advice = "after INSTALL SONAME 'metadata_lock_info' in the server, this message names the session"
-    return RunFailed(
-        waited + suspects, hint=f"run it again when the lock is released; {advice}", code="dump.locked"
-    )
+        return _TableLock(table, f"GRANT PROCESS ON *.* to {server.user}, and this message names the session")
+    if rows := server.rows(context, _SESSIONS.format(_LIKELY_HOLDERS_FIRST.format(text_literal(locked[0])))):
+        table += f"; the server does not tell who holds it, but it may be {_describe_sessions(rows)}"
+    remedy = "with performance_schema=ON"
+    if server.flavour is Flavour.MARIADB:
+        remedy = "after INSTALL SONAME 'metadata_lock_info' in the server"
+    return _TableLock(table, f"{remedy}, this message names the session")
 
 
 def _locked_table(context: EngineContext, server: Server) -> tuple[str, str] | None:
