@@ -33,12 +33,13 @@ def listing(
     yield from table(("NAME", "OF", "KIND", "RUN", "AGE", "SIZE"), [*map(_cells, data.kept)], right=("SIZE",))
     incomplete = [row for row in data.kept if row.kind is KeptKind.INCOMPLETE]
     for row in incomplete:
-        yield paint.warn(f"The restore of {row.name} has not ended. Run it again, or if the data is whole:")
-        yield f"next: {cluster.command('discard', '--mark', row.name)}"
+        yield paint.warn(f"The restore of {row.name} has not ended. To finish it, run that restore again.")
         # Without the run's id, `undo` might undo a later restore of other data.
         if row.run and can_undo:
-            yield "To undo that restore:"
+            yield "To undo it:"
             yield f"next: {cluster.command('undo', row.run)}"
+        yield "Only if you have completed the data by hand:"
+        yield f"next: {cluster.command('discard', '--mark', row.name)}"
     for row in data.kept:
         if row.way_back:
             yield f"To replace all live data by {row.name}, without keeping it:"
