@@ -115,6 +115,19 @@ def test_a_listing_names_a_table_only_if_no_other_cluster_can_be_meant(
     assert accept.startswith(f"hasteward accept {suggested} --gap ")
 
 
+@pytest.mark.parametrize(("repository", "flags"), [("/near", ""), ("/usb", " --backups-path /usb")])
+def test_a_status_names_the_repository_only_if_the_cluster_has_another(
+    cli: Cli, config: Path, repository: str, flags: str
+) -> None:
+    config.write_text(f'backups_path = "/near"\n{NAMESAKE}')
+    cli.toy.events = (Gap("toy.live", "a file was read while it was written", "app.db"),)
+    cli("backup", "-c", "box", "--backups-path", repository)
+
+    status = cli("get", "status", "--fleet", "--backups-path", repository)
+
+    assert printed_commands(status.out)[-1] == f"hasteward accept -c box{flags}"
+
+
 @pytest.mark.parametrize(
     ("repository", "suggested"),
     [("usb", "{here}/usb"), ("local:usb", "{here}/usb"), ("far", "far"), ("sftp:far:usb", "sftp:far:usb")],

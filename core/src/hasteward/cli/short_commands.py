@@ -144,9 +144,11 @@ def _configured(inputs: Inputs) -> list[Inputs]:
 
 
 def _has_names_of(configured: Inputs, words: Sequence[str]) -> bool:
-    """Return whether the command gives the engine, namespace and name of a configured cluster."""
+    """Return whether the command gives the table, or the engine, namespace and name, of a cluster."""
     settings = configured.settings
     line = _CommandLine(words, settings)
+    if "engine" not in line and "namespace" not in line:
+        return line.values("cluster") == [_table_name(settings, "cluster")]
     has_name = line.repeats(settings.resolved("engine")) and line.repeats(settings.resolved("cluster"))
     return has_name and line.values("namespace") == [configured.namespace]
 
