@@ -31,3 +31,11 @@ from hasteward_sql.login import connection_hint
 )
 def test_a_tls_error_names_the_mode_that_works(said: str, option: str) -> None:
     assert option in connection_hint(said, HostRef(), given=True)
+
+
+def test_a_pasted_via_with_a_hidden_password_is_recognized() -> None:
+    pasted = HostRef(HostRef(("env", "PGPASSWORD=Sekr3t")).shown_prefix)
+
+    hint = connection_hint('FATAL: password authentication failed for user "app"', pasted, given=False)
+
+    assert hint == "printed commands hide the password in --via; replace *** by it"

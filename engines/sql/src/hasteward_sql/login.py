@@ -27,6 +27,8 @@ _NO_SERVER = re.compile(
 
 def login_hint(place: Place, *, given: bool) -> str:
     """Return a hint that names the password options for `place`. `given` is whether a password was sent."""
+    if isinstance(place, HostRef) and any("***" in word for word in place.prefix):
+        return "printed commands hide the password in --via; replace *** by it"
     option = "--secret-file FILE" if isinstance(place, HostRef) else "--secret-name SECRET --secret-key KEY"
     remedy = "check the password in" if given else "give the password with"
     return f"{remedy} {option}; --db-user NAME is its user"
