@@ -15,6 +15,7 @@ import pytest
 from hasteward import Refused, RunFailed
 from hasteward.domain.snapshots.verdict import VerdictResult
 
+from tests.engines.sql.postgresql.support.postgres_comparison_kit import Shop, summary
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.standalone.support.standalone_kit import PASSWORD, Watched
 
@@ -105,6 +106,23 @@ def test_the_rest_is_saved_and_restored_and_the_older_backup_replaces_the_damage
     keeper.restore("app", keep_old=False, **table)
     assert app.psql(asked, "app").split() == ["9000", "1", "2"]
     assert unread(keeper) == {}
+
+
+def test_a_damaged_live_table_does_not_keep_the_others_from_being_compared(
+    app: Postgres, keeper: Any, tmp_path: Path
+) -> None:
+    shop = Shop(app, keeper, tmp_path / "back.sql")
+    shop.create(f"{ORDERS} CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a VALUES (1), (2)")
+    backup = shop.backup()
+    shop.sql("DELETE FROM a WHERE id = 2")
+    path = Path(app.data, shop.sql("SELECT pg_relation_filepath('orders')"))
+    with stopped(app):
+        spoil_last_page(path)
+
+    assert summary(shop.compare(backup)) == {"a": (1, 0, 0), "items": (0, None, 0), "orders": "rows.excluded"}
+
+    shop.apply()
+    assert shop.sql("SELECT count(*) FROM a") == "2"
 
 
 def test_every_kind_of_damage_is_found_in_one_search(app: Postgres, keeper: Any) -> None:

@@ -64,7 +64,7 @@ def compare_with_live(
         # pg_dump gets one name on each line, so a name with a line break cannot be passed.
         without_rows = ExcludedRows(tuple(name for name in skipped if "".join(name).isprintable()))
         narrowed = replace(choice, without_rows={database: without_rows})
-        writer, catalog = write(context, server, sink, server_globals, narrowed)
+        writer, catalog = write(context, server, sink, server_globals, narrowed, salvage=True)
         if database not in catalog["databases"]:
             raise RunFailed(
                 f"database {database} was dropped, renamed or closed meanwhile", code="dump.failed"

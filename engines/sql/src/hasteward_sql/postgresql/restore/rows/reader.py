@@ -22,7 +22,7 @@ _TIMESCALE_SCHEMAS = "_timescaledb_"
 _LARGE_OBJECTS = ("pg_catalog", "pg_largeobject")
 
 _EXCLUDED = TableNote(
-    "rows.excluded", "the dump lacks its rows: they were excluded, or row security hides them from this user"
+    "rows.excluded", "the dump lacks its rows: they are excluded, damaged, or hidden by row security"
 )
 _PARTITION_EXCLUDED = TableNote("rows.excluded", "the dump lacks the rows of some of its partitions")
 _UNLOGGED = TableNote(
