@@ -54,6 +54,23 @@ def started(*options: str) -> Iterator[standalone_kit.MariaDB]:
 
 
 @pytest.mark.servers
+def test_a_restore_speaks_of_no_replicas_and_no_live_schemas_if_there_are_none(tmp_path: Path) -> None:
+    with started("--server-id=1", "--log-bin=log") as server:
+        server.sql(GOOD, password="")
+        via = standalone_kit.HostRef(server.prefix)
+        steward = standalone_kit.Steward(standalone_kit.local(tmp_path), via, {"db_type": "mariadb"})
+        steward.backup()
+        server.sql("DROP DATABASE tiny", password="")
+
+        steward.restore()
+
+    plan = steward.approval.plans[-1]
+    assert "under its own name" in str(plan.steps)
+    assert "replica" not in str(plan.notes)
+    assert "beside the live schemas" not in str(steward.reporter.events)
+
+
+@pytest.mark.servers
 @pytest.mark.long
 @pytest.mark.parametrize("log_format", ["MIXED", "ROW"])
 def test_a_filtered_replica_follows_all_that_is_not_refused(tmp_path: Path, log_format: str) -> None:

@@ -155,7 +155,8 @@ class _Restore:
         """Load the snapshot and make it live. After a failure, remove what has not become live."""
         self.recorder.begun()
         if not self.server.scratch:
-            self.context.reporter.emit(PhaseStarted("restore", "loading beside the live schemas"))
+            text = "loading beside the live schemas" if self._replacing else "loading the missing schemas"
+            self.context.reporter.emit(PhaseStarted("restore", text))
         with self.recorder.attempt():
             try:
                 loading = self._load_with_placeholders(group)

@@ -110,8 +110,8 @@ def read_replica_filters(
 ) -> ReplicaFilters:
     """Read the filters of the server's binary log, and of the `replicas` that the caller can reach.
 
-    Filters that cannot be read are listed as `unseen`. A server with a binary log may have replicas that are
-    not known here, so their filters always are.
+    Filters that cannot be read are listed as `unseen`. So are those of replicas that are not known here,
+    if any may be connected.
     """
     filters = {}
     unseen = []
@@ -130,8 +130,9 @@ def read_replica_filters(
                 filters[server.where] = {"binlog_do_db": row[2], "binlog_ignore_db": row[3]}
         except RunFailed:
             unseen.append("the filters of the binary log")
-        unseen.append(f"the filters of {'other ' if replicas else ''}replicas")
         connected = _may_have_replica(context, server)
+        if connected:
+            unseen.append(f"the filters of {'other ' if replicas else ''}replicas")
     return ReplicaFilters(logged=logged, followed=connected or bool(replicas), filters=filters, unseen=unseen)
 
 
