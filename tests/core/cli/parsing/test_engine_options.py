@@ -197,7 +197,8 @@ def test_an_option_may_be_named_like_a_keyword_of_python(cli: Any) -> None:
 def test_an_option_of_another_engine_is_refused_by_name(cli: Any, one: Optional) -> None:
     cli.entries.append(Entry("two", Optional("two", ())))
     done = cli("triage", "-e", "two", "-n", "db", "-c", "box", "--db-type", "pg")
-    assert (done.code, done.err) == (3, "error: --db-type is an option of engine one, not of two\n")
+    said = ["error: --db-type is an option of engine one, not of two", "  hint: omit it, or correct -e"]
+    assert (done.code, done.err.splitlines()) == (3, said)
 
 
 @pytest.mark.parametrize(
