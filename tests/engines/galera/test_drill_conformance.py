@@ -27,6 +27,8 @@ class ScratchServers:
     def __call__(self, pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
         if "-drill-" not in pod.name:
             return self.others(pod, argv, stdin)
+        if any("--no-defaults --version" in word for word in argv):
+            return Result(b"/usr/sbin/mariadbd\tmariadbd  Ver 11.8.2-MariaDB for debian-linux-gnu\n")
         empty = Database({}, accounts={}, datadir="/scratch/data", galera=False)
         database = self.databases.setdefault(pod.name, empty)
         return database(pod, argv, stdin) or Result()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 from typing import Any
 
@@ -105,7 +106,7 @@ def test_the_context_of_a_repository_does_not_lead_to_the_database(
     assert {one.context for one in cli.accesses} == {"here"}
 
 
-def test_the_command_that_confirms_a_restore_names_the_same_repository(cli: Any, tmp_path: Path) -> None:
+def test_the_command_that_confirms_a_restore_reaches_the_same_repository(cli: Any, tmp_path: Path) -> None:
     (tmp_path / "config.toml").write_text(ELSEWHERE)
     there = (*BOX.split(), "--config", str(tmp_path / "config.toml"))
     assert cli("backup", *there).code == 0
@@ -113,7 +114,8 @@ def test_the_command_that_confirms_a_restore_names_the_same_repository(cli: Any,
 
     again = cli("restore", *there).err.splitlines()[-1]
 
-    assert ("--backups-path offsite" in again, again.endswith(" --yes")) == (True, True), again
+    assert (" --confirm " in again, "--yes" in again) == (True, False), again
+    assert cli(*shlex.split(again.removeprefix("  next: hasteward"))).code == 0
 
 
 def test_copy_targets_in_the_file_do_not_set_the_time_to_recover_to(cli: Any, tmp_path: Path) -> None:

@@ -69,6 +69,7 @@ def run_afterwards(run: Execution, cluster: ClusterRef, program: HookProgram) ->
             yield
         except BaseException:
             if failure := _run_and_clear(run, file, program):
+                #: The hook that follows a failed backup has failed too. Check what it has left undone.
                 run.warn("hook.failed", failure)
             raise
         if failure := _run_and_clear(run, file, program):
