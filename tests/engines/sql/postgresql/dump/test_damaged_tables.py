@@ -108,6 +108,23 @@ def test_the_rest_is_saved_and_restored_and_the_older_backup_replaces_the_damage
     assert unread(keeper) == {}
 
 
+def test_the_older_rows_fill_an_unread_table_though_newer_rows_of_others_lack_their_parents(
+    app: Postgres, keeper: Any
+) -> None:
+    app.psql(ORDERS, "app")
+    whole = keeper.backup().snapshot
+    app.psql("INSERT INTO orders DEFAULT VALUES; INSERT INTO items VALUES (9001)", "app")
+    damage(app, "orders")
+    keeper.backup()
+    keeper.restore("app", force=True)
+
+    keeper.restore("app", snapshot=whole, table="public.orders", replace_table=True)
+
+    asked = "SELECT count(*) FROM orders; TABLE items; SELECT nextval('orders_id_seq')"
+    assert app.psql(asked, "app").split() == ["9000", "1", "9001", "9002"]
+    assert app.psql("SELECT convalidated FROM pg_constraint WHERE conname = 'of_order'", "app") == "f"
+
+
 def test_a_damaged_live_table_does_not_keep_the_others_from_being_compared(
     app: Postgres, keeper: Any, tmp_path: Path
 ) -> None:

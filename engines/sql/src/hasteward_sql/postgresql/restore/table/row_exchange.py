@@ -113,6 +113,8 @@ END;
 _REPORT_KEPT = """
 SELECT '<kept ' || pg_stat_get_xact_tuples_inserted({oid}) || '>' WHERE current_setting('track_counts')::bool;
 """
+#: Goes by the size of the files, because a superuser must not query the owner's table.
+_NOTE_IF_EMPTY = "SELECT sum(pg_relation_size(id)) = 0 AS was_empty FROM ({family}) family \\gset\n"
 #: Takes back what default privileges have granted.
 _REVOKE = """
 SELECT DISTINCT format('REVOKE ALL ON %s FROM %s', object,
@@ -181,6 +183,7 @@ class RowExchange:
             self._hand_to_owner(incoming),
             f"ALTER TABLE {incoming.sql} DISABLE ROW LEVEL SECURITY;\n",
             when_locked,
+            _NOTE_IF_EMPTY.format(family=FAMILY.format(oid=table.oid)),
         ]
         if self.kept:
             statements.append(self._create_kept(self.kept))
@@ -316,13 +319,16 @@ class RowExchange:
         """Return the SQL that adds a foreign key again, and aborts the transaction if it has orphans.
 
         A key that was NOT VALID is first added as valid, to check its rows too, and then put back as it was.
+        It is not checked if the table was empty, as after the restore of a backup that could not read it:
+        no row can then lose its parent.
         """
         checked = replace(link, statement=re.sub(r" NOT VALID;\n\Z", ";\n", link.statement))
         reason = f"{link} refers to rows that would be gone"
         script = checked.make(self.scratch) + _stop_unless(f"{checked.state} = 'made'", _ORPHANS, reason)
-        if checked != link:
-            script += checked.remove(self.scratch) + link.statement + link.comment
-        return script
+        if checked == link:
+            return script
+        check = f"\\if :was_empty\n\\else\n{script}{checked.remove(self.scratch)}\\endif\n"
+        return check + link.statement + link.comment
 
 
 def kept_rows(output: str) -> int | None:
