@@ -48,7 +48,7 @@ def commands() -> Iterator[str]:
         yield ""
         yield from options([one for one in group if subject == "cluster" or one not in CLUSTER], {})
     takers = ", ".join(code(name) for name, command in CATALOG.commands().items() if command.ignores)
-    flags = ", ".join(code(setting.flag) for setting in unused_flags(()))
+    flags = ", ".join(code(setting.flag) for setting in unused_flags((), frozenset()))
     yield f"These flags are global: {flags}. A script can pass them to each of {takers}."
     yield "If a flag has no effect, as in `triage --no-escrow`, the command prints a warning."
     yield "If ignoring the flag would change data that you did not name, the command exits with status 2."

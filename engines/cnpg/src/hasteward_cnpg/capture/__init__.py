@@ -195,7 +195,9 @@ def _catalog(context: EngineContext, member: str, place: DataLocation, state: Fi
             doubt = why.removeprefix(f"the files of {place.pod.name}: ")  # that may be a helper pod
     if doubt:
         text = f"the files of {member} are captured, but may not recover: {doubt}"
-        context.reporter.emit(Warned("capture.doubt", f"{text}; `hasteward export` of this member tests them"))
+        context.reporter.emit(
+            Warned("capture.doubt", f"{text}; `hasteward export` of this member tests them")
+        )
     return {
         "member": member,
         "image": _image(context, place),

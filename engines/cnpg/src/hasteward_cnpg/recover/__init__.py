@@ -138,10 +138,11 @@ def _preload_notes(source: Json, spec: Json) -> list[str]:
     omitted = [name for name in libraries if name not in spec["postgresql"][PRELOAD]]
     if not omitted:
         return []
-    return [
+    note = (
         f"the scratch Cluster does not preload {', '.join(omitted)}, so that no job runs; "
         f"--scratch-setting {PRELOAD}={','.join(libraries)} preloads them, and starts their jobs"
-    ]
+    )
+    return [note]
 
 
 def plugin_notes(source: Json, members: Sequence[Json], archive: Archive) -> list[str]:
