@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -9,6 +10,8 @@ import pytest
 
 from hasteward import Refused
 from hasteward.domain.snapshots.verdict import VerdictResult
+
+from tests.engines.standalone.support.standalone_kit import Death, Watched
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
@@ -61,6 +64,32 @@ def test_the_rows_of_a_damaged_table_are_replaced_and_the_table_is_kept(shop: An
     assert shop.sql("SELECT COUNT(body) FROM erp.entries") == "500\n"
     kept = "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA LIKE 'hasteward_old%erp'"
     assert shop.sql(f"{kept} AND TABLE_NAME = 'log'") == "1\n"
+
+
+@pytest.mark.parametrize("only", [{}, {"table": "log", "replace_table": True}], ids=["schema", "table"])
+def test_an_undo_says_that_the_damaged_table_stays_away_also_after_a_kill(
+    shop: Any, steward: Any, only: dict[str, Any]
+) -> None:
+    shop.sql(f"{ERP} DROP VIEW erp.entries")
+    steward.backup(databases=BOTH)
+    index = file_of(shop, "log.MYI")
+
+    def die_once_it_is_moved(_: Sequence[str]) -> None:
+        if not index.exists():
+            raise Death
+
+    index.write_bytes(b"\xff" * 1024)
+    host = steward.host
+    steward.host = Watched(host, die_once_it_is_moved)
+    with pytest.raises(Death):
+        steward.restore("erp", **only)
+    steward.host = host
+    assert "erp.log does NOT come back: it is kept in hasteward_old_" in steward.undo().undone[-1]
+
+    steward.restore("erp")
+    file_of(shop, "log.MYI").write_bytes(b"\xff" * 1024)
+    steward.restore("erp", **only)
+    assert "erp.log does NOT come back: it is kept in hasteward_old_" in steward.undo().undone[-1]
 
 
 def test_a_table_that_does_not_open_and_cannot_be_kept_is_dropped_only_with_force(

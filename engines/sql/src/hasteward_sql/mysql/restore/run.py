@@ -58,7 +58,7 @@ from hasteward_sql.mysql.restore.server.replication_group import Group
 from hasteward_sql.mysql.restore.server.write_barriers import remove_barriers
 from hasteward_sql.mysql.restore.swap.schemas import SwapNames, finish_interrupted, finish_swaps, swap
 from hasteward_sql.mysql.restore.swap.single_table import add_table
-from hasteward_sql.mysql.restore.table.damaged_tables import take_out
+from hasteward_sql.mysql.restore.table.damaged_tables import damage_marks, take_out
 from hasteward_sql.mysql.restore.table.dropped_table import TableAttachments, warn_of_incoming
 from hasteward_sql.mysql.restore.table.row_replacement.run import replace_rows
 from hasteward_sql.parallel import with_oom_kill
@@ -148,8 +148,9 @@ class _Restore:
 
     @property
     def _marker_rows(self) -> dict[str, str]:
-        """Extra rows for the marker table, which tell an undo that replicas did not follow this restore."""
-        return {FILTERED: "1"} if self.target.filtered else {}
+        """Extra rows for the marker table, which tell an undo of damaged tables and of filtered replicas."""
+        rows = damage_marks(table for item in self.target.items for table in item.damaged)
+        return rows | {FILTERED: "1"} if self.target.filtered else rows
 
     def run(self, group: Group | None) -> RestoreOutcome:
         """Load the snapshot and make it live. After a failure, remove what has not become live."""
@@ -187,8 +188,7 @@ class _Restore:
 
     def _take_out_damaged_tables(self) -> None:
         for item in self.target.items:
-            for table in item.damaged:
-                take_out(self.context, self.server, table)
+            take_out(self.context, self.server, item.damaged, loaded=item.names.new)
 
     def _complete(self, loading: LoadState) -> RestoreOutcome:
         """Finish a restore whose schemas are live: add grants, keep or drop the old schemas, and report."""

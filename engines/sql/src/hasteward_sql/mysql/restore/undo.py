@@ -63,6 +63,7 @@ from hasteward_sql.mysql.restore.swap.schemas import (
     swap,
 )
 from hasteward_sql.mysql.restore.swap.single_table import move_back
+from hasteward_sql.mysql.restore.table.damaged_tables import not_brought_back
 from hasteward_sql.mysql.restore.table.row_replacement.run import replace_rows
 
 
@@ -115,7 +116,8 @@ def undo_restore(
         notes += _check_server(context, server, survey, chosen)
         notes += forecast.undo_notes(context, server, survey, chosen)
     access = _check_access(context, server, survey, chosen)
-    notes = [*access.notes, *notes]
+    taken_out = not_brought_back(survey, run_to_undo, schemas)
+    notes = [*access.notes, *taken_out, *notes]
     plan = _plan(context, server, survey, chosen)
     location = f" in {server.where}" if server.address else ""
     title = f"undo the restore of run {run_to_undo} in {cluster}{location}"
@@ -134,7 +136,7 @@ def undo_restore(
         outcome = _put_back(locked_context, server, run_to_undo, chosen, current, key_doubts=key_doubts)
         record_baselines(locked_context, server, outcome.kept)
     access.report(context, {})
-    return replace(outcome, undone=(*messages, *outcome.undone))
+    return replace(outcome, undone=(*messages, *outcome.undone, *taken_out))
 
 
 def _check_access(

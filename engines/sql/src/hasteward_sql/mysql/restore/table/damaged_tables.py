@@ -9,6 +9,7 @@ it is dropped, which needs ``--force``.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
@@ -25,12 +26,16 @@ from hasteward import (
 )
 from hasteward_sql.mysql.collect.catalog import Schema, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server, plain_each
+from hasteward_sql.mysql.collect.history import Survey
+from hasteward_sql.mysql.collect.marks import mark_text, set_mark_sql
 from hasteward_sql.mysql.collect.parked_tables import read_links
 from hasteward_sql.mysql.collect.views import OUR_DROP
 from hasteward_sql.mysql.facts.damage import damage_in, has_lost_connection, is_passing
 from hasteward_sql.mysql.facts.quoting import batches, identifier, qualified
 from hasteward_sql.mysql.restore.server.blockers import LockRetry, session_sql
 
+#: the marker row that lists the damaged tables which a run takes out
+_MARK = "damaged"
 _KEEP_FIRST = "if you need what is left of it, repair it or copy its files first"
 
 
@@ -158,7 +163,42 @@ def without_tables(live: Schema, names: Collection[str]) -> Schema:
     )
 
 
-def take_out(context: EngineContext, server: Server, table: DamagedTable) -> None:
+def damage_marks(tables: Iterable[DamagedTable]) -> dict[str, str]:
+    """Return the marker row from which an undo learns of these tables; none if there are no tables."""
+    entries = [(table.schema, table.name, table.kept_in) for table in tables]
+    return {_MARK: json.dumps(entries)} if entries else {}
+
+
+def not_brought_back(survey: Survey, run: str, reverted: Collection[str]) -> list[str]:
+    """Return a message for each damaged table that `run` has taken out, and that is missing after its undo.
+
+    `reverted` are the live schemas in which the undo takes back what the run has restored.
+    """
+
+    def has(schema: str, table: str) -> bool:
+        found = survey.schemas.get(schema)
+        return found is not None and (table in found.tables or table in found.unread)
+
+    messages = set()
+    for marks in survey.marks.values():
+        if mark_text(marks, "run") != run:
+            continue
+        for schema, name, kept_in in json.loads(marks.get(_MARK, b"[]")):
+            if schema in reverted or not has(schema, name):
+                fate = f"is kept in {kept_in}" if has(kept_in, name) else "was dropped"
+                messages.add(f"the damaged table {schema}.{name} does NOT come back: it {fate}")
+    return sorted(messages)
+
+
+def take_out(context: EngineContext, server: Server, tables: Sequence[DamagedTable], *, loaded: str) -> None:
+    """Take the damaged `tables` out. They are first noted in the schema `loaded`, in case this run dies."""
+    for part, text in damage_marks(tables).items():
+        server.run(context, set_mark_sql(loaded, part, text.encode()), what="noting the damaged tables")
+    for table in tables:
+        _take_out(context, server, table)
+
+
+def _take_out(context: EngineContext, server: Server, table: DamagedTable) -> None:
     """Move the damaged table into its kept schema, or else drop it if the user has agreed to that."""
     if table.kept_in and _move(context, server, table):
         text = f"the damaged table {table} is kept in {table.kept_in}; an undo does not bring it back"
