@@ -20,8 +20,8 @@ def gap_advice(gap: BackupGap, flags: str) -> Iterator[str]:
     if gap.code == FORKED:
         return  # No backup closes this gap, and its hint has the commands for both branches.
     if gap.last_without_time:
-        good = gap.last_without[:8]
-        yield f"  the last backup without it is {good} of {moment(gap.last_without_time)}; a prune keeps it"
+        good = f"{gap.last_without[:8]} of {moment(gap.last_without_time)}"
+        yield f"  the last backup without this gap is {good}; a prune keeps it"
     for restore in gap.restores:
         yield f"  next: {restore_command(flags, restore)}"
     closing = "when the cause is gone, the next backup with the same selection closes it"
