@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hasteward import HostRef, RunFailed
+from hasteward import HostRef, Refused, RunFailed
 
 from tests.engines.standalone.support.mongo_kit import (
     PREFIX,
@@ -143,5 +143,17 @@ def test_a_file_that_crashes_the_server_is_named_excluded_and_replaced(tmp_path:
     assert failed.value.hint.endswith("--exclude-table-data shop.orders")
     with mongod(tmp_path) as port, connected(port) as client:
         keeper_at(port).backup(exclude_table_data=("shop.orders",))
+        keeper.restore(snapshot=whole)
+        assert "can crash the server" in keeper.approval.plans[-1].notes[-1]
+
+    # The restore has read the kept collection, and crashed the server. Nothing reads it again.
+    with mongod(tmp_path) as port, connected(port) as client:
+        assert len(list(client.shop.orders.find())) == 2000
+        assert keeper_at(port).backup().gaps == ()
+        with pytest.raises(Refused, match="not checked for writes"):
+            keeper.discard()
+        keeper.undo()
+        keeper.restore(snapshot=whole)
+        keeper.undo()
         keeper.restore(snapshot=whole, keep_old=False)
         assert len(list(client.shop.orders.find())) == 2000

@@ -102,7 +102,8 @@ def dump(
     options.announce(databases)
     if incomplete := sorted({name.database for name in state.incomplete} & set(databases)):
         options.flag_incomplete(incomplete)
-    proof = _write_readable(context, client, sink, listing, selection)
+    avoided = state.maybe_damaged if state.maybe_damaged and _can_skip(context, client, listing) else set()
+    proof = _write_readable(context, client, sink, listing, selection, avoided=avoided)
     if gone := sorted(set(selection.databases) - proof.catalog["databases"].keys()):
         raise RunFailed(f"database {', '.join(gone)} was dropped before it was dumped", code="dump.failed")
     if _restore_fingerprint(read_state(context, client)) != _restore_fingerprint(state):
@@ -214,18 +215,32 @@ def _listing(context: EngineContext, client: Client) -> tuple[Prelude, str]:
 
 
 def _skips_excluded(context: EngineContext, client: Client, listing: Prelude, selection: Selection) -> bool:
-    """Return whether excluded collections are not even read. With an oplog, that takes mongoexport."""
-    return bool(selection.exclude_table_data) and (not listing.has_oplog or client.can_export(context))
+    """Return whether excluded collections are not even read."""
+    return bool(selection.exclude_table_data) and _can_skip(context, client, listing)
+
+
+def _can_skip(context: EngineContext, client: Client, listing: Prelude) -> bool:
+    """Return whether a dump can leave collections unread. With an oplog, that takes mongoexport."""
+    return not listing.has_oplog or client.can_export(context)
 
 
 def _write_readable(
-    context: EngineContext, client: Client, sink: DumpSink, listing: Prelude, selection: Selection
+    context: EngineContext,
+    client: Client,
+    sink: DumpSink,
+    listing: Prelude,
+    selection: Selection,
+    *,
+    avoided: Collection[CollectionName],
 ) -> DumpProof:
-    """Write the archive. After each damaged collection, begin again without its documents: a gap."""
+    """Write the archive. After each damaged collection, begin again without its documents: a gap.
+
+    `avoided` are kept collections, which are never stored, and must not even be read.
+    """
     damaged: dict[CollectionName, DamagedCollectionError] = {}
     while True:
         try:
-            proof = write(context, client, sink, listing, selection, unread=damaged)
+            proof = write(context, client, sink, listing, selection, unread={*avoided, *damaged})
             break
         except DamagedCollectionError as error:
             context.check_lease()

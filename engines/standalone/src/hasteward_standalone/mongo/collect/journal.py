@@ -23,7 +23,7 @@ NEW: Final = "hasteward_new_"
 OLD: Final = "hasteward_old_"
 STAGED_OR_KEPT: Final = re.compile(rf"(?P<prefix>{NEW}|{OLD})(?P<job>\d{{8}}T\d{{6}}Z)_")
 #: the fields of a record that are stored beside its JSON
-_LATER_FIELDS = ("copies", "cluster", "claimed", "digests")
+_LATER_FIELDS = ("copies", "cluster", "claimed", "digests", "unread")
 
 
 class Phase(StrEnum):
@@ -64,6 +64,8 @@ class JournalRecord:
     claimed: bool = False
     #: the digests of the kept collections right after the swap, by UUID
     digests: Mapping[str, str] = field(default_factory=dict)
+    #: the UUIDs of the kept collections that the run was about to read, unless it has got through with that
+    unread: Sequence[str] = field(default_factory=list)
 
     @property
     def subject(self) -> RunSubject | None:
@@ -164,6 +166,13 @@ class ServerState:
     def staged(self) -> list[CollectionName]:
         """This cluster's collections that were never live: loaded, or copied for a swap that never began."""
         return [name for name in (*self._with_prefix(NEW), *self.spare_copies) if self.owns(name)]
+
+    @property
+    def maybe_damaged(self) -> set[CollectionName]:
+        """The kept collections that must not be read, because the server may have crashed on one of them."""
+        uuids = {uuid for record in self.runs for uuid in record.unread}
+        names = (collection.name for collection in self.listing.collections if collection.uuid in uuids)
+        return set(filter(is_ours, names))
 
     @property
     def spare_copies(self) -> list[CollectionName]:

@@ -59,6 +59,10 @@ from hasteward_standalone.mongo.restore.swap import kept_names, require_renamabl
 _PROGRESS_BYTES = 4 * MIB
 _DATABASE = re.compile(rb'[^/\\. "$\0]{1,63}')
 _RESERVED = {"admin", "config", "local", JOURNAL.database}
+_DAMAGE_NOTE = (
+    "the kept collections are read after the swap, and a damaged one can crash the server;"
+    " --no-keep-old drops them unread"
+)
 
 
 def restore(
@@ -112,6 +116,8 @@ def restore(
     dropped = _time_series_to_drop(state, stored, record, force=options.force)
     plan = _plan(state, scope, record, options, dropped)
     notes = [*_notes_on_limits(state, stored, record), *_notes(source, scope, record, saved - set(wanted))]
+    if options.keep_old and not record.copies and _count_replaced(state, record):
+        notes.append(_DAMAGE_NOTE)
     title = (
         f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster} in {client}"
     )

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from hasteward import EngineContext, KeptData, KeptKind, RunFailed, require_listed
+from hasteward import EngineContext, KeptData, KeptKind, RunFailed, Warned, require_listed
 from hasteward_standalone.mongo.collect.archive import CollectionName, Documents, Piece
 from hasteward_standalone.mongo.collect.client import Client
+from hasteward_standalone.mongo.collect.damage import ServerGoneError
 from hasteward_standalone.mongo.collect.journal import (
     STAGED_OR_KEPT,
     Phase,
@@ -29,9 +30,15 @@ def list_kept(context: EngineContext, client: Client) -> tuple[KeptData, ...]:
     Measuring a collection means reading all of it, so sizes that are not known after `_MEASURE_SECONDS` stay
     None. A size counts the documents, without indexes and compression.
     """
-    listed = list(_kept_data(read_state(context, client)))
+    state = read_state(context, client)
+    maybe_damaged = set(map(str, state.maybe_damaged))
     deadline = context.clock.monotonic() + _MEASURE_SECONDS
-    return tuple(replace(data, size=_measure_size(context, client, data, deadline)) for data in listed)
+    return tuple(
+        data
+        if data.name in maybe_damaged
+        else replace(data, size=_measure_size(context, client, data, deadline))
+        for data in _kept_data(state)
+    )
 
 
 def discard(context: EngineContext, client: Client, chosen: tuple[KeptData, ...]) -> None:
@@ -107,6 +114,10 @@ def _measure_size(context: EngineContext, client: Client, data: KeptData, deadli
         return None
     try:
         client.dump_collection(context, count, CollectionName.of(data.name))
+    except ServerGoneError as error:
+        text = f"{error.message}; if its log shows that, start the server, and drop that collection by hand"
+        context.reporter.emit(Warned("restore.server_gone", text))
+        return None
     except RunFailed:
         return None
     return size

@@ -11,15 +11,17 @@ import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from hasteward import EngineContext, HastewardError, KeptData, Warned
+from hasteward import EngineContext, HastewardError, KeptData, RunFailed, Warned
 from hasteward_standalone.mongo.collect.archive import Collection, Documents, Piece
 from hasteward_standalone.mongo.collect.client import Client
-from hasteward_standalone.mongo.collect.damage import DamagedCollectionError, ServerGoneError
+from hasteward_standalone.mongo.collect.damage import ServerGoneError
 from hasteward_standalone.mongo.collect.journal import read_state
 from hasteward_standalone.mongo.restore.session import Session
 
 _RECORD_SECONDS = 5
 _MOST_BYTES = 32 * 2**20
+#: the tools cannot wait until a replayed command is on disk; by default, the server flushes every 100 ms
+_FLUSH_SECONDS = 0.2
 
 
 class _TooLarge(Exception):
@@ -55,41 +57,63 @@ def record_digests(session: Session, run: str) -> None:
     """Write digests of the collections that `run` has replaced to the journal, to detect later writes.
 
     Collections beyond the limits of size and time get none. The swap is done, so errors are ignored.
+    A server that has crashed on a collection takes no note of that, so the note is written beforehand.
     """
     context = session.context
-    deadline = context.clock.monotonic() + _RECORD_SECONDS
-    record = next(record for record in session.state.runs if record.run == run)
-    digests = {}
+    state = session.state
+    record = next(record for record in state.runs if record.run == run)
+    maybe_damaged = state.maybe_damaged
+    replaced = [collection for collection in state.listing.collections if collection.uuid in record.outgoing]
+    readable = [collection for collection in replaced if collection.name not in maybe_damaged]
+    if not readable:
+        return
     with contextlib.suppress(HastewardError):
-        for collection in session.state.listing.collections:
-            if collection.uuid in record.outgoing and context.clock.monotonic() < deadline:
-                try:
-                    digests[collection.uuid] = str(_read_digest(context, session.client, collection))
-                except (_TooLarge, DamagedCollectionError):
-                    continue
-                except ServerGoneError as error:
-                    text = f"{error.message}; the swap is done: start the server, and drop that collection"
-                    context.reporter.emit(Warned("restore.server_gone", text))
-                    return
-        if digests:
+        session.write(replace(record, unread=[collection.uuid for collection in readable]))
+        context.clock.sleep(_FLUSH_SECONDS)
+        try:
+            digests = _read_digests(context, session.client, readable)
+        except ServerGoneError as error:
+            text = f"{error.message}; the swap is done: start the server; what was replaced is not read again"
+            context.reporter.emit(Warned("restore.server_gone", text))
+        else:
             session.write(replace(record, digests=digests))
+
+
+def _read_digests(context: EngineContext, client: Client, kept: Sequence[Collection]) -> dict[str, str]:
+    """Return the digests that can be had within the limits, by UUID. Raise ServerGoneError at a crash."""
+    deadline = context.clock.monotonic() + _RECORD_SECONDS
+    digests = {}
+    for collection in kept:
+        if context.clock.monotonic() >= deadline:
+            break
+        try:
+            digests[collection.uuid] = str(_read_digest(context, client, collection))
+        except ServerGoneError:
+            raise
+        except (_TooLarge, RunFailed):
+            continue
+    return digests
 
 
 def in_use(context: EngineContext, client: Client, chosen: Sequence[KeptData]) -> dict[str, str]:
     """Return the `chosen` kept collections that were written to since their swap, each with a reason.
 
-    Discarding them would lose these writes. A collection without a recorded digest is not reported.
+    Discarding them would lose these writes. A collection without a recorded digest is not reported, unless
+    a crash has prevented the digest.
     """
     state = read_state(context, client)
     digests = {record.run: record.digests for record in state.runs}
     collections = {str(collection.name): collection for collection in state.listing.collections}
+    maybe_damaged = state.maybe_damaged
     used = {}
     for data in chosen:
         collection = collections.get(data.name)
         if collection is None:
             continue  # `discard` refuses
         recorded = digests.get(data.run, {}).get(collection.uuid)
-        if recorded and _was_written(context, client, collection, recorded):
+        if collection.name in maybe_damaged:
+            used[data.name] = "it is not checked for writes, as reading it may crash the server"
+        elif recorded and _was_written(context, client, collection, recorded):
             used[data.name] = "it was written to after it was set aside"
     return used
 
