@@ -124,7 +124,7 @@ def test_init_is_suggested_only_where_no_volume_seems_to_be_away(
 
     assert (listed.code, suggested(listed), "no volume is mounted" in listed.err) == (10, [], True)
     assert (used_before.code, suggested(used_before)) == (10, [])
-    assert suggested(new) == [["init", "--backups-path", "new"]]
+    assert suggested(new) == [["init", "--backups-path", str(Path("new").absolute())]]
 
 
 @pytest.mark.servers
