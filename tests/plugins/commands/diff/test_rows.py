@@ -322,7 +322,7 @@ def test_conflicts_and_changed_columns_get_commands_and_names_are_escaped(cli: C
         r"  not compared: logs: too\x0abig",
         "  next: zless f.gz",
         "  next: gunzip < f.gz | psql",
-        f"{again} --trust-key users -o f.gz --force",
+        f"{again} --trust-key users --file {Path('f.gz').absolute()} --force",
         rf"{again} --changed $'a\x0a\x1b[8m.mail' -o f.gz --force",
     ]
 
@@ -343,8 +343,8 @@ def test_no_suggestion_overwrites_or_trusts_reused_keys_and_their_lost_rows_are_
         "9 changed rows may be new, with the key of a lost row; see the notes above.",
         "  next: less f",
         "In teams, a key may stand for another row now. Only if equal keys are the same rows:",
-        f"{again} --trust-key teams -o f --force",
-        f"{again} --changed teams.name -o f --force",
+        f"{again} --trust-key teams --file {Path('f').absolute()} --force",
+        f"{again} --changed teams.name --file {Path('f').absolute()} --force",
     ]
 
 
