@@ -47,7 +47,7 @@ def test_it_is_listed_and_says_what_it_cannot_do(
 ) -> None:
     done = run("hasteward", "engines", **mine_installed)
 
-    assert re.search(r"^mine +yes +no +no .* mine, a database of yours$", done.stdout, re.MULTILINE)
+    assert re.search(r"^mine +no +no +no +no +yes +no +mine, a database of yours$", done.stdout, re.MULTILINE)
     assert "not written yet" in done.stdout
     assert "example" not in done.stdout
 

@@ -101,7 +101,7 @@ def test_they_run_one_after_the_other(site: Lab, tool: Hasteward) -> None:
     run.reach(site, load.scenario("diverged-replica-ready"))
     site.operator_up()
     forced = f"hasteward repair {PG} -i 3 --force {store}"
-    site.wait(lambda: "waiting for" not in typed(tool, f"{forced} --dry-run || true"), 200)
+    site.wait(lambda: "waiting for pg-" not in typed(tool, f"{forced} --dry-run || true"), 200)
     typed(tool, forced)
     typed(tool, f"hasteward backup {PG} {store}")
     typed(tool, f"hasteward backup {PG} --method native")

@@ -9,6 +9,7 @@ import os
 import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import islice
 
 from hasteward.cli.catalog import installed
 from hasteward.cli.flags import shown_flags
@@ -40,7 +41,9 @@ class _CommandLine:
         remaining = iter(words)
         for word in remaining:
             setting = by_flag.get(word)
-            value = [next(remaining, "")] if setting and setting.kind is not Kind.BOOLEAN else []
+            # An optional value is written as ``--deep=stop``, so it is never the next word.
+            takes_next_word = setting and setting.kind is not Kind.BOOLEAN and not setting.bare
+            value = list(islice(remaining, 1)) if takes_next_word else []
             self._parts.append((setting.name if setting else "", [word, *value]))
 
     def __contains__(self, name: str) -> bool:

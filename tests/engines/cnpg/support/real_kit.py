@@ -88,7 +88,11 @@ def unused(lab: Lab) -> set[str]:
 def settle(hasteward: Tool, *flags: str) -> None:
     """Wait until a repair would act; a member that has just started gets a grace period."""
     deadline = time.monotonic() + SETTLES_WITHIN
-    while "waiting for" in json.dumps(answer := hasteward("repair", *CLUSTER, "--dry-run", *flags)[1]):
+    while True:
+        _, answer = hasteward("repair", *CLUSTER, "--dry-run", *flags)
+        # Standard error also tells of the pause in which triage looks a second time.
+        if "waiting for" not in json.dumps(answer | {"said": ""}):
+            return
         assert time.monotonic() < deadline, answer
         time.sleep(3)
 
