@@ -26,7 +26,7 @@ OF_OPERATOR = {"backup.vanished"}
 
 
 def first_arguments(source: str) -> Iterator[tuple[str, ast.expr]]:
-    """Of each call, with the name that is called."""
+    """Yield the called name and the code argument of each call."""
     for node in ast.walk(ast.parse(source)):
         match node:
             case ast.Call(func=ast.Name(id=name) | ast.Attribute(attr=name)):

@@ -1,4 +1,4 @@
-"""The hint for a failed connection names the option that mends it."""
+"""The hint for a failed connection names the option that fixes it."""
 
 from __future__ import annotations
 
