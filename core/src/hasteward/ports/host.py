@@ -9,6 +9,7 @@ from typing import Protocol
 
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.hosts.command_secrets import masked_words
+from hasteward.domain.hosts.prefix import keeps_pipes
 from hasteward.ports.kubernetes import ExecStream, PodRef
 
 
@@ -33,12 +34,22 @@ class HostRef:
         """The prefix with ``***`` for passwords, for commands that are shown to people."""
         return masked_words(self.prefix)
 
+    @property
+    def is_local(self) -> bool:
+        """Whether only pipes of this machine lead to the commands. Pipes lose nothing and change nothing."""
+        return self.scratch or keeps_pipes(self.prefix)
+
     def __str__(self) -> str:
         return self.name or " ".join(self.shown_prefix) or "this host"
 
 
 #: Where a program runs: a container in a pod, or the host of ``context.via``.
 Place = PodRef | HostRef
+
+
+def is_local(place: Place) -> bool:
+    """Return whether the streams of `place` are local pipes, which need no digest at their other end."""
+    return isinstance(place, HostRef) and place.is_local
 
 
 class Host(Protocol):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shlex
+
 import pytest
 
 from hasteward.domain.hosts.prefix import (
@@ -9,6 +11,7 @@ from hasteward.domain.hosts.prefix import (
     host_name,
     is_place,
     is_this_machine,
+    keeps_pipes,
     place_name,
     stays_here,
 )
@@ -90,3 +93,59 @@ def test_only_sudo_and_local_containers_surely_lead_to_this_machine(prefix: str,
 def test_a_prefix_of_three_words_is_never_shortened() -> None:
     assert is_place("nice -n 5", ["nice", "-n", "5"])
     assert not is_place("sudo -u …", ["sudo", "-u", "dba"])
+
+
+@pytest.mark.parametrize(
+    "prefix",
+    [
+        "",
+        "env",
+        "env -i -u TZ A=b 'B=two words' C=",
+        "sudo",
+        "sudo -u postgres",
+        "sudo -nHu postgres -g dba A=b",
+        "sudo -upostgres",
+        "sudo -u ssh",
+        "sudo --user=x --non-interactive --preserve-env=A",
+        "env A=b sudo -n -u x --",
+        "runuser -u x --",
+        "/usr/bin/sudo /usr/sbin/runuser --user x -g y -- /usr/bin/env TMPDIR=/srv",
+    ],
+)
+def test_env_sudo_and_runuser_keep_the_pipes(prefix: str) -> None:
+    assert keeps_pipes(shlex.split(prefix))
+
+
+@pytest.mark.parametrize(
+    "prefix",
+    [
+        "ssh db1",
+        "ssh db1 sudo -u x",
+        "env X=1 ssh host",
+        "env X=1 remote",
+        "env 'X=1' ''",
+        "env -S 'ssh host'",
+        "'env A=b'",
+        "sudo docker exec -i db",
+        "sudo -u x ssh h",
+        "sudo -ux remote",
+        "sudo -uu remote",
+        "sudo -ug remote",
+        "sudo -u",
+        "sudo -i -u x",
+        "sudo -iu x",
+        "sudo -s",
+        "sudo -S",
+        "sudo -h db1",
+        "sudo -- -u x",
+        "runuser x",
+        "runuser -l x -c",
+        "runuser -u x --pty --",
+        "./sudo -u x",
+        "/usr/bin/pseudosudo",
+        "doas -u x",
+        "nice",
+    ],
+)
+def test_any_other_word_may_lead_elsewhere(prefix: str) -> None:
+    assert not keeps_pipes(shlex.split(prefix))

@@ -23,6 +23,18 @@ _LOCAL_PREFIX = re.compile(
 )
 #: a prefix that only switches to another account of this machine
 _ACCOUNT_PREFIX = re.compile(r"(runuser|sudo|doas)( -[Hn])* -u \w[\w.-]*( -[Hn])*( --)?")
+#: Programs that start their command on this machine, with the pipes that they were given, and the words that
+#: may stand before that command. Options that bring in a shell, a terminal or a prompt are left out:
+#: ``sudo -i``, ``sudo -S``, ``env -S``, ``runuser --pty``, and runuser without ``-u``. In these patterns, a
+#: space ends a word.
+_ASSIGNMENTS = r"(\w+=\S* )*"
+_ENV = rf"env (-i |--ignore-environment |-u \S+ |--unset=\S+ )*(-- )?{_ASSIGNMENTS}"
+_SUDO_OPTION = (
+    r"-[EHnP]+ |-[EHnP]*[ug] ?\S+ |--(user|group)[= ]\S+ |--(non-interactive|set-home|preserve-env(=\S+)?) "
+)
+_SUDO = rf"sudo ({_SUDO_OPTION})*{_ASSIGNMENTS}(-- )?"
+_RUNUSER = r"runuser (-u ?|--user[= ])\S+ (-[gG] \S+ |-[mp] |--preserve-environment )*(-- )?"
+_PIPES_ONLY = rf"((/(\S*/)?)?({_ENV}|{_SUDO}|{_RUNUSER}))*"
 
 
 def command_line(prefix: Sequence[str], argv: Sequence[str]) -> list[str]:
@@ -97,6 +109,19 @@ def stays_here(prefix: Sequence[str]) -> bool:
 def is_this_machine(prefix: Sequence[str]) -> bool:
     """Return whether a prefix surely leads to this machine, or into one of its containers."""
     return bool(_LOCAL_PREFIX.fullmatch(" ".join(prefix)))
+
+
+def keeps_pipes(prefix: Sequence[str]) -> bool:
+    """Return whether only pipes of this machine lie between us and a command behind the prefix.
+
+    That holds for an empty prefix, and for any chain of env, sudo and runuser. A word that is not understood
+    makes the answer False, because it may be a program that carries the data over a network.
+
+    Without a terminal, sudo's ``use_pty`` changes nothing. If sudo logs input and output, it copies them from
+    pipe to pipe; should it fail at that, the exit status or the end of the stream is missing.
+    """
+    words = [re.sub(r"\s", "?", word) or "?" for word in prefix]
+    return bool(re.fullmatch(_PIPES_ONLY, "".join(f"{word} " for word in words)))
 
 
 def container_name(prefix: Sequence[str]) -> str:
