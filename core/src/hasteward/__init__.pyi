@@ -30,7 +30,7 @@ from .ports.host import Place as Place
 from .ports.kubernetes import PodRef as PodRef
 from .ports.kubernetes import PODS as PODS
 from .ports.kubernetes import Json as Json
-from .kit.processes.streaming import capture as capture
+from .kit.processes.questions import capture as capture
 from .kit.processes.streaming import upload as upload
 from .streams.proof import Algorithm as Algorithm
 
@@ -86,9 +86,9 @@ from .ports.kubernetes import ApiConflict as ApiConflict
 
 # Running programs next to the database
 from .ports.host import HostRef as HostRef
-from .kit.processes.streaming import Captured as Captured
-from .kit.processes.streaming import capture_each as capture_each
-from .kit.processes.streaming import Question as Question
+from .kit.processes.questions import Captured as Captured
+from .kit.processes.questions import capture_each as capture_each
+from .kit.processes.questions import Question as Question
 from .kit.processes.answers import split_answers as split_answers
 from .kit.processes.answers import Answer as Answer
 from .kit.reading import short as short

@@ -827,6 +827,12 @@ MOVED_NAMES = {
     },
     "kit.kubernetes.helper_pods": {"left_helpers": "abandoned_helpers"},
     "kit.kubernetes.lease": {"held": "hold_lease", "held_by": "lease_holder"},
+    "kit.processes.streaming": {
+        "Captured": "kit.processes.questions.Captured",
+        "Question": "kit.processes.questions.Question",
+        "capture": "kit.processes.questions.capture",
+        "capture_each": "kit.processes.questions.capture_each",
+    },
     "kit.repair.journal": {"start": "create_journal", "unfinished": "load_journal"},
     "kit.scratch.cleanup": {"in_use": "lock_folder", "remove_dead": "remove_abandoned_folders"},
     "kit.scratch.host": {

@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
-from hasteward.kit.processes.streaming import capture, download, upload
+from hasteward.kit.processes.questions import capture
+from hasteward.kit.processes.streaming import download, upload
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound, Channel, ExitStatus, Output, PodRef
 from hasteward.streams.proof import Algorithm

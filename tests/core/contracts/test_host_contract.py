@@ -14,7 +14,8 @@ import pytest
 
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import DependencyError, HastewardError, Refused, RunFailed
-from hasteward.kit.processes.streaming import capture, download, upload
+from hasteward.kit.processes.questions import capture
+from hasteward.kit.processes.streaming import download, upload
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.host import Host, HostRef
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output

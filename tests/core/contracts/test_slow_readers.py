@@ -12,7 +12,8 @@ import sweeps
 from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
-from hasteward.kit.processes.streaming import capture, download
+from hasteward.kit.processes.questions import capture
+from hasteward.kit.processes.streaming import download
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output, PodRef
 from hasteward.streams.proof import Algorithm

@@ -11,7 +11,7 @@ import pytest
 from hasteward import hookimpl
 from hasteward.domain.errors import HastewardError
 from hasteward.kit.kubernetes.helper_pods import Helper, manifest
-from hasteward.kit.processes.streaming import capture
+from hasteward.kit.processes.questions import capture
 from hasteward.kit.scratch import pod as scratch_pod
 from hasteward.ports.context import DumpProof, EngineContext
 from hasteward.ports.kubernetes import PODS, PodRef

@@ -13,7 +13,7 @@ import pytest
 from hasteward import testing
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import RunFailed, Unproven
-from hasteward.kit.processes.streaming import Captured, Question, capture, capture_each
+from hasteward.kit.processes.questions import Captured, Question, capture, capture_each
 from hasteward.ports.kubernetes import (
     CONFIG_MAPS,
     PODS,

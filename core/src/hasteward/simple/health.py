@@ -12,7 +12,7 @@ from hasteward.domain.errors import (
 )
 from hasteward.domain.reading import Known, why_not
 from hasteward.domain.report import Assessment, Authority, Diagnosis, Health, Severity, TriageReport
-from hasteward.kit.processes.streaming import capture
+from hasteward.kit.processes.questions import capture
 from hasteward.kit.reading import attempt, short
 from hasteward.ports.context import (
     EngineContext,

@@ -21,7 +21,8 @@ from hasteward.domain.errors import (
 )
 from hasteward.domain.units import size
 from hasteward.kit.kubernetes.lease import annotate_lease, lease_annotation
-from hasteward.kit.processes.streaming import Captured, capture, download, upload
+from hasteward.kit.processes.questions import Captured, capture
+from hasteward.kit.processes.streaming import download, upload
 from hasteward.kit.reading import short
 from hasteward.ports.context import (
     EngineContext,

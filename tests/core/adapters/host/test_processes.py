@@ -20,7 +20,8 @@ import pytest
 from hasteward.adapters.host.processes import HostProcesses, child_environment, command_line
 from hasteward.domain.errors import DependencyError, InvalidInput, Refused, RunFailed, Unproven
 from hasteward.kit.processes.orphans import end_orphans
-from hasteward.kit.processes.streaming import capture, download, stream_mark, upload
+from hasteward.kit.processes.questions import capture
+from hasteward.kit.processes.streaming import download, stream_mark, upload
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.host import HostRef
 from hasteward.streams.proof import Algorithm

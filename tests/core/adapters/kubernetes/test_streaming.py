@@ -14,7 +14,8 @@ import pytest
 from exec_server import Kubelet
 
 from hasteward.domain.errors import RunFailed, Unproven
-from hasteward.kit.processes.streaming import capture, download, upload
+from hasteward.kit.processes.questions import capture
+from hasteward.kit.processes.streaming import download, upload
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.proof import Algorithm

@@ -16,7 +16,8 @@ import pytest
 from scratch_folders import SERVER, context, is_gone, wait_for
 
 from hasteward.domain.errors import DependencyError, RunFailed, Unproven, Untried
-from hasteward.kit.processes.streaming import capture, upload
+from hasteward.kit.processes.questions import capture
+from hasteward.kit.processes.streaming import upload
 from hasteward.kit.scratch.cleanup import remove_abandoned_folders
 from hasteward.kit.scratch.drill import helper_like
 from hasteward.kit.scratch.folder import scratch_folder
@@ -26,7 +27,7 @@ from hasteward.streams.proof import Algorithm
 SUPPORT = Path(__file__).parents[3] / "support"
 HERE = """
 import time
-from hasteward.kit.processes.streaming import capture
+from hasteward.kit.processes.questions import capture
 from hasteward.kit.scratch.folder import scratch_folder
 from scratch_folders import SERVER, context
 with scratch_folder(context(), "", 1) as quarters:

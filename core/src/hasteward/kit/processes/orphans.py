@@ -12,7 +12,8 @@ lock.
 from __future__ import annotations
 
 from hasteward.domain.events import Warned
-from hasteward.kit.processes.streaming import capture, is_scratch, stream_mark
+from hasteward.kit.processes.questions import capture
+from hasteward.kit.processes.streaming import is_scratch, stream_mark
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import Place
 

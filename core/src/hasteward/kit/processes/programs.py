@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hasteward.domain.check import Check, CheckStatus
 from hasteward.domain.errors import HastewardError
-from hasteward.kit.processes.streaming import capture
+from hasteward.kit.processes.questions import capture
 from hasteward.kit.reading import short
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import Place

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Required, TypedDict
 
-from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed, Unproven
+from hasteward.domain.errors import InvalidInput, RunFailed, Unproven
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import Host, HostRef, HostWithLockFiles, Place
 from hasteward.ports.kubernetes import (
@@ -48,10 +48,9 @@ _Write = Callable[[bytes | memoryview], None]
 _STDERR_KEPT = 4096
 #: the proof of an upload holds this many of the last bytes that its command printed
 _OUTPUT_KEPT = 64 * 1024
-_CAPTURE_LIMIT = 64 * 1024 * 1024
 
 
-class _WrapperArguments(TypedDict, total=False):
+class WrapperArguments(TypedDict, total=False):
     """Arguments that all wrappers take."""
 
     run: Required[str]
@@ -60,18 +59,8 @@ class _WrapperArguments(TypedDict, total=False):
     fed: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Captured:
-    """The complete output of a short command. `algorithm` is the digest that its pod or host offers."""
-
-    stdout: bytes
-    stderr: str
-    exit_status: int
-    algorithm: Algorithm
-
-
 @dataclass(slots=True)
-class _Ending:
+class Ending:
     """What is known of a stream's end: its Status frame, the connection error, and the end of its stderr."""
 
     status: ExitStatus | None = None
@@ -171,7 +160,7 @@ def send_feed(stream: ExecStream, feed: str) -> None:
     stream.send("".join(f"{line}\n" for line in [*lines, "."]).encode("utf-8", "surrogateescape"))
 
 
-def _drain(stream: ExecStream, ending: _Ending, on_stdout: Callable[[memoryview], bool | None]) -> None:
+def drain(stream: ExecStream, ending: Ending, on_stdout: Callable[[memoryview], bool | None]) -> None:
     """Read a stream to its end. Pass stdout to `on_stdout`, and record stderr and the outcome in `ending`.
 
     `on_stdout` returns True when it has received everything. The process's input is then closed, which the
@@ -197,7 +186,7 @@ def _drain(stream: ExecStream, ending: _Ending, on_stdout: Callable[[memoryview]
         ending.broken = error
 
 
-class _Receiver:
+class Receiver:
     """Separates the data from the trailer, and computes the digest of the data."""
 
     def __init__(
@@ -237,8 +226,8 @@ class _Receiver:
         self._write(piece)
 
 
-def _require_trailer(
-    what: str, where: Place, *, length: int, tail: bytes, nonce: str, ending: _Ending
+def require_trailer(
+    what: str, where: Place, *, length: int, tail: bytes, nonce: str, ending: Ending
 ) -> Trailer:
     """Return the trailer (the command's exit status and digest) from `tail`, the last bytes of a stream.
 
@@ -313,11 +302,11 @@ class Download:
         Raises RunFailed if the command failed, and Unproven if the output is cut off or its digest differs.
         The first `prompt` bytes are passed on promptly; later ones are collected into large pieces.
         """
-        receiver = _Receiver(write, digest, self._nonce, prompt)
-        ending = _Ending()
-        _drain(self._stream, ending, receiver.take)
+        receiver = Receiver(write, digest, self._nonce, prompt)
+        ending = Ending()
+        drain(self._stream, ending, receiver.take)
         tail = receiver.end()
-        trailer = _require_trailer(
+        trailer = require_trailer(
             self.what, self.place, length=receiver.length, tail=tail, nonce=self._nonce, ending=ending
         )
         if trailer.exit_status != 0:
@@ -325,7 +314,7 @@ class Download:
             raise RunFailed(message, code="dump.failed")
         our_digest = digest.hexdigest()
         if not is_scratch(self.place):
-            _require_same_digest(self.what, self.place, trailer.digest, our_digest)
+            require_same_digest(self.what, self.place, trailer.digest, our_digest)
         return StreamProof(receiver.length, trailer.algorithm, our_digest, ending.stderr_tail())
 
 
@@ -346,7 +335,7 @@ def start_download(
     in errors, `feed` is text for its standard input, and `memory_limit` is in bytes (0: no limit).
     """
     nonce = secrets.token_hex(NONCE_BYTES)
-    arguments: _WrapperArguments = {
+    arguments: WrapperArguments = {
         "run": context.run.id,
         "nonce": nonce,
         "algorithm": algorithm,
@@ -363,7 +352,7 @@ def start_download(
         yield Download(stream, pod, what, nonce)
 
 
-def _require_same_digest(what: str, pod: Place, theirs: str, ours: str) -> None:
+def require_same_digest(what: str, pod: Place, theirs: str, ours: str) -> None:
     """Raise Unproven if the digest computed in `pod` differs from the digest computed here."""
     if theirs != ours:
         raise Unproven(
@@ -371,128 +360,6 @@ def _require_same_digest(what: str, pod: Place, theirs: str, ours: str) -> None:
             hint="nothing was kept; run the same command again",
             code="proof.digest",
         )
-
-
-@dataclass(frozen=True, slots=True)
-class Question:
-    """A short command for `capture_each`. `feed` is as in `download`."""
-
-    place: Place
-    argv: Sequence[str]
-    feed: str = ""
-
-
-class _OutputCollector:
-    """Collects the output of one short command, and proves it complete. `wrapped` is the command to start."""
-
-    def __init__(self, context: EngineContext, question: Question, limit: int) -> None:
-        """Prepare to collect at most `limit` bytes of output, and build the command line to start.
-
-        `wrapped` runs the command and appends a trailer with our nonce, the exit status and a digest.
-        """
-        self._question = question
-        self._limit = limit
-        self._stdout = bytearray()
-        self._ending = _Ending()
-        self._nonce = secrets.token_hex(NONCE_BYTES)
-        # no digest yet: only the trailer says which algorithm the other side has
-        self._receiver = _Receiver(self._append, None, self._nonce)
-        arguments: _WrapperArguments = {
-            "run": context.run.id,
-            "nonce": self._nonce,
-            "fed": bool(question.feed),
-        }
-        if is_scratch(question.place):
-            self.wrapped = local_argv(question.argv, "download", **arguments)
-        else:
-            self.wrapped = download_argv(question.argv, **arguments, mark=READ_MARK, short=True, held=True)
-
-    def _append(self, data: bytes | memoryview) -> None:
-        """Append output to the buffer. Raise Unproven if the output exceeds the size limit."""
-        if len(self._stdout) + len(data) > self._limit:
-            question = self._question
-            raise Unproven(
-                f"{question.argv[0]} in {question.place} answered with more than {self._limit} bytes"
-            )
-        self._stdout.extend(data)
-
-    def begin(self, stream: ExecStream) -> None:
-        """Send the question's `feed`, if it has one, to the command's standard input."""
-        send_feed(stream, self._question.feed)
-
-    def take(self, stream: ExecStream) -> None:
-        """Read the command's output until the connection ends."""
-        _drain(stream, self._ending, self._receiver.take)
-
-    def proven(self) -> Captured:
-        """Return the collected output. Raise Unproven unless trailer and digest show that it is complete."""
-        tail = self._receiver.end()
-        program = self._question.argv[0]
-        place = self._question.place
-        trailer = _require_trailer(
-            program, place, length=self._receiver.length, tail=tail, nonce=self._nonce, ending=self._ending
-        )
-        stdout = bytes(self._stdout)
-        if not is_scratch(place):
-            digest = new_digest(trailer.algorithm)
-            digest.update(stdout)
-            _require_same_digest(program, place, trailer.digest, digest.hexdigest())
-        return Captured(stdout, self._ending.stderr_tail(), trailer.exit_status, trailer.algorithm)
-
-
-def capture(
-    context: EngineContext, pod: Place, argv: Sequence[str], *, limit: int = _CAPTURE_LIMIT, feed: str = ""
-) -> Captured:
-    """Run a short command in `pod` and return its proven output, whatever its exit status.
-
-    Raises Unproven for an incomplete answer (which must become Unread, never a fact) and for one of more
-    than `limit` bytes. `feed` is text for the command's standard input, such as a password.
-    """
-    answer = _OutputCollector(context, Question(pod, argv, feed), limit)
-    with open_stream(context, pod, answer.wrapped) as stream:
-        answer.begin(stream)
-        answer.take(stream)
-    return answer.proven()
-
-
-def capture_each(
-    context: EngineContext, questions: Sequence[Question], *, limit: int = _CAPTURE_LIMIT
-) -> list[Captured | HastewardError]:
-    """Run `capture` in several places at the same time. If one fails, its error is in the result.
-
-    All commands are started before the first output is read, in one thread. So the outputs must be short, or
-    the last command has to wait.
-    """
-    answers: list[Captured | HastewardError] = []
-    with contextlib.ExitStack() as streams:
-        attempts = [_start_capture(streams, context, question, limit) for question in questions]
-        for attempt in attempts:
-            if isinstance(attempt, HastewardError):
-                answers.append(attempt)
-                continue
-            answer, stream = attempt
-            try:
-                answer.take(stream)
-                answers.append(answer.proven())
-            except HastewardError as error:
-                answers.append(error)
-    return answers
-
-
-def _start_capture(
-    streams: contextlib.ExitStack, context: EngineContext, question: Question, limit: int
-) -> tuple[_OutputCollector, ExecStream] | HastewardError:
-    """Start a short command, and return its output collector and its stream, or the error if it cannot start.
-
-    The stream stays open until `streams` is closed.
-    """
-    answer = _OutputCollector(context, question, limit)
-    try:
-        stream = streams.enter_context(open_stream(context, question.place, answer.wrapped))
-        answer.begin(stream)
-    except HastewardError as error:
-        return error
-    return answer, stream
 
 
 def _gather_trailer(answer: bytearray, piece: memoryview) -> bool:
@@ -513,7 +380,7 @@ class _Sender:
         self.length = 0
         self.has_sent_all = False
         self.stdout = bytearray()
-        self.ending = _Ending()
+        self.ending = Ending()
 
     def run(
         self, stream: ExecStream, feed: str, chunks: Iterable[bytes | memoryview], *, has_known_length: bool
@@ -531,9 +398,9 @@ class _Sender:
             self.ending.broken = error
             return
         if has_known_length:
-            _drain(stream, self.ending, partial(_gather_trailer, self.stdout))
+            drain(stream, self.ending, partial(_gather_trailer, self.stdout))
         else:
-            _drain(stream, self.ending, self.stdout.extend)
+            drain(stream, self.ending, self.stdout.extend)
 
     def _send_chunks(self, stream: ExecStream, chunks: Iterable[bytes | memoryview]) -> bool:
         """Send, count and digest the chunks. Return False if the command stops reading before their end."""
@@ -555,7 +422,7 @@ class _Sender:
         if trailer is not None and trailer.exit_status != 0:
             message = f"{what} in {pod} exited with {trailer.exit_status}{self.ending.stderr_suffix()}"
             raise RunFailed(message, code="load.failed")
-        trailer = _require_trailer(what, pod, length=self.length, tail=tail, nonce=nonce, ending=self.ending)
+        trailer = require_trailer(what, pod, length=self.length, tail=tail, nonce=nonce, ending=self.ending)
         if not self.has_sent_all:
             raise Unproven(f"{what} in {pod} ended before it had read all data", code="proof.digest")
         return trailer
@@ -587,7 +454,7 @@ def upload(
     is_local = is_scratch(pod)
     nonce = secrets.token_hex(NONCE_BYTES)
     digest = new_digest(algorithm)
-    arguments: _WrapperArguments = {
+    arguments: WrapperArguments = {
         "run": context.run.id,
         "nonce": nonce,
         "algorithm": algorithm,
@@ -613,6 +480,6 @@ def upload(
     computed = digest.hexdigest()
     expected = known or computed
     arrived = computed if is_local else trailer.digest
-    _require_same_digest(what, pod, theirs=arrived, ours=expected)
+    require_same_digest(what, pod, theirs=arrived, ours=expected)
     stderr = sender.ending.stderr.decode("utf-8", "replace")
     return StreamProof(sender.length, trailer.algorithm, expected, stderr)

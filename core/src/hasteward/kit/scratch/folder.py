@@ -17,7 +17,7 @@ from hasteward.domain.errors import DependencyError, HastewardError, Refused, Un
 from hasteward.domain.events import Warned
 from hasteward.domain.hosts.prefix import command_line, is_this_machine, stays_here
 from hasteward.domain.units import size
-from hasteward.kit.processes.streaming import capture
+from hasteward.kit.processes.questions import capture
 from hasteward.kit.scratch.cleanup import (
     NOBODY,
     TEMPLATE,

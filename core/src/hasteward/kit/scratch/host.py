@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from hasteward.domain.errors import RunFailed, Untried
 from hasteward.domain.hosts.prefix import command_line
-from hasteward.kit.processes.streaming import capture
+from hasteward.kit.processes.questions import capture
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef
 

@@ -11,7 +11,7 @@ from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.events import Warned
 from hasteward.domain.hosts.prefix import command_line
 from hasteward.domain.restore.kept_data import KeptData, KeptKind, require_listed
-from hasteward.kit.processes.streaming import capture
+from hasteward.kit.processes.questions import capture
 from hasteward.kit.scratch.folder import ScratchLocation
 from hasteward.kit.scratch.host import KEPT_FILE, RECOVERY_PREFIX, as_user, find_folders, remove_folder
 from hasteward.ports.context import EngineContext

@@ -15,7 +15,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.kit.kubernetes.helper_pods import Helper, Scratch, abandoned_helpers, end_helper, helper_pod
 from hasteward.kit.kubernetes.waiting import Wait
-from hasteward.kit.processes.streaming import capture
+from hasteward.kit.processes.questions import capture
 from hasteward.kit.scratch.folder import ScratchLocation
 from hasteward.ports.context import EngineContext
 from hasteward.ports.drill import DrillOptions

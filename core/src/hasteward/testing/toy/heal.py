@@ -9,8 +9,8 @@ from hasteward.domain.errors import RunFailed
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import CAPTURE, RELEASE, Act, Record, Target
 from hasteward.domain.report import Health, Remediation
+from hasteward.kit.processes.questions import capture
 from hasteward.kit.processes.sections import SectionWriter
-from hasteward.kit.processes.streaming import capture
 from hasteward.kit.repair.steps import Memo, StepHandler, StepHandlers
 from hasteward.ports.context import DumpProof, DumpSink, EngineContext, HealRequest
 from hasteward.ports.host import Place

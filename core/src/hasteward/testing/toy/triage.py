@@ -19,7 +19,7 @@ from hasteward.domain.report import (
     Severity,
     TriageReport,
 )
-from hasteward.kit.processes.streaming import Captured, Question, capture_each
+from hasteward.kit.processes.questions import Captured, Question, capture_each
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, Json, PodRef
 
