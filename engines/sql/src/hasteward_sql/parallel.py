@@ -1,4 +1,4 @@
-"""How many sessions a restore uses, and how much memory each may take."""
+"""How many sessions a restore uses, and how much memory each may take. `load_order` orders their work."""
 
 from __future__ import annotations
 
