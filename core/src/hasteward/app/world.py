@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import threading
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
@@ -66,10 +66,10 @@ def kubernetes(access: Access) -> Kubernetes:
 
 def server_version(access: Access) -> str:
     """Return the version of the API server, for example ``v1.31.4``."""
-    from kubernetes.client import ApiClient, VersionApi
+    from hasteward.adapters.kubernetes.rest import KubernetesApi
 
-    with ApiClient(_client_access(access).configuration) as client:
-        return str(VersionApi(client).get_code(_request_timeout=10).git_version)
+    with closing(KubernetesApi(_client_access(access).configuration, read_seconds=10)) as api:
+        return api.version()
 
 
 def _client_access(access: Access) -> Any:

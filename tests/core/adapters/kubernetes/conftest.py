@@ -55,18 +55,12 @@ def serve(certificates: Path) -> Iterator[Callable[..., Any]]:
 @pytest.fixture
 def api(serve: Callable[..., Any], certificates: Path) -> Callable[..., Any]:
     """A client for a new server with the given connection handler."""
-    from kubernetes.client import Configuration
-
+    from hasteward.adapters.kubernetes.connection import ApiConnection
     from hasteward.adapters.kubernetes.rest import KubernetesApi
 
     def connect(play: Any, *, tls: bool = True, **changes: Any) -> Any:
         server = serve(play, tls=tls, ask_client=changes.pop("ask_client", False))
-        configuration = Configuration()
-        configuration.host = server.url
-        configuration.ssl_ca_cert = str(certificates / "ca.pem")
-        configuration.proxy = None
-        for name, value in changes.items():
-            setattr(configuration, name, value)
+        configuration = ApiConnection(server.url, str(certificates / "ca.pem"), **changes)
         return KubernetesApi(configuration, connect_seconds=5, sleep=lambda _: None)
 
     return connect

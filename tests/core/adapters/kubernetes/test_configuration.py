@@ -391,11 +391,11 @@ def test_a_pod_without_its_token_says_so(monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 def test_a_token_file_that_vanished_is_said_plainly(tmp_path: Path) -> None:
-    def refresh(_: object) -> None:
-        (tmp_path / "token").read_text()
+    def refresh() -> str:
+        return (tmp_path / "token").read_text()
 
     configuration = load(write(tmp_path, "https://127.0.0.1:1", {"token": "t"})).configuration
-    configuration.refresh_api_key_hook = refresh
+    configuration.authorization = refresh
     with pytest.raises(ApiUnauthorized, match=r"could not be refreshed: .*No such file"):
         KubernetesApi(configuration).get(PODS, "db", "x")
 
@@ -447,6 +447,26 @@ def test_the_official_client_is_not_imported_before_it_is_used() -> None:
     code = "import sys, hasteward.adapters.kubernetes.rest, hasteward.adapters.kubernetes.configuration;"
     code += "sys.exit('kubernetes' in sys.modules or 'websocket' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
+
+
+@pytest.mark.parametrize(
+    ("no_proxy", "expected"),
+    [
+        ("", "http://proxy.invalid:3128"),
+        ("other.invalid", "http://proxy.invalid:3128"),
+        ("other.invalid,.cluster.invalid", ""),
+    ],
+)
+def test_the_proxy_of_the_environment_is_used_unless_the_server_is_exempt(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, no_proxy: str, expected: str
+) -> None:
+    monkeypatch.setenv("HTTPS_PROXY", "proxy.invalid:3128")
+    monkeypatch.setenv("NO_PROXY", no_proxy)
+    monkeypatch.delenv("no_proxy", raising=False)
+
+    access = load(write(tmp_path, "https://api.cluster.invalid", {"token": "t"}))
+
+    assert access.configuration.proxy == expected
 
 
 def test_an_http_proxy_from_the_kubeconfig_overrides_the_environment(

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from hasteward.adapters.kubernetes.connection import ApiConnection
 from hasteward.adapters.kubernetes.rest import KubernetesApi, path_of
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.ports.kubernetes import (
@@ -88,12 +89,9 @@ def read_seconds() -> float:
 
 @pytest.fixture
 def client(server: Api, slept: list[float], read_seconds: float) -> Iterator[KubernetesApi]:
-    from kubernetes.client import Configuration
-
-    configuration = Configuration()
-    configuration.host = f"http://127.0.0.1:{server.server_port}"
-    configuration.proxy = None
-    configuration.api_key["BearerToken"] = "Bearer tok"
+    configuration = ApiConnection(
+        f"http://127.0.0.1:{server.server_port}", authorization=lambda: "Bearer tok"
+    )
     client = KubernetesApi(configuration, connect_seconds=2, read_seconds=read_seconds, sleep=slept.append)
     yield client
     client.close()
@@ -138,6 +136,12 @@ def test_every_verb_is_sent_with_its_method_body_and_token(server: Api, client: 
     ]
     assert server.requests[3][2]["content-type"] == "application/merge-patch+json"
     assert {headers["authorization"] for _, _, headers, _ in server.requests} == {"Bearer tok"}
+
+
+def test_the_version_of_the_server_is_read(server: Api, client: KubernetesApi) -> None:
+    server.answers = [ok({"gitVersion": "v1.31.4"})]
+    assert client.version() == "v1.31.4"
+    assert [sent for _, sent, _, _ in server.requests] == ["/version"]
 
 
 def test_a_grace_period_is_sent_only_if_requested(server: Api, client: KubernetesApi) -> None:
@@ -398,10 +402,7 @@ def test_an_event_arrives_while_the_watch_goes_on(server: Api, client: Kubernete
 
 
 def test_a_lease_write_has_its_own_short_timeout(server: Api) -> None:
-    from kubernetes.client import Configuration
-
-    configuration = Configuration()
-    configuration.host, configuration.proxy = f"http://127.0.0.1:{server.server_port}", None
+    configuration = ApiConnection(f"http://127.0.0.1:{server.server_port}")
     late = threading.Event()
     server.answers = [lambda _handler: late.wait(30)]
     client = KubernetesApi(configuration, lease_seconds=0.1)

@@ -1,43 +1,31 @@
-"""Find the API server and our credentials as kubectl does: in kubeconfigs, or in the pod's service account.
-
-The result is a configuration object of the official client, because we use its connection pool.
-"""
+"""Find the API server and our credentials as kubectl does: in kubeconfigs, or in a service account."""
 
 from __future__ import annotations
 
 import os
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
-from urllib.parse import unquote, urlsplit
+from urllib.parse import urlsplit
 
 from hasteward.adapters.kubernetes import kubeconfig as files
-from hasteward.adapters.kubernetes.identity import (
-    Authorization,
-    TokenFile,
-    authorization,
-    file_or_data,
-    impersonation,
-)
+from hasteward.adapters.kubernetes.connection import ApiConnection
+from hasteward.adapters.kubernetes.identity import TokenFile, authorization, file_or_data, impersonation
 from hasteward.adapters.kubernetes.kubeconfig import KubeconfigEntry, kubeconfig_error
 from hasteward.domain.errors import InvalidInput
 
 _SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _PROXIES = {"http": ("HTTP_PROXY", "http_proxy"), "https": ("HTTPS_PROXY", "https_proxy")}
 _NO_PROXY = ("NO_PROXY", "no_proxy")
-#: the size of the connection pool; larger than the number of the operator's threads
-_CONNECTIONS = 32
 
 
 @dataclass(frozen=True, slots=True)
 class ClientAccess:
-    """How to reach the cluster. `configuration` is an object of the official client; its `impersonation`
-    attribute holds the headers for impersonation.
+    """How to reach the cluster.
 
     `namespace` is the default namespace; `source` describes where the configuration comes from.
     """
 
-    configuration: Any
+    configuration: ApiConnection
     namespace: str
     source: str
 
@@ -71,13 +59,6 @@ def load(kubeconfig: Path | None = None, context: str | None = None) -> ClientAc
     return _from_files(merged, paths, context)
 
 
-def _empty_configuration() -> Any:
-    """Return an empty client configuration. The import is local because it takes half a second."""
-    from kubernetes.client import Configuration
-
-    return Configuration()
-
-
 def _from_service_account() -> ClientAccess:
     """Configure the client from this pod's service account. Raise InvalidInput if it cannot be read."""
     port = os.environ.get("KUBERNETES_SERVICE_PORT") or "443"
@@ -100,14 +81,9 @@ def _from_service_account() -> ClientAccess:
         namespace = (_SERVICE_ACCOUNT / "namespace").read_text().strip()
     except OSError:
         namespace = ""
-    configuration = _empty_configuration()
-    configuration.host = f"https://{host}:{port}"
-    configuration.ssl_ca_cert = str(authority)
-    _set_token(configuration, token)
-    _set_proxy(configuration, "")
-    return ClientAccess(
-        _apply_common_settings(configuration), namespace or "default", "the service account of this pod"
-    )
+    url = f"https://{host}:{port}"
+    configuration = ApiConnection(url, str(authority), authorization=token, proxy=_proxy_for(url, ""))
+    return ClientAccess(configuration, namespace or "default", "the service account of this pod")
 
 
 def _from_files(merged: files.MergedKubeconfig, paths: str, context: str | None) -> ClientAccess:
@@ -117,21 +93,26 @@ def _from_files(merged: files.MergedKubeconfig, paths: str, context: str | None)
     user = _referenced_entry(merged.users, chosen, "user")
     if cluster is None:
         raise kubeconfig_error(paths, f"{chosen} names no cluster")
-    configuration = _empty_configuration()
     authority = file_or_data(cluster, "certificate-authority")
-    configuration.verify_ssl = not cluster.flag("insecure-skip-tls-verify")
-    configuration.ssl_ca_cert = authority
-    configuration.tls_server_name = cluster.text("tls-server-name") or None
+    verify = not cluster.flag("insecure-skip-tls-verify")
+    certificate = key = None
     if user is not None:
-        configuration.cert_file = file_or_data(user, "client-certificate")
-        configuration.key_file = file_or_data(user, "client-key")
-    secure = bool(authority or configuration.cert_file or not configuration.verify_ssl)
-    configuration.host = _server_url(cluster, paths, secure=secure)
-    _set_proxy(configuration, cluster.text("proxy-url"))
+        certificate = file_or_data(user, "client-certificate")
+        key = file_or_data(user, "client-key")
+    url = _server_url(cluster, paths, secure=bool(authority or certificate or not verify))
+    configuration = ApiConnection(
+        url,
+        ssl_ca_cert=authority,
+        verify_ssl=verify,
+        tls_server_name=cluster.text("tls-server-name") or None,
+        cert_file=certificate,
+        key_file=key,
+        proxy=_proxy_for(url, cluster.text("proxy-url")),
+    )
     if user is not None:
         _set_credentials(configuration, user, cluster)
     namespace = chosen.text("namespace") or "default"
-    return ClientAccess(_apply_common_settings(configuration), namespace, f"{chosen} of {paths}")
+    return ClientAccess(configuration, namespace, f"{chosen} of {paths}")
 
 
 def _referenced_entry(
@@ -163,7 +144,7 @@ def _server_url(cluster: KubeconfigEntry, paths: str, *, secure: bool) -> str:
     return server
 
 
-def _set_credentials(configuration: Any, user: KubeconfigEntry, cluster: KubeconfigEntry) -> None:
+def _set_credentials(configuration: ApiConnection, user: KubeconfigEntry, cluster: KubeconfigEntry) -> None:
     """Set the user's credentials. Over plain HTTP, none are sent."""
     configuration.impersonation = tuple(impersonation(user))
     if urlsplit(configuration.host).scheme != "https":
@@ -174,42 +155,34 @@ def _set_credentials(configuration: Any, user: KubeconfigEntry, cluster: Kubecon
 
     get_header = authorization(user, cluster, use_certificate)
     if get_header is not None:
-        _set_token(configuration, get_header)
+        get_header()  # so that unusable credentials are reported before the first request
+        configuration.authorization = get_header
 
 
-def _set_token(configuration: Any, get_header: Authorization) -> None:
-    """Read the token again before every request, because files and plugins replace it when it expires."""
+def _proxy_for(url: str, configured: str) -> str:
+    """Return the URL of the proxy through which the API server at `url` is reached, or "" for none.
 
-    def refresh(current: Any) -> None:
-        current.api_key["BearerToken"] = get_header()
-
-    refresh(configuration)
-    configuration.refresh_api_key_hook = refresh
-
-
-def _set_proxy(configuration: Any, proxy: str) -> None:
-    """Configure the proxy through which the API server is reached.
-
-    The kubeconfig's `proxy` is used regardless of NO_PROXY. If it is "", the environment's proxy is used,
-    unless the API server is on this machine.
+    The proxy that is `configured` in the kubeconfig is used regardless of NO_PROXY.
     """
-    import urllib3
-
-    parts = urlsplit(configuration.host)
-    no_proxy = ""
-    if not proxy:
-        no_proxy = _first_variable(_NO_PROXY)
-        hostname = parts.hostname or ""
-        is_local = hostname in {"localhost", "::1"} or hostname.startswith("127.")
-        if not is_local:
-            proxy = _first_variable(_PROXIES[parts.scheme])
+    proxy = configured or _environment_proxy(url)
     if proxy and "://" not in proxy:
-        proxy = f"http://{proxy}"
-    configuration.proxy = proxy or None
-    configuration.no_proxy = no_proxy
-    login = urlsplit(proxy).netloc.rpartition("@")[0]
-    if login:
-        configuration.proxy_headers = urllib3.make_headers(proxy_basic_auth=unquote(login))
+        return f"http://{proxy}"
+    return proxy
+
+
+def _environment_proxy(url: str) -> str:
+    """Return the environment's proxy for `url`; "" if NO_PROXY exempts it, or it is on this machine."""
+    parts = urlsplit(url)
+    hostname = parts.hostname or ""
+    is_local = hostname in {"localhost", "::1"} or hostname.startswith("127.")
+    proxy = "" if is_local else _first_variable(_PROXIES[parts.scheme])
+    no_proxy = _first_variable(_NO_PROXY)
+    if not (proxy and no_proxy):
+        return proxy
+    from kubernetes.client import rest
+
+    is_exempt = getattr(rest, "should_bypass_proxies", None)
+    return "" if is_exempt is not None and is_exempt(url, no_proxy) else proxy
 
 
 def _first_variable(names: tuple[str, ...]) -> str:
@@ -218,16 +191,3 @@ def _first_variable(names: tuple[str, ...]) -> str:
         if value := os.environ.get(name):
             return value
     return ""
-
-
-def _apply_common_settings(configuration: Any) -> Any:
-    """Apply the connection settings that kubeconfigs and service accounts share; return `configuration`."""
-    configuration.keep_alive = True
-    # with the default, five for each core, the operator would have to reconnect for many requests
-    configuration.connection_pool_maxsize = _CONNECTIONS
-    if not configuration.verify_ssl:
-        import urllib3
-
-        # The kubeconfig disables the check explicitly, so a warning for each request is useless.
-        urllib3.disable_warnings(urllib3.exceptions.InsecureRequestWarning)
-    return configuration

@@ -11,8 +11,8 @@ import contextlib
 import json
 import time
 from collections.abc import Iterator, Sequence
-from typing import Any
 
+from hasteward.adapters.kubernetes.connection import ApiConnection
 from hasteward.adapters.kubernetes.frames import Data, Decoder, Opcode, PingFrame, ProtocolError, encode
 from hasteward.adapters.kubernetes.handshake import connect
 from hasteward.adapters.kubernetes.wire import Wire
@@ -280,7 +280,7 @@ def parse_status(body: bytes) -> ExitStatus | None:
 
 @contextlib.contextmanager
 def open_exec(
-    configuration: Any,
+    configuration: ApiConnection,
     pod: PodRef,
     argv: Sequence[str],
     *,

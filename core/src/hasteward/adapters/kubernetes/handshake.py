@@ -20,6 +20,7 @@ from hasteward.adapters.kubernetes.api_errors import (
     throttle_delay,
     unreachable,
 )
+from hasteward.adapters.kubernetes.connection import KEEPALIVE, SOCKS_SCHEMES, ApiConnection
 from hasteward.adapters.kubernetes.tls import TlsContext, TlsSocket, client_context
 from hasteward.adapters.kubernetes.wire import Socket
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
@@ -34,14 +35,6 @@ _KUBECTL_HINT = (
     "an engine that takes --via can go through kubectl: --via 'kubectl exec -i -n NAMESPACE POD --'"
 )
 _DUMMY_NO_PROXY = ["direct.invalid"]
-#: a dead peer is detected after about two minutes, even if nothing is sent
-_KEEPALIVE = (
-    (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 30),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 15),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 8),
-    (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),
-)
 
 
 class _Throttled(Exception):
@@ -53,7 +46,7 @@ class _Throttled(Exception):
 
 
 def connect(
-    configuration: Any,
+    configuration: ApiConnection,
     pod: PodRef,
     argv: Sequence[str],
     *,
@@ -67,7 +60,7 @@ def connect(
     """
     # A WebSocket exec needs the verb get, and since Kubernetes 1.35 also create.
     request = ApiRequest(("get", "create"), _EXEC, pod.namespace, pod.name, act="use")
-    host = str(configuration.host).rstrip("/")
+    host = configuration.host.rstrip("/")
     path = _path(pod, argv, stdin=stdin)
     for attempt in range(1, TRIES_OF_THROTTLED + 1):
         try:
@@ -106,7 +99,13 @@ def _name_pod(error: HastewardError, pod: PodRef) -> HastewardError:
 
 
 def _handshake(
-    configuration: Any, request: ApiRequest, host: str, path: str, *, authorization: str, timeout: float
+    configuration: ApiConnection,
+    request: ApiRequest,
+    host: str,
+    path: str,
+    *,
+    authorization: str,
+    timeout: float,
 ) -> Socket:
     """Make one attempt at the WebSocket upgrade, directly or through a proxy, and return the socket.
 
@@ -119,14 +118,14 @@ def _handshake(
     headers = [f"Sec-WebSocket-Protocol: {PROTOCOL}", "User-Agent: hasteward"]
     if authorization:
         headers.append(f"Authorization: {authorization}")
-    headers += [f"{name}: {value}" for name, value in getattr(configuration, "impersonation", ())]
+    headers += [f"{name}: {value}" for name, value in configuration.impersonation]
     options: dict[str, Any] = {"header": headers, "suppress_origin": True, "redirect_limit": 0}
     raw: Socket | None = None
     try:
-        if proxy := _proxy_options(configuration, host):
+        if proxy := _proxy_options(configuration):
             name = configuration.tls_server_name or urlsplit(host).hostname
             tls = {"context": TlsContext(client_context(configuration)), "server_hostname": name}
-            options |= proxy | {"sslopt": tls, "sockopt": _KEEPALIVE}
+            options |= proxy | {"sslopt": tls, "sockopt": KEEPALIVE}
         else:
             raw = options["socket"] = _connect_directly(configuration, host, timeout)
         connection: Any = websocket.create_connection(url, timeout=timeout, **options)
@@ -171,7 +170,7 @@ def _upgrade_error(request: ApiRequest, error: Any) -> HastewardError:
     return failure
 
 
-def _connect_directly(configuration: Any, host: str, timeout: float) -> Socket:
+def _connect_directly(configuration: ApiConnection, host: str, timeout: float) -> Socket:
     """Open a TCP or TLS connection to the API server, without a proxy.
 
     If websocket-client opened it, it would pick a proxy from the environment by itself.
@@ -181,7 +180,7 @@ def _connect_directly(configuration: Any, host: str, timeout: float) -> Socket:
     port = parts.port or (443 if secure else 80)
     raw = socket.create_connection((parts.hostname or "", port), timeout=timeout)
     try:
-        for option in _KEEPALIVE:
+        for option in KEEPALIVE:
             raw.setsockopt(*option)
         if not secure:
             return raw
@@ -192,20 +191,15 @@ def _connect_directly(configuration: Any, host: str, timeout: float) -> Socket:
         raise
 
 
-def _proxy_options(configuration: Any, host: str) -> dict[str, Any]:
+def _proxy_options(configuration: ApiConnection) -> dict[str, Any]:
     """Return the proxy options for websocket-client, or an empty dict for a direct connection.
 
     `configuration` already reflects the environment's proxy variables.
     """
-    from kubernetes.client import rest
-
     if not configuration.proxy:
         return {}
-    bypass = getattr(rest, "should_bypass_proxies", None)
-    if bypass is not None and bypass(host, configuration.no_proxy or ""):
-        return {}
     parts = urlsplit(configuration.proxy)
-    if parts.scheme not in {"http", "socks4", "socks4a", "socks5", "socks5h"}:
+    if parts.scheme not in {"http", *SOCKS_SCHEMES}:
         raise ApiUnavailable(f"proxies of the kind {parts.scheme} are not supported for exec")
     options = {
         "http_proxy_host": parts.hostname,

@@ -1,7 +1,6 @@
 """Read and write objects of the API server, as plain dicts.
 
-The typed classes of the official client are not used, because importing them takes a second and 90 MB. We use
-its configuration, its token refresh and its connection pool (TLS, certificates, proxies).
+The official client is not used, because importing its typed classes takes a second and 90 MB.
 """
 
 from __future__ import annotations
@@ -15,6 +14,9 @@ from contextlib import AbstractContextManager
 from typing import Any
 from urllib.parse import quote, urlencode
 
+import urllib3
+from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, SSLError
+
 from hasteward.adapters.kubernetes.api_errors import (
     RETRY_AFTER_LIMIT,
     TRIES_OF_THROTTLED,
@@ -25,6 +27,7 @@ from hasteward.adapters.kubernetes.api_errors import (
     throttle_delay,
     unreachable,
 )
+from hasteward.adapters.kubernetes.connection import ApiConnection, connection_pool
 from hasteward.adapters.kubernetes.tls import client_context
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.kubernetes import (
@@ -50,6 +53,7 @@ _WATCH_LINE_LIMIT = 64 * 1024 * 1024
 _LOG_BYTES = 4 * 1024 * 1024
 _BAD_REQUEST = 400
 _LOGS = Resource("", "v1", "pods/log")
+_VERSION = Resource("", "v1", "version")
 _REVIEWS = Resource("authorization.k8s.io", "v1", "selfsubjectaccessreviews")
 
 
@@ -78,19 +82,16 @@ class KubernetesApi:
 
     def __init__(
         self,
-        configuration: Any,
+        configuration: ApiConnection,
         *,
         connect_seconds: float = 10.0,
         read_seconds: float = 60.0,
         lease_seconds: float = 10.0,
         sleep: Callable[[float], None] = time.sleep,
     ) -> None:
-        from kubernetes.client import ApiClient
-
         self._configuration = configuration
-        self._client: Any = ApiClient(configuration)
-        self._pool = self._client.rest_client.pool_manager
-        self._host = str(configuration.host).rstrip("/")
+        self._pool = connection_pool(configuration)
+        self._host = configuration.host.rstrip("/")
         #: the files of the client certificate that the pool uses
         self._certificate: tuple[str | None, str | None] | None = None
         self._update_tls()
@@ -103,7 +104,11 @@ class KubernetesApi:
 
     def close(self) -> None:
         """Close the connections."""
-        self._client.close()
+        self._pool.clear()
+
+    def version(self) -> str:
+        """Return the version of the API server, for example ``v1.31.4``."""
+        return str(self._read(ApiRequest(("get",), _VERSION), "/version").get("gitVersion", ""))
 
     def get(self, resource: Resource, namespace: str, name: str) -> Json:
         """Read one object."""
@@ -207,8 +212,6 @@ class KubernetesApi:
 
     def _events(self, request: ApiRequest, response: Any) -> Iterator[Json]:
         """Yield the events of a watch response, one per line. An ERROR event is raised as an error."""
-        import urllib3
-
         try:
             for line in _lines(response.stream(65536)):
                 event = json.loads(line)
@@ -288,27 +291,23 @@ class KubernetesApi:
         """
         current = self._configuration.cert_file, self._configuration.key_file
         if current != self._certificate and self._host.startswith("https:"):
-            # the context already holds the certificates, so the pool's own options for them become None
-            cleared_options = dict.fromkeys(("ca_certs", "ca_cert_data", "cert_file", "key_file"))
-            self._pool.connection_pool_kw |= cleared_options | {
-                "ssl_context": client_context(self._configuration)
-            }
+            self._pool.connection_pool_kw["ssl_context"] = client_context(self._configuration)
             self._certificate = current
 
     def _authorization(self) -> str:
         """Return the Authorization header, refreshing the token if needed; "" with a client certificate."""
+        get_header = self._configuration.authorization
+        if get_header is None:
+            return ""
         with self._credentials_lock:
             try:
-                for identifier in ("BearerToken", "authorization"):
-                    if value := self._configuration.get_api_key_with_prefix(identifier):
-                        return _checked_header_value(str(value))
+                return _checked_header_value(get_header())
             except HastewardError:
                 raise
-            except Exception as error:  # the library's refresh hooks raise all kinds of errors
+            except Exception as error:  # the library's token refresh raises all kinds of errors
                 raise ApiUnauthorized(
                     f"the credentials could not be refreshed: {clip(str(error))}", hint="log in again"
                 ) from error
-        return ""
 
     def _request(
         self,
@@ -323,10 +322,8 @@ class KubernetesApi:
         """Send a request, repeating it while it is throttled. Return urllib3's response with an unread
         body.
         """
-        import urllib3
-
         headers = urllib3.HTTPHeaderDict({"Accept": "application/json", "User-Agent": "hasteward"})
-        for name, value in getattr(self._configuration, "impersonation", ()):
+        for name, value in self._configuration.impersonation:
             headers.add(name, value)
         if content_type:
             headers["Content-Type"] = content_type
@@ -359,16 +356,12 @@ class KubernetesApi:
 
     def _connection_error(self, request: ApiRequest, error: Exception) -> ApiUnavailable:
         """Return the error for a failed connection, which says whether a write may have taken effect."""
-        from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, SSLError
-
         has_connected = not isinstance(error, ConnectTimeoutError | NewConnectionError | SSLError)
         is_write = request.verbs[0] in {"create", "update", "patch", "delete"}
         return unreachable(request, self._host, error, wrote=has_connected and is_write)
 
     def _read_body(self, request: ApiRequest, response: Any) -> bytes:
         """Read the whole response body, and return the connection to the pool."""
-        import urllib3
-
         try:
             return bytes(response.read())
         except (urllib3.exceptions.HTTPError, OSError) as error:

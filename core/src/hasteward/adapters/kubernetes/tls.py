@@ -11,23 +11,23 @@ import socket
 import ssl
 from typing import Any
 
+from hasteward.adapters.kubernetes.connection import ApiConnection
 from hasteward.domain.errors import InvalidInput
 
 #: bytes to read in one system call
 _BLOCK = 512 * 1024
 
 
-def client_context(configuration: Any) -> ssl.SSLContext:
-    """Build the TLS context for a configuration of the official client.
+def client_context(configuration: ApiConnection) -> ssl.SSLContext:
+    """Build the TLS context for connections to the API server.
 
     Python 3.13 rejects certificates that all other clients accept, for example of cluster authorities without
     a key identifier; this check is disabled. The authority may be an intermediate one.
     """
-    authority_data = getattr(configuration, "ca_cert_data", None)
     authority = configuration.ssl_ca_cert or None
     being_loaded = f"the certificate authority {authority}" if authority else "the certificate authority"
     try:
-        context = ssl.create_default_context(cafile=authority, cadata=authority_data)
+        context = ssl.create_default_context(cafile=authority)
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         if not configuration.verify_ssl:
