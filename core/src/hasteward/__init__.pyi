@@ -322,8 +322,9 @@ from .kit.fstab import unmounted_volume as unmounted_volume
 from .domain.text import text_of as text_of
 from .domain.text import NotText as NotText
 
-# Moving modules of a plugin
+# Arranging the modules of a plugin
 from .deprecated import register_moves as register_moves
+from .facade import Facade as Facade
 
 # Older forms
 from .config.setting import Setting as Setting

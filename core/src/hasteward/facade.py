@@ -18,7 +18,11 @@ _EXPORT = re.compile(r"^from (\S+) import (\w+) as \2$", re.MULTILINE)
 
 
 class Facade:
-    """The public names of `module`, whose source is `file`."""
+    """The public names of `module`, whose source is `file`. Each is imported when it is first used.
+
+    The stub beside `file` lists them, as lines ``from .home import name as name``. The module sets its
+    ``__getattr__`` to `load`.
+    """
 
     def __init__(self, module: str, file: str) -> None:
         self._module = sys.modules[module]

@@ -20,8 +20,8 @@ from hasteward.testing.clock import VirtualClock
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward_sql.address import Address, Tls
-from hasteward_standalone.collect import find_place
 from hasteward_standalone.collect.discovery.kubernetes import DATABASES, discover
+from hasteward_standalone.collect.location import find_place
 from hasteward_standalone.databases import DbType
 from hasteward_standalone.drill import drill
 from hasteward_standalone.evidence import SecretRef, StandaloneDatabaseSpec, parse_spec

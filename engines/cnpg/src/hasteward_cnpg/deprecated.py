@@ -1,12 +1,14 @@
 """The modules and names that have moved since a release: rows for `hasteward.register_moves`."""
 
 MOVED = {
+    "collect": "collect.triage",
     "collect.deep": "collect.deep_triage",
     "heal.data": "heal.volumes",
     "heal.hold": "heal.rollback_guard",
     "heal.stopped": "heal.cluster_stop",
     "heal.switches": "heal.isolation",
     "plan.held": "plan.pause_takeover",
+    "recover": "recover.run",
 }
 MOVED_NAMES = {
     "analyse.authority": {

@@ -20,8 +20,8 @@ from hasteward import (
     in_a_pod,
     on_this_machine,
 )
-from hasteward_cnpg.collect import cluster_body
 from hasteward_cnpg.collect.clusters import member_pods
+from hasteward_cnpg.collect.triage import cluster_body
 from hasteward_cnpg.facts.objects import extensions_of, helper_facts
 from hasteward_sql.postgresql.scratch import POSTGRESQL
 

@@ -196,7 +196,7 @@ class CnpgEngine(EngineSpec):
     @hookimpl
     def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
         """Read every member and assess the cluster. Changes nothing."""
-        from hasteward_cnpg.collect import collect
+        from hasteward_cnpg.collect.triage import collect
         from hasteward_cnpg.diagnose import report
 
         return report(cluster, collect(context, cluster), patience=context.tuning.heal_seconds)
@@ -335,7 +335,7 @@ class CnpgEngine(EngineSpec):
         """Plan a point-in-time recovery, in which the operator replays the WAL archive in a scratch
         Cluster.
         """
-        from hasteward_cnpg.recover import recover
+        from hasteward_cnpg.recover.run import recover
 
         return recover(context, cluster, options)
 

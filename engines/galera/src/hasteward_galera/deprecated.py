@@ -5,6 +5,7 @@ MOVED = {
     "analyse.release": "analyse.fence_release",
     "analyse.replication": "analyse.replication_primary",
     "analyse.verdict": "analyse.authority",
+    "collect": "collect.triage",
     "collect.deep": "collect.deep_triage",
     "dump.choose": "dump.member_choice",
     "heal.data": "heal.volume_steps",

@@ -10,7 +10,6 @@ from hasteward import (
     EngineInfo,
     EngineSpec,
     Feature,
-    RepairPlan,
     Right,
     Unsupported,
     hookimpl,
@@ -39,6 +38,7 @@ if TYPE_CHECKING:
         Manifest,
         PutBack,
         Reading,
+        RepairPlan,
         RestoreOptions,
         RestoreOutcome,
         RestoreSource,
@@ -147,8 +147,8 @@ class GaleraEngine(EngineSpec):
     def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
         """Read every member and assess the cluster. Changes nothing."""
         from hasteward import explain_members
-        from hasteward_galera.collect import collect, read_cluster
         from hasteward_galera.collect.events import collect_events
+        from hasteward_galera.collect.triage import collect, read_cluster
         from hasteward_galera.diagnose.changes import (
             GALERA_IDS,
             REPLICATION_IDS,
@@ -192,6 +192,7 @@ class GaleraEngine(EngineSpec):
     @hookimpl
     def plan_stop(self, context: EngineContext, cluster: ClusterRef, report: TriageReport) -> RepairPlan:
         """Plan to stop servers that wait for a Primary component, so that their files can be read."""
+        from hasteward import RepairPlan
         from hasteward_galera.analyse import analyse
         from hasteward_galera.evidence import Evidence
         from hasteward_galera.plan import stop_outage

@@ -26,6 +26,7 @@ MOVED = {
     "mysql.dumper": "mysql.dump.dump_program",
     "mysql.events": "mysql.restore.programs.events",
     "mysql.exchange": "mysql.restore.swap.table_exchange",
+    "mysql.export": "mysql.export.run",
     "mysql.exposure": "mysql.restore.preflight.barrier_plan",
     "mysql.feeds": "mysql.restore.counters.number_feeds",
     "mysql.foreign": "mysql.collect.remote_servers",

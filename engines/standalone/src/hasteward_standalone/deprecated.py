@@ -1,6 +1,7 @@
 """The modules and names that have moved since a release: rows for `hasteward.register_moves`."""
 
 MOVED = {
+    "collect": "collect.location",
     "collect.acl": "collect.files.acl",
     "collect.checks": "checks",
     "collect.clusters": "collect.discovery.kubernetes",

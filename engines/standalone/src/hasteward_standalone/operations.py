@@ -61,7 +61,7 @@ class DatabaseOperations(ABC):
 
     def place(self) -> Place:
         """Find the host or container in which the client programs run."""
-        from hasteward_standalone.collect import find_place
+        from hasteward_standalone.collect.location import find_place
 
         return find_place(self.context, self.cluster, self.wanted)
 

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
-from hasteward import DumpLayout, InvalidInput, Kind, Manifest, OptionSpec, Value
+from hasteward import DumpLayout, InvalidInput, Kind, OptionSpec, Value
 from hasteward_standalone.databases import DATABASES, DbType
+
+if TYPE_CHECKING:
+    from hasteward import Manifest
 
 #: the API group and the plural of the custom resource that declares a database without an operator
 GROUP = "clinic.hasteward.prplanit.com"

@@ -23,9 +23,9 @@ from hasteward import (
     Unproven,
 )
 from hasteward_vault.analyse import status_of
-from hasteward_vault.collect import collect
 from hasteward_vault.collect.pods import at_files
 from hasteward_vault.collect.scripts import script
+from hasteward_vault.collect.triage import collect
 from hasteward_vault.evidence import Illegible, MemberEvidence, SetFacts
 from hasteward_vault.facts.shell import CAPTURE, WRITTEN_MEANWHILE
 from hasteward_vault.resources import CAPTURE_FILE, CAPTURE_FORMAT

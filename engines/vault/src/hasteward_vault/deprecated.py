@@ -2,6 +2,7 @@
 
 MOVED = {
     "analyse.verdict": "analyse.leadership",
+    "collect": "collect.triage",
     "collect.ask": "collect.scripts",
     "heal.alone": "heal.bootstrap",
     "restore.gates": "restore.preconditions",

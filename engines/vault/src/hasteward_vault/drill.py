@@ -38,7 +38,7 @@ from hasteward import (
     text_of,
     upload,
 )
-from hasteward_vault.collect import read_set
+from hasteward_vault.collect.triage import read_set
 from hasteward_vault.facts import bolt
 from hasteward_vault.facts.entries import RaftInventory, encoded
 from hasteward_vault.facts.shell import PATIENT

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 from hasteward import (
     Capability,
-    Depth,
     DumpLayout,
     EngineInfo,
     EngineSpec,
@@ -125,8 +124,8 @@ class VaultEngine(EngineSpec):
     @hookimpl
     def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
         """Read and assess every member. Changes nothing."""
-        from hasteward import FindingIds, explain_members
-        from hasteward_vault.collect import collect
+        from hasteward import Depth, FindingIds, explain_members
+        from hasteward_vault.collect.triage import collect
         from hasteward_vault.diagnose import report
 
         evidence = collect(context, cluster, deep=context.depth >= Depth.DEEP)

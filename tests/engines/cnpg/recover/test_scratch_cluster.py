@@ -32,8 +32,8 @@ from hasteward_cnpg.facts.objects import name_of
 from hasteward_cnpg.facts.recovery_job import failure_of, logged_commit
 from hasteward_cnpg.facts.scratch_cluster import as_kept, scratch_body, scratch_name, scratch_spec
 from hasteward_cnpg.plugin import plugin
-from hasteward_cnpg.recover import plugin_notes
 from hasteward_cnpg.recover.quota import check_quotas
+from hasteward_cnpg.recover.run import plugin_notes
 from hasteward_cnpg.recover.servers import await_recovery, keep_scratch_cluster, scratch_cluster
 from hasteward_cnpg.recover.window import usable_backups, window, with_store
 from hasteward_cnpg.resources import BACKUPS, BARMAN_PLUGIN, CLUSTERS, OBJECT_STORES

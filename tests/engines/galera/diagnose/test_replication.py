@@ -13,8 +13,8 @@ from hasteward_commands.triage.request import triage_data
 from hasteward_commands.triage.state import state_and_reason
 from hasteward_galera.analyse.replicas import replica_notes
 from hasteward_galera.analyse.replication_primary import confirm_primary, operator_work
-from hasteward_galera.collect import read_cluster
 from hasteward_galera.collect.replication import collect_replication, on_primary
+from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.evidence import Condition, ReplicationEvidence
 from hasteward_galera.plugin import plugin
 from hasteward_operator.health.auto_repair import Observation

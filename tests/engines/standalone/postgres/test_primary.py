@@ -13,7 +13,7 @@ from hasteward.app.world import World
 from hasteward.ports.request import Access, Confirmation
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward_sql.postgresql.facts.role import ServerRole
-from hasteward_standalone.collect import find_place
+from hasteward_standalone.collect.location import find_place
 from hasteward_standalone.evidence import parse_spec
 from hasteward_standalone.facts import parse_settings
 from hasteward_standalone.postgres.facts import choose_primary

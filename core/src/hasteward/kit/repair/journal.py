@@ -23,13 +23,12 @@ the last run that has taken the journal over.
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
-from typing import Any
-
-from pydantic import TypeAdapter
+from typing import TYPE_CHECKING, Any
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, InvalidInput, Refused
@@ -37,11 +36,21 @@ from hasteward.domain.repair import ActState, Entry, Record
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiConflict, ApiNotFound, Json, Kubernetes
 
+if TYPE_CHECKING:
+    from pydantic import TypeAdapter
+
 SCHEMA = 2
 _KEY = "journal"
 _HELD = "held"
 _RESUMED_BY = "hasteward.prplanit.com/resumed-by"
-_RECORDS = TypeAdapter(tuple[Record, ...])
+
+
+@functools.cache
+def _records_parser() -> TypeAdapter[tuple[Record, ...]]:
+    """Return the parser of records. It is built on first use, because importing pydantic is slow."""
+    from pydantic import TypeAdapter
+
+    return TypeAdapter(tuple[Record, ...])
 
 
 def has_journal(kubernetes: Kubernetes, cluster: ClusterRef) -> bool:
@@ -123,7 +132,7 @@ def _decode(cluster: ClusterRef, body: Json) -> tuple[Record, ...]:
         schema = document.pop("schema", None)
         if schema != SCHEMA:
             raise Refused(f"the journal {name} has schema {schema}", hint=show_command, code="journal.schema")
-        records = _RECORDS.validate_python(document.get("treatments"))
+        records = _records_parser().validate_python(document.get("treatments"))
         if not records:
             raise ValueError("no treatments")
     except (ValueError, TypeError, AttributeError) as error:

@@ -23,9 +23,9 @@ from hasteward import (
     helper_pod,
 )
 from hasteward_cnpg.capture import save_pgdata
-from hasteward_cnpg.collect import cluster_body
 from hasteward_cnpg.collect.clusters import data_claims, member_pods
 from hasteward_cnpg.collect.files import DataLocation
+from hasteward_cnpg.collect.triage import cluster_body
 from hasteward_cnpg.evidence import ContainerState
 from hasteward_cnpg.facts.names import claim_of_tablespace
 from hasteward_cnpg.facts.objects import helper_facts, mapping, parse_pod, parse_volumes

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from hasteward import Check, CheckStatus, ClusterRef, EngineContext, Known, attempt, check_programs
-from hasteward_cnpg.collect import collect
 from hasteward_cnpg.collect.capacity import unexpandable_pvcs
 from hasteward_cnpg.collect.login import ROLE_HOSTS, login_of
 from hasteward_cnpg.collect.repair_inputs import read_repair_inputs
+from hasteward_cnpg.collect.triage import collect
 from hasteward_cnpg.diagnose.checks import check_capacity, check_operator
 from hasteward_cnpg.resources import pod_of
 from hasteward_sql.postgresql.collect.doctor_checks import restore_checks

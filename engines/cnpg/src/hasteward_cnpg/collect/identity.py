@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hasteward import ClusterRef, EngineContext, HastewardError, Identity, Unread, short
-from hasteward_cnpg.collect import cluster_body
 from hasteward_cnpg.collect.login import login_of
+from hasteward_cnpg.collect.triage import cluster_body
 from hasteward_cnpg.facts.objects import parse_cluster
 from hasteward_cnpg.resources import pod_of
 from hasteward_sql.postgresql.collect.identity import read_identity

@@ -16,8 +16,8 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse import Analysis, analyse
 from hasteward_cnpg.analyse.members import server_of
-from hasteward_cnpg.collect import collect
 from hasteward_cnpg.collect.login import login_of
+from hasteward_cnpg.collect.triage import collect
 from hasteward_cnpg.dump.choose import ChosenMember, choose, primary_instead, staleness_gaps
 from hasteward_cnpg.evidence import Evidence
 from hasteward_cnpg.plan import dump_plan

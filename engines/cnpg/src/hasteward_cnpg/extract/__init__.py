@@ -29,8 +29,8 @@ from hasteward import (
     capture,
     capture_pod,
 )
-from hasteward_cnpg.collect import cluster_body
 from hasteward_cnpg.collect.clusters import member_pods
+from hasteward_cnpg.collect.triage import cluster_body
 from hasteward_cnpg.facts.objects import HelperFacts, helper_facts
 from hasteward_cnpg.facts.scratch import (
     DATA,

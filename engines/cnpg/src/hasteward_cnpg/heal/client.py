@@ -21,9 +21,9 @@ from hasteward import (
     is_helper,
     short,
 )
-from hasteward_cnpg.collect import cluster_body, read_cluster
 from hasteward_cnpg.collect.clusters import data_claims, member_pods
 from hasteward_cnpg.collect.server import read_server
+from hasteward_cnpg.collect.triage import cluster_body, read_cluster
 from hasteward_cnpg.collect.vacancies import read_unfinished_job
 from hasteward_cnpg.evidence import ClusterFacts, ContainerState, ServerFacts
 from hasteward_cnpg.evidence.vacancies import UnfinishedJob

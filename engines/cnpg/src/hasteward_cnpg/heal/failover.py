@@ -22,8 +22,8 @@ from hasteward import (
     Warned,
     walk,
 )
-from hasteward_cnpg.collect import read_cluster
 from hasteward_cnpg.collect.clusters import member_pods
+from hasteward_cnpg.collect.triage import read_cluster
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient
 from hasteward_cnpg.heal.primary_watch import PrimaryLost, why_no_primary

@@ -20,7 +20,7 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse import Standing, analyse
 from hasteward_cnpg.analyse.remedy import crash_loop, is_lost
-from hasteward_cnpg.collect import collect, read_cluster
+from hasteward_cnpg.collect.triage import collect, read_cluster
 from hasteward_cnpg.evidence.directory import Leftovers
 from hasteward_cnpg.facts.objects import mapping, parse_pod
 from hasteward_cnpg.heal.base import BaseStep, claims_of, helper_of

@@ -17,7 +17,7 @@ from hasteward import (
     capture,
     short,
 )
-from hasteward_cnpg.collect import read_cluster
+from hasteward_cnpg.collect.triage import read_cluster
 from hasteward_cnpg.facts.shell import END_MANAGER, SERVES, script
 from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient
 from hasteward_cnpg.resources import (

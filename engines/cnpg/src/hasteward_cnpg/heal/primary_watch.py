@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward import EngineContext, HastewardError, RunFailed
-from hasteward_cnpg.collect import read_cluster
+from hasteward_cnpg.collect.triage import read_cluster
 from hasteward_cnpg.facts.objects import parse_pod
 from hasteward_cnpg.heal.client import ClusterClient
 

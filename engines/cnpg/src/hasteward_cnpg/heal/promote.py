@@ -22,9 +22,9 @@ from hasteward import (
     Wait,
     short,
 )
-from hasteward_cnpg.collect import cluster_body, read_cluster
 from hasteward_cnpg.collect.files import DataLocation, read_files
 from hasteward_cnpg.collect.server import read_server
+from hasteward_cnpg.collect.triage import cluster_body, read_cluster
 from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.facts.objects import mapping

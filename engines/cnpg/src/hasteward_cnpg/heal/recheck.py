@@ -20,8 +20,8 @@ from hasteward import (
     StepHandler,
 )
 from hasteward_cnpg.analyse.authority import CONTAINED, decide_authority
-from hasteward_cnpg.collect import reread
 from hasteward_cnpg.collect.files import DataLocation
+from hasteward_cnpg.collect.triage import reread
 from hasteward_cnpg.heal.primary_watch import require_primary
 from hasteward_cnpg.heal.volumes import VolumeMaintenance
 from hasteward_cnpg.plan.acts import StepKind

@@ -20,8 +20,8 @@ from hasteward import (
     short,
 )
 from hasteward_cnpg.capture.wal import save_wal
-from hasteward_cnpg.collect import read_cluster
 from hasteward_cnpg.collect.server import read_server
+from hasteward_cnpg.collect.triage import read_cluster
 from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.facts.capacity import rounded_size
 from hasteward_cnpg.facts.files import segment_name

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 from hasteward import Act, Depth, EngineContext, Held, Memo, Record, StepHandler, TriageReport
 from hasteward_cnpg.analyse.rewinds import endangered_by_rewind
-from hasteward_cnpg.collect import collect, read_cluster
+from hasteward_cnpg.collect.triage import collect, read_cluster
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import ClusterFacts, Evidence
 from hasteward_cnpg.facts.objects import mapping

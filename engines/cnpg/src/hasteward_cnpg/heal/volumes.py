@@ -35,9 +35,9 @@ from hasteward_cnpg.analyse import Standing
 from hasteward_cnpg.analyse.authority import CONTAINED, AuthorityDecision, decide_authority
 from hasteward_cnpg.analyse.remedy import may_be_overwritten
 from hasteward_cnpg.capture import save_pgdata
-from hasteward_cnpg.collect import reread
 from hasteward_cnpg.collect.files import DataLocation, read_checksum
 from hasteward_cnpg.collect.login import login_of
+from hasteward_cnpg.collect.triage import reread
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.evidence.directory import has_nothing_to_capture

@@ -25,7 +25,7 @@ from hasteward import (
     Warned,
     attempt,
 )
-from hasteward_cnpg.collect import cluster_body
+from hasteward_cnpg.collect.triage import cluster_body
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.facts.archive import archive_of
 from hasteward_cnpg.facts.native import (

@@ -18,8 +18,8 @@ from hasteward import (
     attempt,
     short,
 )
-from hasteward_cnpg.collect import cluster_body
 from hasteward_cnpg.collect.login import login_of
+from hasteward_cnpg.collect.triage import cluster_body
 from hasteward_cnpg.facts.archive import (
     Archive,
     archive_of,

@@ -18,9 +18,9 @@ from hasteward import (
     short,
 )
 from hasteward_cnpg.analyse import analyse
-from hasteward_cnpg.collect import collect, read_cluster
 from hasteward_cnpg.collect.login import ROLE_HOSTS, login_of
 from hasteward_cnpg.collect.server import read_server
+from hasteward_cnpg.collect.triage import collect, read_cluster
 from hasteward_cnpg.evidence import Evidence, ServerFacts
 from hasteward_cnpg.resources import SUPERUSER, pod_of
 from hasteward_cnpg.restore.gates import check_cluster, check_space

@@ -14,8 +14,8 @@ from hasteward import (
     why_not,
 )
 from hasteward_galera.analyse.replication_primary import named_primary
-from hasteward_galera.collect import collect, read_cluster
 from hasteward_galera.collect.login import password
+from hasteward_galera.collect.triage import collect, read_cluster
 from hasteward_galera.diagnose.checks import check_operator, check_pvc_retention
 from hasteward_galera.evidence import ClusterFacts, Evidence
 from hasteward_galera.resources import pod_of

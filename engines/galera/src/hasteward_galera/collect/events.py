@@ -7,8 +7,8 @@ from functools import partial
 
 from hasteward import Answer, Authority, EngineContext, Health, Known, TriageReport, attempt
 from hasteward_galera.analyse import server_of
-from hasteward_galera.collect import ask
 from hasteward_galera.collect.login import password
+from hasteward_galera.collect.triage import ask
 from hasteward_galera.evidence import ClusterFacts, Evidence
 from hasteward_galera.facts.events import EVENTS_QUERY, ServerEvents, parse_events
 from hasteward_galera.facts.shell import query_argv

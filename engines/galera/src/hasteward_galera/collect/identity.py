@@ -11,8 +11,8 @@ from hasteward import (
     attempt,
     short,
 )
-from hasteward_galera.collect import read_cluster
 from hasteward_galera.collect.login import require_password
+from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.resources import MARIADBS, ZERO, pod_of
 from hasteward_sql import mysql
 from hasteward_sql.mysql.collect.identity import holds_data

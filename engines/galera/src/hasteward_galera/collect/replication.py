@@ -20,8 +20,8 @@ from hasteward import (
 )
 from hasteward_galera.analyse.replicas import ReplicaFault, needs_binlog_start, replica_notes, state_of
 from hasteward_galera.analyse.replication_primary import confirm_primary, named_primary, no_primary
-from hasteward_galera.collect import ask, read_cluster, read_pods
 from hasteward_galera.collect.login import password, require_password
+from hasteward_galera.collect.triage import ask, read_cluster, read_pods
 from hasteward_galera.diagnose.login import require_login
 from hasteward_galera.evidence import (
     BinlogStart,

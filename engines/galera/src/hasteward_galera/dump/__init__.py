@@ -25,9 +25,9 @@ from hasteward import (
 )
 from hasteward_galera.analyse import analyse
 from hasteward_galera.analyse.components import pod_is_being_replaced
-from hasteward_galera.collect import collect, read_cluster, read_server
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.replication import on_member, on_primary, other_members
+from hasteward_galera.collect.triage import collect, read_cluster, read_server
 from hasteward_galera.dump.member_choice import ChosenMember, choose_member
 from hasteward_galera.evidence import ClusterFacts, ServerFacts
 from hasteward_galera.resources import pod_of

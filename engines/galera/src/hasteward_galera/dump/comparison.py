@@ -15,9 +15,9 @@ from hasteward import (
 )
 from hasteward_galera.analyse import analyse
 from hasteward_galera.analyse.components import synced_members
-from hasteward_galera.collect import collect, read_cluster
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.replication import on_primary
+from hasteward_galera.collect.triage import collect, read_cluster
 from hasteward_galera.dump import dump
 from hasteward_galera.dump.member_choice import choose_member
 from hasteward_galera.resources import pod_of

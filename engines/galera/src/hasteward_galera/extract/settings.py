@@ -6,9 +6,9 @@ from functools import partial
 from typing import cast
 
 from hasteward import ClusterRef, EngineContext, Known, Warned, attempt, short, why_not
-from hasteward_galera.collect import read_cluster
 from hasteward_galera.collect.clusters import member_pods
 from hasteward_galera.collect.login import require_password
+from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.facts.objects import name_of
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql

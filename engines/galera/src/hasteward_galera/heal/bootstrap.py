@@ -38,8 +38,8 @@ from hasteward_galera.analyse import (
 )
 from hasteward_galera.analyse.components import is_serving
 from hasteward_galera.capture import StoppedMember, save_datadir
-from hasteward_galera.collect import collect
 from hasteward_galera.collect.fenced_readings import forget_readings
+from hasteward_galera.collect.triage import collect
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.helpers import config_folder, data_folder, helper_on, writable_mounts

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from hasteward import ApiForbidden, EngineContext, HastewardError, Record, Unread, Warned
 from hasteward_galera.analyse import server_of
-from hasteward_galera.collect import read_cluster
+from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.diagnose.commands import redirect_primary
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.heal.client import ClusterClient

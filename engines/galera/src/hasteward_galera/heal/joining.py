@@ -8,8 +8,8 @@ from typing import NamedTuple
 from hasteward import Act, ActState, EngineContext, Known, Memo, Record, Warned
 from hasteward_galera.analyse import Standing, analyse, has_no_socket, is_full, server_of
 from hasteward_galera.analyse.fence_release import is_down
-from hasteward_galera.collect import read_cluster
 from hasteward_galera.collect.login import require_password
+from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.volumes import DONOR_FILE, FORGET_DONOR, TIDY, script
 from hasteward_galera.heal.client import ClusterClient

@@ -19,7 +19,7 @@ from hasteward import (
 )
 from hasteward_galera.analyse import components, has_no_socket, possible_writers, server_of, waits_for_space
 from hasteward_galera.analyse.members import with_cause
-from hasteward_galera.collect import collect
+from hasteward_galera.collect.triage import collect
 from hasteward_galera.diagnose.availability import DESYNCED
 from hasteward_galera.evidence import Evidence, MemberEvidence, Position
 from hasteward_galera.facts.formatting import listed

@@ -11,7 +11,7 @@ from enum import StrEnum
 
 from hasteward import Act, ApiNotFound, EngineContext, Known, Record, StepDone, Warned
 from hasteward_galera.analyse.bootstrap import operator_agrees
-from hasteward_galera.collect import read_cluster
+from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.diagnose.commands import RESTART_OPERATOR
 from hasteward_galera.evidence import Position
 from hasteward_galera.heal.client import ClusterClient

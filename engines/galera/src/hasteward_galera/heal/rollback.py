@@ -20,7 +20,7 @@ from hasteward import (
 )
 from hasteward_galera.analyse import analyse
 from hasteward_galera.analyse.fence_release import data_at_risk, is_down, members_without_pod, would_stop_all
-from hasteward_galera.collect import collect
+from hasteward_galera.collect.triage import collect
 from hasteward_galera.diagnose.gate import next_command_behind_fence
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.heal.client import ClusterClient

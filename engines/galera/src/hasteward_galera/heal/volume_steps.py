@@ -24,8 +24,8 @@ from hasteward import (
 )
 from hasteward_galera.analyse import Standing, analyse
 from hasteward_galera.capture import StoppedMember, save_datadir
-from hasteward_galera.collect import collect
 from hasteward_galera.collect.deep_triage import recover
+from hasteward_galera.collect.triage import collect
 from hasteward_galera.evidence import MemberEvidence
 from hasteward_galera.facts.objects import pvcs_in_use
 from hasteward_galera.facts.starting import grastate

@@ -23,9 +23,9 @@ from hasteward import (
     noted,
 )
 from hasteward_galera.analyse import analyse
-from hasteward_galera.collect import collect, read_cluster, read_servers
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.replication import on_primary, other_members
+from hasteward_galera.collect.triage import collect, read_cluster, read_servers
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.resources import pod_of
 from hasteward_galera.restore.preconditions import RestoreTarget, check_space, find_target

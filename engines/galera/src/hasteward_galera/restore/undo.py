@@ -9,9 +9,9 @@ from dataclasses import dataclass, replace
 
 from hasteward import ClusterRef, EngineContext, KeptData, PutBack, RestoreOptions
 from hasteward_galera.analyse import analyse
-from hasteward_galera.collect import collect, read_cluster
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.replication import on_primary, other_members
+from hasteward_galera.collect.triage import collect, read_cluster
 from hasteward_galera.resources import pod_of
 from hasteward_galera.restore.preconditions import find_target
 from hasteward_sql import mysql

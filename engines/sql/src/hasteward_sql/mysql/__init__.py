@@ -4,29 +4,17 @@ A dump has one group of sections per schema. A schema is restored beside the liv
 then swapped in with RENAME TABLE.
 """
 
-from hasteward_sql.mysql.collect.client import Flavour, Server, connect, plain_each
-from hasteward_sql.mysql.dump.run import FORMAT, dump
-from hasteward_sql.mysql.export import export
-from hasteward_sql.mysql.facts.quoting import batches
-from hasteward_sql.mysql.restore.kept_data import discard, list_kept
-from hasteward_sql.mysql.restore.preflight.readiness import restore_checks
-from hasteward_sql.mysql.restore.run import restore
-from hasteward_sql.mysql.restore.server.replication_group import Group
-from hasteward_sql.mysql.restore.undo import undo_restore
+import importlib
 
-__all__ = [
-    "FORMAT",
-    "Flavour",
-    "Group",
-    "Server",
-    "batches",
-    "connect",
-    "discard",
-    "dump",
-    "export",
-    "list_kept",
-    "plain_each",
-    "restore",
-    "restore_checks",
-    "undo_restore",
-]
+from hasteward import Facade
+
+# The names are listed in __init__.pyi. They are loaded lazily: a backup needs none of the restore's modules.
+_facade = Facade(__name__, __file__)
+__getattr__ = _facade.load
+__all__ = _facade.names()  # noqa: PLE0605 - a list
+
+# These functions are named like their packages. Python sets a package on its parent when it first imports it,
+# which would hide the function. So that is done now, and taken back.
+for _name in ("dump", "export", "restore"):
+    importlib.import_module(f"{__name__}.{_name}")
+    globals().pop(_name, None)

@@ -32,7 +32,7 @@ from hasteward import (
 from hasteward_sql.postgresql.collect.role import read_role
 from hasteward_sql.postgresql.collect.server import Server, state_of
 from hasteward_sql.postgresql.facts.role import ServerRole
-from hasteward_standalone.collect import container_of, find_place, is_running, selected_pods
+from hasteward_standalone.collect.location import container_of, find_place, is_running, selected_pods
 from hasteward_standalone.facts import StandaloneSettings, parse_settings
 from hasteward_standalone.postgres.facts import choose_primary, describe_standby
 from hasteward_standalone.postgres.login import postgresql_server

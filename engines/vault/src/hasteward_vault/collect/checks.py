@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from hasteward import Check, CheckStatus, ClusterRef, EngineContext, HastewardError, PodRef
 from hasteward_vault.analyse import analyse, raft_of
-from hasteward_vault.collect import collect
 from hasteward_vault.collect.scripts import ask_server
 from hasteward_vault.collect.token import access
+from hasteward_vault.collect.triage import collect
 from hasteward_vault.facts.lifetime import NEW_TOKEN, expiry
 from hasteward_vault.facts.shell import CAPABILITIES, TEMPORARY
 from hasteward_vault.facts.token import check_capabilities

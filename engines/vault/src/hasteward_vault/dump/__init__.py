@@ -29,10 +29,10 @@ from hasteward import (
     why_not,
 )
 from hasteward_vault.analyse import Analysis, Uncertainty, analyse, raft_of, status_of
-from hasteward_vault.collect import collect
 from hasteward_vault.collect.scripts import script
 from hasteward_vault.collect.spool import Spool, temporary_spool
 from hasteward_vault.collect.token import Access, access
+from hasteward_vault.collect.triage import collect
 from hasteward_vault.evidence import Evidence, MemberEvidence
 from hasteward_vault.facts.archive import Archive, Meta, unproven_if_damaged
 from hasteward_vault.facts.lifetime import NEW_TOKEN, expiry

@@ -23,7 +23,7 @@ from hasteward import (
     Warned,
 )
 from hasteward_vault.analyse import Analysis, analyse, status_of
-from hasteward_vault.collect import collect
+from hasteward_vault.collect.triage import collect
 from hasteward_vault.diagnose.advice import cli_command, needs_keys
 from hasteward_vault.evidence import Evidence, Status
 from hasteward_vault.resources import pod_of

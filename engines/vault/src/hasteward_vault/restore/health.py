@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hasteward import ClusterRef, EngineContext, PhaseStarted, RunFailed, Wait, Warned
 from hasteward_vault.analyse import Analysis, analyse, lacks_token, status_of
-from hasteward_vault.collect import collect
+from hasteward_vault.collect.triage import collect
 from hasteward_vault.diagnose.advice import cli_command, needs_keys
 from hasteward_vault.evidence import Evidence
 from hasteward_vault.facts.lifetime import NEW_TOKEN

@@ -15,8 +15,8 @@ from hasteward import (
     require_listed,
     restores_on_lease,
 )
-from hasteward_vault.collect import collect
 from hasteward_vault.collect.scripts import ask_server
+from hasteward_vault.collect.triage import collect
 from hasteward_vault.diagnose.advice import way_back_command
 from hasteward_vault.facts.shell import FORGET
 from hasteward_vault.resources import KEPT_PREFIX, pod_of

@@ -21,9 +21,9 @@ from hasteward import (
     size,
 )
 from hasteward_vault.analyse import Analysis, Uncertainty, analyse, raft_of, status_of
-from hasteward_vault.collect import collect
 from hasteward_vault.collect.scripts import ask_server
 from hasteward_vault.collect.token import Access, access
+from hasteward_vault.collect.triage import collect
 from hasteward_vault.evidence import Evidence, MemberEvidence, Raft, Status
 from hasteward_vault.facts.answers import LS_SIZE_COLUMN, parse_volume
 from hasteward_vault.facts.lifetime import NEW_TOKEN

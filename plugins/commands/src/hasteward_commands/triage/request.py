@@ -12,7 +12,7 @@ from hasteward.app.recovery import check_window
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode
 from hasteward.pipelines.repair.advice import with_advice
-from hasteward.pipelines.repair.offline_triage import triage
+from hasteward.pipelines.triage.run import triage_once
 from hasteward.ports.context import Depth
 from hasteward.ports.request import ClusterRequest
 
@@ -124,7 +124,12 @@ class TriageRequest:
         elif self.warn:
             permissions.warn(run, self.cluster, engine, Capability.TRIAGE)
         context = run.context(self.cluster, self.depth)
-        report = triage(engine, context, self.cluster.cluster)
+        if self.depth is Depth.STOP:
+            from hasteward.pipelines.repair.offline_triage import triage  # brings the whole repair
+
+            report = triage(engine, context, self.cluster.cluster)
+        else:
+            report = triage_once(engine, context, self.cluster.cluster)
         if self.warn:
             report = with_advice(engine, context, report)
         data = replace(triage_data(report), plan=run.recorder.plan if run.dry_run else None)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, EngineContext, InvalidInput, Place, capture
-from hasteward_standalone.collect import read_password
 from hasteward_standalone.collect.connection.tls import require_certificate
+from hasteward_standalone.collect.location import read_password
 from hasteward_standalone.facts import StandaloneSettings
 from hasteward_standalone.facts.containers import login_of, login_variables
 

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from hasteward import EngineContext, InvalidInput, Place, RunFailed, capture
 from hasteward_sql.address import Address, Tls
-from hasteward_standalone.collect import is_here
+from hasteward_standalone.collect.location import is_here
 
 T = TypeVar("T")
 #: the errors of libpq and MySQL's client if neither an option nor their own configuration names a CA

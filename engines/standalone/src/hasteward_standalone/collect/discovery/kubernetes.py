@@ -15,7 +15,6 @@ from hasteward import (
     Resource,
     list_clusters,
 )
-from hasteward_standalone.evidence import parse_spec
 from hasteward_standalone.resources import GROUP, PLURAL
 
 DATABASES = Resource(GROUP, "v1alpha1", PLURAL)
@@ -56,6 +55,9 @@ def _declared_cluster(body: Json) -> FoundCluster:
     The cluster is named after its pod, as on the command line. A database on another host keeps the object's
     name, because its pod only has the client programs.
     """
+    # pydantic is slow to import, and most commands that look for a cluster find no such object
+    from hasteward_standalone.evidence import parse_spec
+
     database = FoundCluster.of("standalone", DATABASES, body)
     try:
         spec = parse_spec(body)

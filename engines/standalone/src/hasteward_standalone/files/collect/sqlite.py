@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from hasteward import EngineContext, Place, RunFailed, capture
-from hasteward_standalone.collect import is_here
+from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.files.collect.shell import PREFIX, filter_paths
 
 #: the size of every database is a multiple of this

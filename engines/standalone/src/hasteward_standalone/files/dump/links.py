@@ -17,7 +17,7 @@ from itertools import islice
 from typing import Any
 
 from hasteward import EngineContext, Gap, HastewardError, Manifest, Place, RestoreSource, Warned
-from hasteward_standalone.collect import is_here
+from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.backup import DirectoryBackup
 from hasteward_standalone.files.collect.contents import saved_nodes

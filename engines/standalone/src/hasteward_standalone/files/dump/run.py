@@ -38,7 +38,7 @@ from hasteward import (
     scratch_folder,
     some_of,
 )
-from hasteward_standalone.collect import is_here
+from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.facts.patterns import Patterns, escaped
 from hasteward_standalone.files.collect import sqlite
 from hasteward_standalone.files.collect.acl import acl_owners

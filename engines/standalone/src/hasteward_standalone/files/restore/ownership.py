@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from hasteward import InvalidInput, Place, RunFailed
-from hasteward_standalone.collect import is_here
+from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.files.collect.acl import ACL_ATTRIBUTES, renumbered_acl
 from hasteward_standalone.files.collect.backup import DirectoryBackup
 from hasteward_standalone.files.collect.new_host import is_container_storage

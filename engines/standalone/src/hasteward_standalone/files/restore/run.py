@@ -35,7 +35,7 @@ from hasteward import (
     some_of,
     unmounted_volume,
 )
-from hasteward_standalone.collect import is_here
+from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.backup import EMPTY, DirectoryBackup
 from hasteward_standalone.files.collect.listing import Finder

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 
 from hasteward import EngineContext, InvalidInput, Place, capture, rounded_size, upload
-from hasteward_standalone.collect import is_here
+from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.backup import Chunks, DirectoryBackup
 from hasteward_standalone.files.collect.listing import Finder

@@ -1,0 +1,1 @@
+"""Writes a part of a snapshot as SQL."""
