@@ -14,6 +14,7 @@ Sources = list[tuple[str, str, ast.Module]]
 OWN_SLEEPS = {
     "hasteward/kit/kubernetes/waiting.py": "it has `Wait`",
     "hasteward/adapters/system.py": "it has the clock",
+    "hasteward/adapters/host/stream.py": "milliseconds, in which a pipe fills or empties",
     "hasteward/adapters/kubernetes/handshake.py": "a few retries of one throttled request",
     "hasteward/adapters/restic/lock_holders.py": "another process holds this file only for a moment",
     "hasteward/adapters/restic/locks.py": "an adapter has no context; it reports through `on_lock_wait`",

@@ -41,16 +41,17 @@ def test_any_fragmentation_releases_all_but_the_trailer(data: bytes, cuts: list[
     last, tail = hold.end()
     assert b"".join(released) + last == data
     assert tail == trailer()
-    assert all(0 < len(part) <= max(longest, TRAILER_LENGTH) for part in released)
+    assert all(0 < len(part) <= longest + size for part in released)
 
 
-@pytest.mark.parametrize(("more_than_a_trailer", "uncopied"), [(3, []), (4, [True])])
-def test_a_chunk_of_a_quarter_piece_and_a_trailer_is_passed_on_uncopied(
-    more_than_a_trailer: int, uncopied: list[bool]
+@pytest.mark.parametrize(("more_than_a_trailer", "pieces"), [(3, []), (4, [b"held\0\0\0\0"])])
+def test_a_chunk_of_a_quarter_piece_and_a_trailer_is_passed_on_in_one_piece_with_what_was_held(
+    more_than_a_trailer: int, pieces: list[bytes]
 ) -> None:
-    chunk = bytearray(more_than_a_trailer + TRAILER_LENGTH)
+    hold = TrailerHold(19)
+    assert list(hold.feed(memoryview(b"held"))) == []
 
-    assert [part.obj is chunk for part in TrailerHold(19).feed(memoryview(chunk))] == uncopied
+    assert list(hold.feed(memoryview(bytes(more_than_a_trailer + TRAILER_LENGTH)))) == pieces
 
 
 @pytest.mark.parametrize("algorithm", list(Algorithm))

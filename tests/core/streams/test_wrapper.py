@@ -12,16 +12,21 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from hasteward.streams.proof import TRAILER_LENGTH, Algorithm, new_digest, parse_trailer
-from hasteward.streams.wrapper import READ_MARK, download_argv, upload_argv
+from hasteward.streams.wrapper import READ_MARK, download_argv, local_argv, upload_argv
 
 NONCE = "ab" * 16
 SHELLS = [shell for shell in (["dash"], ["bash"], ["busybox", "sh"]) if shutil.which(shell[0])]
-
+Wrap = Callable[..., list[str]]
+EVERY_DOWNLOAD = pytest.mark.parametrize(
+    "wrap", [download_argv, partial(local_argv, direction="download")], ids=["distant", "local"]
+)
 
 #: the programs that the wrapper uses
 TOOLS = ("sh", "env", "grep", "head", "nice", "openssl", "sha256sum", "sleep", "tee", "wc")
@@ -110,10 +115,11 @@ def test_a_download_ends_with_a_trailer_over_its_bytes(shell: list[str], algorit
 @pytest.mark.parametrize(
     ("command", "status"), [("exit 7", 7), ("kill -9 $$", 137), ("echo half; exit 1", 1)]
 )
+@EVERY_DOWNLOAD
 def test_a_failing_producer_is_named_in_the_trailer_and_the_exit(
-    shell: list[str], command: str, status: int
+    wrap: Wrap, shell: list[str], command: str, status: int
 ) -> None:
-    process = start(shell, download_argv(["sh", "-c", command], run="r", nonce=NONCE))
+    process = start(shell, wrap(["sh", "-c", command], run="r", nonce=NONCE))
     out, _ = finish(process)
 
     trailer = parse_trailer(out[-TRAILER_LENGTH:], NONCE)
@@ -122,10 +128,11 @@ def test_a_failing_producer_is_named_in_the_trailer_and_the_exit(
 
 
 @pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
-def test_a_program_that_starts_just_after_the_signal_is_terminated_too(shell: list[str]) -> None:
+@EVERY_DOWNLOAD
+def test_a_program_that_starts_just_after_the_signal_is_terminated_too(wrap: Wrap, shell: list[str]) -> None:
     """The alternative is KILL for the whole group, which leaves killed orphans to process 1."""
     late = "trap 'exec sleep 600' TERM; echo on; while :; do sleep .1; done"
-    process = start(shell, download_argv(["sh", "-c", late], run="r", nonce=NONCE, mark=READ_MARK))
+    process = start(shell, wrap(["sh", "-c", late], run="r", nonce=NONCE, mark=READ_MARK))
     assert process.stdout is not None
     assert process.stdin is not None
     assert process.stdout.read(3) == b"on\n"
@@ -138,8 +145,9 @@ def test_a_program_that_starts_just_after_the_signal_is_terminated_too(shell: li
 
 
 @pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
-def test_a_producer_dies_when_stdin_closes(shell: list[str]) -> None:
-    argv = download_argv(["sh", "-c", "echo on; while :; do sleep 1; done"], run="r", nonce=NONCE)
+@EVERY_DOWNLOAD
+def test_a_producer_dies_when_stdin_closes(wrap: Wrap, shell: list[str]) -> None:
+    argv = wrap(["sh", "-c", "echo on; while :; do sleep 1; done"], run="r", nonce=NONCE)
     process = start(shell, argv)
     assert process.stdout is not None
     assert process.stdout.read(3) == b"on\n"
@@ -278,8 +286,9 @@ def test_a_consumer_that_gives_up_early_is_reported_while_data_still_flows(shell
 
 
 @pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
-def test_the_memory_limit_binds_the_producer(shell: list[str]) -> None:
-    argv = download_argv(["sh", "-c", "ulimit -v"], run="r", nonce=NONCE, memory_limit=512 * 1024 * 1024)
+@EVERY_DOWNLOAD
+def test_the_memory_limit_binds_the_producer(wrap: Wrap, shell: list[str]) -> None:
+    argv = wrap(["sh", "-c", "ulimit -v"], run="r", nonce=NONCE, memory_limit=512 * 1024 * 1024)
     process = start(shell, argv)
     out, _ = finish(process)
 
@@ -362,6 +371,23 @@ def test_a_fed_stream_gives_the_text_to_the_program_and_digests_only_data(shell:
         assert (out[:-TRAILER_LENGTH], err) == ((b"", b"pass word\\n\ndata\n") if sent else (data, b""))
 
 
+@pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
+@EVERY_DOWNLOAD
+@pytest.mark.parametrize("length", [1999, 2000, 50_000])
+def test_a_feed_of_a_known_length_arrives_unchanged(wrap: Wrap, shell: list[str], length: int) -> None:
+    text = "ü\\ .\n\n".encode().rjust(length - 2, b"x")
+    argv = wrap(["cat"], run="r", nonce=NONCE, fed=True, feed_bytes=length)
+    process = start(shell, argv)
+    assert process.stdin is not None
+    process.stdin.write(text + b".\n")
+    process.stdin.flush()
+
+    out, _ = finish(process)
+
+    assert out[:-TRAILER_LENGTH] == text
+    assert ("head -c" in argv[2]) == (length >= 2000)
+
+
 #: A stand-in for PID 1: starts a command, disturbs it as the test says, reaps orphans and reports how each
 #: ended.
 ADOPT = r"""
@@ -411,13 +437,15 @@ print(json.dumps(sorted(set(ends))))
 
 
 @pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
-@pytest.mark.parametrize("how", ["whole", "held", "gone", "ended", "upload", "script"])
+@pytest.mark.parametrize("how", ["whole", "held", "gone", "ended", "upload", "script", "local ended"])
 def test_no_killed_child_is_orphaned_to_pid_1(shell: list[str], how: str) -> None:
     """PostgreSQL as PID 1 takes a killed orphan for a crashed backend, and ends all sessions."""
     endless = ["sh", "-c", "while :; do echo row; done"]
     producer = ["echo", "row"] if how in {"whole", "held"} else endless
     # Use the marker of a short read, because other tests kill processes with the stream marker.
     argv = download_argv(producer, run="r", nonce=NONCE, mark=READ_MARK, held=how != "whole")
+    if how == "local ended":
+        how, argv = "ended", local_argv(producer, "download", run="r", nonce=NONCE)
     if how == "upload":
         argv = upload_argv(["wc", "-c"], run="r", nonce=NONCE, mark=READ_MARK)
     if how == "script":

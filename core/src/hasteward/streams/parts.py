@@ -20,6 +20,15 @@ _DIGITS = 16
 Part = tuple[str, int, str]
 
 
+def _may_have_heading(data: bytes) -> bool:
+    """Return False for data without a heading, such as rows, which are nearly all of a dump.
+
+    Rows without a dash need no search. The others take half the time if they are searched backwards, and not
+    for the space, which is frequent.
+    """
+    return b"-" in data and data.rfind(_HEADING[:-1]) >= 0
+
+
 class PartsDigest(TailDigest):
     """A digest of an SQL dump that also records up to `most` parts.
 
@@ -44,17 +53,16 @@ class PartsDigest(TailDigest):
         A heading is the SQL comment before each object of a dump. The digest at the end of each part lets
         ``verify`` name the table in which damage begins.
         """
+        data = bytes(data)
         if self._title is not None and b"\n" not in self._title:
-            self._title += bytes(data[:_MAX_TITLE_BYTES])
+            self._title += data[:_MAX_TITLE_BYTES]
         # A heading may begin in the previous chunk.
         overlap = self.tail[1 - len(_HEADING) :]
-        window = b"".join((overlap, data))
-        # Nearly all data are rows. Without a dash they need no search; the others take half the time if they
-        # are searched backwards, and not for the space, which is frequent.
-        may_have_heading = b"-" in window and window.rfind(_HEADING[:-1]) >= 0
+        has_heading = _HEADING in overlap + data[: len(_HEADING)] or _may_have_heading(data)
+        window = overlap + data if has_heading else b""
         digested = 0
         heading = -1
-        while may_have_heading and len(self._parts) < self._max_parts:
+        while len(self._parts) < self._max_parts:
             heading = window.find(_HEADING, heading + 1)
             if heading < 0:
                 break

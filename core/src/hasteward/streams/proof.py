@@ -71,7 +71,7 @@ class TailDigest:
         else:
             self._digest.update(self.tail)
         cut = max(0, size - TAIL_BYTES)
-        self._digest.update(data[:cut])
+        self._digest.update(memoryview(data)[:cut])
         self.tail = bytes(data[cut:])
 
     def hexdigest(self, *, without: int = 0) -> str:
@@ -159,7 +159,8 @@ class TrailerHold:
     """Passes a stream on, but always holds back as many bytes as a trailer has.
 
     Frames of 32 KiB are collected into larger pieces, because digesting and writing each frame by itself
-    would double the cost. Large chunks are passed on without a copy, and the first `prompt` bytes at once.
+    would double the cost. A large chunk is joined to what was held back. That is the stream's only copy,
+    because it gives `bytes`, which those who search the data need. The first `prompt` bytes do not wait.
     """
 
     def __init__(self, piece: int = PIECE_BYTES, *, prompt: int = 0) -> None:
@@ -173,16 +174,14 @@ class TrailerHold:
         self._buffered = 0
         self._large_chunk_bytes = piece // 4 + TRAILER_LENGTH
 
-    def feed(self, chunk: memoryview) -> Iterator[memoryview]:
+    def feed(self, chunk: memoryview) -> Iterator[bytes | memoryview]:
         """Add `chunk`, and yield the data that is ready, except for the last bytes, which may be the trailer.
 
         Small chunks are collected in a buffer that is reused, so a piece is valid only until the next piece
         is requested.
         """
         if len(chunk) >= self._large_chunk_bytes:
-            if self._buffered:
-                yield self._buffer[: self._buffered]
-            yield chunk[:-TRAILER_LENGTH]
+            yield b"".join((self._buffer[: self._buffered], chunk[:-TRAILER_LENGTH]))
             chunk = chunk[-TRAILER_LENGTH:]
             self._buffered = 0
         while len(chunk):

@@ -6,7 +6,8 @@ output with a trailer of fixed length::
 
     <nonce> <algorithm> <exit status> <hex digest>\n
 
-The nonce is random for each stream, so no data can imitate it.
+The nonce is random for each stream, so no data can imitate it. Behind local pipes, which lose nothing, the
+wrapper computes no digest, and the command uses our pipes directly (`local_argv`).
 
 Downloads: a client that disconnects does not end its process in the pod. So the wrapper watches its standard
 input and kills the whole process group when it closes.
@@ -66,9 +67,8 @@ while ($n) {
 }
 """
 
-#: $d computes the digest; $c "$p" copies the data to it. A short stream uses the programs that start fastest.
-#: ``auto`` becomes the algorithm that long streams from this pod should use.
-_CHOOSE = r"""t=
+#: $a is the algorithm; ``auto`` becomes the one that long streams from this place should use.
+_START = r"""t=
 trap 't=1' TERM
 set -f
 a=$1 m=$2; shift 2
@@ -77,16 +77,30 @@ if [ "$a" = auto ]; then
   if ! { grep -qm 1 -wE 'sha_ni|sha2' /proc/cpuinfo && command -v openssl; } >/dev/null 2>&1 \
     && b2sum -l 256 </dev/null >/dev/null 2>&1; then a=blake2b-256; fi
 fi
-c=tee p=/dev/fd/5 d=sha256sum
 """
-_SHORT = "command -v sha256sum >/dev/null 2>&1 || d='openssl dgst -sha256 -r'\n"
-_LONG = f"""if openssl dgst -sha256 -r </dev/null >/dev/null 2>&1; then d='openssl dgst -sha256 -r'; fi
+#: $d computes the digest; $c "$p" copies the data to it. A short stream uses the programs that start fastest.
+_CHOOSE = """c=tee p=/dev/fd/5 d=sha256sum
+if [ "$a" = blake2b-256 ]; then d='b2sum -l 256'
+"""
+_SHORT = "elif ! command -v sha256sum >/dev/null 2>&1; then d='openssl dgst -sha256 -r'; fi\n"
+_LONG = f"""elif openssl dgst -sha256 -r </dev/null >/dev/null 2>&1; then d='openssl dgst -sha256 -r'; fi
 if LC_ALL=C perl -e 1 >/dev/null 2>&1; then c='env LC_ALL=C PERL5OPT= perl -e' p='{_BRANCH}'; fi
 """
-_CHOSEN = """[ "$a" != blake2b-256 ] || d='b2sum -l 256'
-n=; if command -v nice >/dev/null 2>&1; then n='nice -n 5'; fi
+_LIMITS = """n=; if command -v nice >/dev/null 2>&1; then n='nice -n 5'; fi
 [ "$m" = 0 ] || ulimit -v "$m"
 """
+
+#: A background subshell kills the process group when standard input closes, which means that we are gone.
+_LIFELINE = """(
+  trap : TERM
+  while read -r w; do :; done <&8
+  kill 0; sleep 4; kill 0; sleep 1
+  kill -KILL 0
+) >/dev/null 2>&1 3>&- &
+l=$!
+"""
+_END_LIFELINE = """
+{ kill -KILL "$l"; wait "$l"; } 2>/dev/null"""
 
 #: After a TERM there is no trailer: nobody reads it, and the write could block forever. If the copy to the
 #: digest failed, data and digest may lack the same bytes, so there is no digest.
@@ -133,29 +147,27 @@ sleep .1 || sleep 1"""
 
 #: The text for the program arrives first, up to a line with a single dot. It is kept in a shell variable and
 #: passed on by the shell's own printf, so it appears in no argument, environment variable or file.
-FED = "while IFS= read -r l <&8 &&"
-_FEED = f"""i=; {FED} [ "$l" != . ]; do i="$i$l
+FED = 'printf %s "$i"'
+_FEED = """i=; while IFS= read -r l <&8 && [ "$l" != . ]; do i="$i$l
 "; done
 """
+#: `read` makes a system call for each byte. From this length on, a process for `head` costs less.
+_LONG_FEED_BYTES = 2000
 #: The file from which the program of an `upload` reads the text of `feed`; its standard input is the data.
 FED_DESCRIPTOR = "/dev/fd/7"
 
-#: On this machine nothing can be lost on the way, so there is no digest, and nobody has to be watched.
-_LOCAL = r"""a=$1 m=$2; shift 2
-[ "$m" = 0 ] || ulimit -v "$m"
-exec 3>&1 8<&0
-$feed$run
-r=$?
-printf '%s %-11s %3s %64s\n' "${0##*:}" "$a" "$r" none >&3
-exit "$r"
-"""
-#: The line that runs the command, by direction and by whether the command is fed a text first.
+#: The line that runs a local command, by direction and by whether the command is fed a text first.
 _LOCAL_RUNS = {
-    ("download", False): '"$@" </dev/null 3>&- 8<&-',
-    ("download", True): """printf %s "$i" 3>&- 8<&- | "$@" 3>&- 8<&-""",
-    ("upload", False): '"$@" <&8 >&2 3>&- 8<&-',
-    ("upload", True): """printf %s "$i" 3>&- 8<&- | { exec 7<&0 <&8; "$@" >&2 3>&- 8<&-; }""",
+    ("download", False): '$n "$@" </dev/null 3>&- 8<&-',
+    ("download", True): f'{FED} 3>&- 8<&- | $n "$@" 3>&- 8<&-',
+    ("upload", False): '$n "$@" <&8 >&2 3>&- 8<&-',
+    ("upload", True): f'{FED} 3>&- 8<&- | $n "$@" 7<&0 <&8 >&2 3>&- 8<&-',
 }
+#: stands in the trailer of a local stream where others have their digest
+NO_DIGEST = "none"
+_LOCAL_TRAILER = rf"""
+[ -z "$t" ] || exit 143
+printf '%s %-11s %3s %64s\n' "${{0##*:}}" "$a" "$r" {NO_DIGEST} >&3"""
 
 
 def _preamble(*, short: bool) -> str:
@@ -163,43 +175,45 @@ def _preamble(*, short: bool) -> str:
 
     With `short`, it prefers the programs that start fastest to those with the best throughput.
     """
-    return _CHOOSE + (_SHORT if short else _LONG) + _CHOSEN
+    return _START + _CHOOSE + (_SHORT if short else _LONG) + _LIMITS
 
 
-def _download_script(*, fed: bool, short: bool, held: bool = False) -> str:
+def _read_feed(length: int) -> str:
+    """Return the lines that read the feed of a download, which has `length` bytes with its last line.
+
+    An upload cannot use them, because `head` may read beyond the feed, into the data.
+    """
+    if length < _LONG_FEED_BYTES:
+        return _FEED
+    return f"i=$(exec head -c {length} <&8); i=${{i%.}}\n"
+
+
+def _download_script(*, fed: bool, short: bool, held: bool = False, feed_bytes: int = 0) -> str:
     """Return the script that runs a command, digests its output on the way to us, and appends the trailer.
 
     With `fed`, it first reads a text from us, as the command's input. `short` chooses programs that start
     fast. With `held`, it waits after the trailer, so that the server does not drop output that is unread.
 
-    A background subshell kills the process group when standard input closes, which means that we are gone.
     Descriptor 3 is the real output, 4 collects the exit status, 5 leads to the digest, and 8 is the real
     input.
     """
     feed = ""
     run = '$n "$@" </dev/null'
     if fed:
-        feed = _FEED
-        run = 'printf %s "$i" 3>&- 4>&- 5>&- 8<&- | $n "$@"'
+        feed = _read_feed(feed_bytes)
+        run = f'{FED} 3>&- 4>&- 5>&- 8<&- | $n "$@"'
     wait = ""
     if held:
         wait = _SHORTLY_HELD if short else _HELD
     return (
         _preamble(short=short)
         + f"exec 3>&1 8<&0\n{feed}"
-        + r"""(
-  trap : TERM
-  while read -r w; do :; done <&8
-  kill 0; sleep 4; kill 0; sleep 1
-  kill -KILL 0
-) >/dev/null 2>&1 3>&- &
-l=$!
-o=$( trap : TERM; { { trap : TERM; { trap : TERM; """
+        + _LIFELINE
+        + "o=$( trap : TERM; { { trap : TERM; { trap : TERM; "
         + run
         + r""" 3>&- 4>&- 5>&- 8<&-; echo "rc=$?" >&4; } \
-  | $c "$p" >&3 4>&- 8<&- || echo branch=$? >&4; } 5>&1 | $d 3>&- 4>&- 8<&-; } 4>&1 )
-{ kill -KILL "$l"; wait "$l"; } 2>/dev/null
-"""
+  | $c "$p" >&3 4>&- 8<&- || echo branch=$? >&4; } 5>&1 | $d 3>&- 4>&- 8<&-; } 4>&1 )"""
+        + _END_LIFELINE
         + _TRAILER
         + wait
         + _END
@@ -246,6 +260,7 @@ def download_argv(
     algorithm: str = "auto",
     memory_limit: int = 0,
     fed: bool = False,
+    feed_bytes: int = 0,
     short: bool = False,
     held: bool = False,
 ) -> list[str]:
@@ -254,11 +269,12 @@ def download_argv(
     The trailer proves that the output is complete. `mark` and the id of the `run` appear in the process list,
     where later runs look for orphans. `memory_limit` limits the address space in bytes; 0 is no limit.
 
-    With `fed`, we first send a text, which becomes the command's standard input. `short` starts faster, but
-    costs more for each byte. With `held`, the process waits after the trailer until its input is closed, so
-    that the server does not drop output that we have not read yet.
+    With `fed`, we first send a text, which becomes the command's standard input. A long text is read faster
+    if `feed_bytes` says how many bytes we send. `short` starts faster, but costs more for each byte. With
+    `held`, the process waits after the trailer until its input is closed, so that the server does not drop
+    output that we have not read yet.
     """
-    script = _download_script(fed=fed, short=short, held=held)
+    script = _download_script(fed=fed, short=short, held=held, feed_bytes=feed_bytes)
     kib = memory_limit // 1024
     return ["sh", "-c", script, f"{mark}:{run}:{nonce}", algorithm, str(kib), *argv]
 
@@ -293,18 +309,25 @@ def local_argv(
     *,
     run: str,
     nonce: str,
+    mark: str = READ_MARK,
     algorithm: str = Algorithm.SHA256,
     memory_limit: int = 0,
     fed: bool = False,
+    feed_bytes: int = 0,
 ) -> list[str]:
-    """Wrap a command on this machine in a script that ends with a trailer: `nonce` and exit status.
+    """Wrap a command behind local pipes in a script that ends with a trailer: `nonce` and exit status.
 
-    Local pipes lose nothing, so the trailer has no digest; `algorithm` names the digest that we compute
-    ourselves. With `fed`, we first send a text for the command to read. `memory_limit` limits its address
-    space in bytes; 0 is no limit.
+    Local pipes lose nothing, so the trailer has no digest, and the process need not wait for its reader.
+    `algorithm` names the digest that we compute ourselves. The other arguments are as in `download_argv`.
     """
-    script = _LOCAL.replace("$run", _LOCAL_RUNS[direction, fed]).replace("$feed", _FEED if fed else "")
-    return ["sh", "-c", script, f"{READ_MARK}:{run}:{nonce}", algorithm, str(memory_limit // 1024), *argv]
+    command = f"{_LOCAL_RUNS[direction, fed]}\nr=$?"
+    if direction == "download":
+        feed = _read_feed(feed_bytes)
+        command = _LIFELINE + command + _END_LIFELINE
+    else:
+        feed = _FEED
+    script = _START + _LIMITS + "exec 3>&1 8<&0\n" + (feed if fed else "") + command + _LOCAL_TRAILER + _END
+    return ["sh", "-c", script, f"{mark}:{run}:{nonce}", algorithm, str(memory_limit // 1024), *argv]
 
 
 def coprocess_argv(argv: Sequence[str], *, run: str, fed: bool) -> list[str]:

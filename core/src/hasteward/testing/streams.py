@@ -14,7 +14,7 @@ from typing import TypeVar
 
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output, PodRef, StreamBroken, StreamStalled
 from hasteward.streams.proof import Algorithm, new_digest
-from hasteward.streams.wrapper import FED, READ_MARK, STREAM_MARK
+from hasteward.streams.wrapper import FED, NO_DIGEST, READ_MARK, STREAM_MARK
 
 PlaceT = TypeVar("PlaceT")
 _FRAME_BYTES = 1000
@@ -23,7 +23,7 @@ _SCRIPT, _NAME, _ALGORITHM, _COMMAND = 2, 3, 4, 6
 #: the exit status of a process that got SIGKILL
 _KILLED_STATUS = 137
 #: matches only the wrapper of an upload
-_TAKES_DATA = re.compile(r'"\$p" <&8|head -c (?P<length>\d+) <&8')
+_TAKES_DATA = re.compile(r'"\$p" <&8|head -c (?P<length>\d+) <&8 |<&8 >&2')
 
 
 class Loss(StrEnum):
@@ -44,7 +44,8 @@ class StreamFault:
     """Breaks the streams whose wrapped command contains `match`, after `at` bytes (of data and trailer).
 
     With `EXIT`, the program fails at once, regardless of `at`. `nth` breaks only that exec, counted from 1; 0
-    breaks all that match.
+    breaks all that match. Local pipes cannot change bytes, so there `FLIP` and `DUPLICATE` cut the stream off
+    like `FALSE_SUCCESS`.
     """
 
     loss: Loss
@@ -105,6 +106,9 @@ class FakeExec:
         self._fault = fault
         self._on_call = on_call
         self._is_wrapped = len(argv) > _COMMAND and argv[_NAME].startswith((STREAM_MARK, f"{READ_MARK}:"))
+        is_local = self._is_wrapped and f"{NO_DIGEST} >&3" in argv[_SCRIPT]
+        if is_local and fault is not None and fault.loss in {Loss.FLIP, Loss.DUPLICATE}:
+            self._fault = replace(fault, loss=Loss.FALSE_SUCCESS)
         upload = _TAKES_DATA.search(argv[_SCRIPT]) if self._is_wrapped else None
         self._is_upload = upload is not None
         self._length = int(upload["length"]) if upload and upload["length"] else None

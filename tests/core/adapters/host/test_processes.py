@@ -6,6 +6,7 @@ import hashlib
 import itertools
 import os
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -48,6 +49,14 @@ def context(tmp_path: Path) -> EngineContext:
     )
 
 
+@pytest.fixture(params=["local", "ssh"])
+def place(request: pytest.FixtureRequest, tmp_path: Path) -> HostRef:
+    """A place behind local pipes, and one whose streams have a digest at their other end."""
+    host = HERE if request.param == "local" else HostRef((ssh(tmp_path), "host"), "this host")
+    assert host.is_local == (request.param == "local")
+    return host
+
+
 def ssh(folder: Path) -> str:
     """A fake ssh that joins its arguments with spaces and passes them to a shell."""
     program = folder / "ssh"
@@ -56,49 +65,106 @@ def ssh(folder: Path) -> str:
     return str(program)
 
 
-def test_a_download_arrives_whole_with_its_proof(context: EngineContext) -> None:
+def test_a_download_arrives_whole_with_its_proof(context: EngineContext, place: HostRef) -> None:
     parts = bytearray()
     argv = ["sh", "-c", "head -c 3000000 /dev/zero"]
-    proof = download(context, HERE, argv, parts.extend, what="zeros", algorithm=SHA)
+    proof = download(context, place, argv, parts.extend, what="zeros", algorithm=SHA)
     assert (proof.length, bytes(parts)) == (3_000_000, bytes(3_000_000))
 
 
-def test_an_upload_of_many_megabytes_is_counted_where_it_arrived(context: EngineContext) -> None:
+def test_an_upload_of_many_megabytes_is_counted_where_it_arrived(
+    context: EngineContext, place: HostRef
+) -> None:
     chunks = [b"x" * 1_000_000] * 5
     argv = ["sh", "-c", "wc -c >&2; echo noise"]
-    assert upload(context, HERE, argv, chunks, what="x", algorithm=SHA).length == 5_000_000
+    assert upload(context, place, argv, chunks, what="x", algorithm=SHA).length == 5_000_000
 
 
-def test_a_precomputed_upload_digest_is_compared_with_what_arrived(context: EngineContext) -> None:
+def test_a_precomputed_upload_digest_is_compared_with_what_arrived(
+    context: EngineContext, place: HostRef
+) -> None:
     known = hashlib.sha256(b"abc").hexdigest()
     argv = ["sh", "-c", "cat >/dev/null"]
 
-    proof = upload(context, HERE, argv, [b"a", b"bc"], what="the load", algorithm=SHA, known=known)
+    proof = upload(context, place, argv, [b"a", b"bc"], what="the load", algorithm=SHA, known=known)
 
     assert (proof.length, proof.digest) == (3, known)
     with pytest.raises(Unproven, match="is not the one here"):
-        upload(context, HERE, argv, [b"a", b"bd"], what="the load", algorithm=SHA, known=known)
+        upload(context, place, argv, [b"a", b"bd"], what="the load", algorithm=SHA, known=known)
 
 
-def test_a_consumer_that_stops_reading_fails_with_its_stderr(context: EngineContext) -> None:
+def test_a_consumer_that_stops_reading_fails_with_its_stderr(context: EngineContext, place: HostRef) -> None:
     argv = ["sh", "-c", "echo full >&2; exit 7"]
     with pytest.raises(RunFailed, match="the load in this host exited with 7: full"):
-        upload(context, HERE, argv, [b"x" * 1_000_000] * 5, what="the load", algorithm=SHA)
+        upload(context, place, argv, [b"x" * 1_000_000] * 5, what="the load", algorithm=SHA)
 
 
 def test_a_consumer_that_succeeds_before_reading_all_input_is_unproven(
     context: EngineContext,
+    place: HostRef,
 ) -> None:
     argv = ["sh", "-c", "head -c 1000 >/dev/null; exit 0"]
     given = itertools.repeat(bytes(1000))
     with pytest.raises(Unproven, match="the load in this host ended before it had read all data"):
-        upload(context, HERE, argv, given, what="the load", algorithm=SHA)
+        upload(context, place, argv, given, what="the load", algorithm=SHA)
 
 
-def test_a_producer_that_is_killed_gives_no_proof(context: EngineContext) -> None:
+def test_a_producer_that_is_killed_gives_no_proof(context: EngineContext, place: HostRef) -> None:
     argv = ["sh", "-c", "echo some; kill -KILL 0"]
     with pytest.raises(RunFailed, match="ended by signal 9"):
-        download(context, HERE, argv, bytearray().extend, what="x", algorithm=SHA)
+        download(context, place, argv, bytearray().extend, what="x", algorithm=SHA)
+
+
+def test_a_byte_that_changes_behind_another_prefix_is_noticed(context: EngineContext) -> None:
+    changing_output = HostRef(("sh", "-c", '"$@" | stdbuf -o0 tr Q X', "sh"))
+    changing_input = HostRef(("sh", "-c", 'tr Q X | "$@"', "sh"))
+
+    with pytest.raises(Unproven, match="is not the one here"):
+        download(context, changing_output, ["echo", "Q"], bytearray().extend, what="x", algorithm=SHA)
+    with pytest.raises(Unproven, match="is not the one here"):
+        upload(context, changing_input, ["cat"], [b"Q"], what="x", algorithm=SHA)
+
+
+def test_a_digest_that_is_not_asked_for_is_computed_only_to_be_compared(
+    context: EngineContext, place: HostRef
+) -> None:
+    expected = "" if place.is_local else hashlib.sha256(b"abc").hexdigest()
+    write = bytearray().extend
+
+    came = download(context, place, ["printf", "abc"], write, what="x", algorithm=SHA, with_digest=False)
+    went = upload(context, place, ["cat"], [b"abc"], what="x", algorithm=SHA, with_digest=False)
+
+    assert [(proof.length, proof.digest) for proof in (came, went)] == [(3, expected)] * 2
+
+
+def test_a_long_text_for_a_producer_arrives_whole(context: EngineContext, place: HostRef) -> None:
+    text, came = "ünï $x \\ ..\n\n" * 20_000, bytearray()
+
+    download(context, place, ["cat"], came.extend, what="x", algorithm=SHA, feed=text)
+
+    assert came.decode() == text
+
+
+def test_a_stream_is_polite_and_marked(context: EngineContext, place: HostRef) -> None:
+    came = bytearray()
+    argv = ["sh", "-c", "nice; ulimit -v; cat /proc/$PPID/cmdline"]
+
+    download(context, place, argv, came.extend, what="x", algorithm=SHA, memory_limit=1 << 30)
+
+    niceness, limit, parent = came.decode().split("\n", 2)
+    assert (int(niceness), int(limit)) == (min(19, os.nice(0) + 5), 1 << 20)
+    assert f"\0{stream_mark(place, context.host)}:r1:" in parent
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="only root can become another user")
+def test_another_user_can_open_the_pipes_by_name(context: EngineContext) -> None:
+    nobody = HostRef((shutil.which("runuser") or "/usr/sbin/runuser", "-u", "nobody", "--"))
+    came = bytearray()
+
+    download(context, nobody, ["sh", "-c", "id -un >/dev/stdout"], came.extend, what="x", algorithm=SHA)
+    went = upload(context, nobody, ["cat", "/dev/stdin"], [b"abc"], what="x", algorithm=SHA)
+
+    assert (nobody.is_local, bytes(came), went.said) == (True, b"nobody\n", "abc")
 
 
 def test_a_stalled_process_is_killed(context: EngineContext, tmp_path: Path) -> None:
@@ -183,18 +249,20 @@ def test_only_one_run_at_a_time_per_target(context: EngineContext, tmp_path: Pat
         pass
 
 
-def test_a_run_that_is_killed_leaves_no_process(tmp_path: Path) -> None:
+@pytest.mark.parametrize("wrap", ["download_argv", "partial(local_argv, direction='download')"])
+def test_a_run_that_is_killed_leaves_no_process(tmp_path: Path, wrap: str) -> None:
     mark = tmp_path / "orphan"
     code = f"""
 import os
 import signal
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.ports.host import HostRef
-from hasteward.streams.wrapper import download_argv
+from hasteward.streams.wrapper import download_argv, local_argv
 host = HostProcesses(os.environ, Path({str(tmp_path)!r}))
-argv = download_argv(["sh", "-c", "echo up; sleep 60; : {mark}"], run="r", nonce="0" * 32)
+argv = {wrap}(["sh", "-c", "echo up; sleep 60; : {mark}"], run="r", nonce="0" * 32)
 with host.run(HostRef(), argv, stall_seconds=30) as stream:
     stream.receive()
     os.kill(os.getpid(), 9)
@@ -229,20 +297,24 @@ def test_text_for_a_producer_is_on_its_input_and_in_no_arguments_or_environment(
     assert answer.stdout.decode() == f"one\n{PASSWORD}\n[]\n"
 
 
-def test_text_for_a_consumer_is_on_a_descriptor_of_its_own(context: EngineContext, tmp_path: Path) -> None:
+def test_text_for_a_consumer_is_on_a_descriptor_of_its_own(
+    context: EngineContext, place: HostRef, tmp_path: Path
+) -> None:
     argv = ["sh", "-c", f"cat /dev/fd/7 >{tmp_path}/text; cat >{tmp_path}/data"]
     data = [b"\n.\nnot the end\n", b"x" * 200_000]
-    proof = upload(context, HERE, argv, data, what="data", algorithm=SHA, feed=PASSWORD)
+    proof = upload(context, place, argv, data, what="data", algorithm=SHA, feed=PASSWORD)
     assert proof.length == 200_015
     assert (tmp_path / "text").read_text() == f"{PASSWORD}\n"
     assert (tmp_path / "data").read_bytes() == b"".join(data)
 
 
-def test_a_fed_producer_fails_and_dies_as_any_other(context: EngineContext) -> None:
+def test_a_fed_producer_fails_and_dies_as_any_other(context: EngineContext, place: HostRef) -> None:
     with pytest.raises(RunFailed, match="exited with 3"):
-        download(context, HERE, ["sh", "-c", "exit 3"], bytearray().extend, what="x", algorithm=SHA, feed="a")
+        download(
+            context, place, ["sh", "-c", "exit 3"], bytearray().extend, what="x", algorithm=SHA, feed="a"
+        )
     with pytest.raises(InvalidInput, match="a line with a single dot"):
-        capture(context, HERE, ["cat"], feed="a\n.\nb")
+        capture(context, place, ["cat"], feed="a\n.\nb")
 
 
 def test_only_streams_with_this_lock_directory_count_as_orphans(context: EngineContext) -> None:

@@ -58,13 +58,15 @@ class HostProcesses:
         """
         command = command_line(host.prefix, argv)
         stdin_reader, stdin_writer = os.pipe()
-        # readable for all: the process may run as another user, and open its input by name (/dev/stdin)
+        stdout_reader, stdout_writer = os.pipe()
+        # open to all: the process may run as another user, and open them by name (/dev/stdin, /dev/stdout)
         os.fchmod(stdin_reader, 0o644)
+        os.fchmod(stdout_writer, 0o622)
         try:
             child = subprocess.Popen(
                 command,
                 stdin=stdin_reader,
-                stdout=subprocess.PIPE,
+                stdout=stdout_writer,
                 stderr=subprocess.PIPE,
                 bufsize=0,
                 env=self._environment,
@@ -72,6 +74,7 @@ class HostProcesses:
             )
         except OSError as error:
             os.close(stdin_writer)
+            os.close(stdout_reader)
             raise DependencyError(
                 f"{masked_text(command[0])} cannot be started: {error.strerror}",
                 hint="check the value of --via",
@@ -79,7 +82,9 @@ class HostProcesses:
             ) from error
         finally:
             os.close(stdin_reader)
-        with contextlib.closing(ProcessStream(child, stdin_writer, stall_seconds=stall_seconds)) as stream:
+            os.close(stdout_writer)
+        stream = ProcessStream(child, stdin_writer, stdout_reader, stall_seconds=stall_seconds)
+        with contextlib.closing(stream):
             yield stream
 
     @contextlib.contextmanager

@@ -13,28 +13,44 @@ import time
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output, StreamBroken, StreamStalled
 
 _CHUNK = 256 * 1024
+_PIPE_BYTES = 1024 * 1024
+#: Programs read and write a pipe a page at a time, and each page would wake us. So after such a small step we
+#: pause, while the pipe takes up the difference. It holds more than a database program moves in that time.
+_PAUSE_SECONDS = 0.003
+_PAGE = 4096
 _STDERR_KEPT = 256 * 1024
 _SIGNAL_EXIT_BASE = 128
+
+
+def _enlarge(pipe: int) -> bool:
+    """Enlarge the buffer of a pipe. Return False if the user's limit does not allow it."""
+    try:
+        fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, _PIPE_BYTES)
+    except OSError:
+        return False
+    return True
 
 
 class ProcessStream:
     """Implements `hasteward.ports.kubernetes.ExecStream`. Use it from one thread.
 
-    `stdin` is the descriptor that writes to the child's standard input; the stream closes it.
+    The descriptors `stdin` and `stdout` are our ends of the child's pipes; the stream closes them.
     """
 
-    def __init__(self, child: subprocess.Popen[bytes], stdin: int, *, stall_seconds: float) -> None:
-        assert child.stdout is not None  # noqa: S101 - started with pipes
-        assert child.stderr is not None  # noqa: S101 - as above
+    def __init__(
+        self, child: subprocess.Popen[bytes], stdin: int, stdout: int, *, stall_seconds: float
+    ) -> None:
+        assert child.stderr is not None  # noqa: S101 - started with a pipe
         self._child = child
         self._stall_seconds = stall_seconds
         self._stdin: int | None = stdin
-        self._open_pipes = {child.stdout.fileno(): Channel.STDOUT, child.stderr.fileno(): Channel.STDERR}
-        for descriptor in (self._stdin, *self._open_pipes):
+        self._stdout: int | None = stdout
+        self._open_pipes = {stdout: Channel.STDOUT, child.stderr.fileno(): Channel.STDERR}
+        for descriptor in (stdin, *self._open_pipes):
             os.set_blocking(descriptor, False)
-            # a larger pipe saves context switches; the user's limit may not allow it
-            with contextlib.suppress(OSError):
-                fcntl.fcntl(descriptor, fcntl.F_SETPIPE_SZ, _CHUNK)
+        self._may_pause = _enlarge(stdout) and _enlarge(stdin)
+        #: whether the last read has emptied the pipe of a program that is in the middle of its output
+        self._is_ahead = False
         self._buffer = bytearray(_CHUNK)
         self._stderr = bytearray()
         self._pending_stdout: Output | None = None
@@ -51,6 +67,8 @@ class ProcessStream:
             waiting = self._pending_stdout
             self._pending_stdout = None
             return waiting
+        if self._is_ahead:
+            self._pause()
         deadline = self._stall_deadline()
         while self._open_pipes:
             for descriptor, _ in self._poll(deadline, to_write=False):
@@ -84,6 +102,8 @@ class ProcessStream:
                 except BrokenPipeError:
                     return False
                 rest = rest[count:]
+                if len(rest) and count < _CHUNK:
+                    self._pause()  # The pipe is full.
                 deadline = self._stall_deadline()
         return True
 
@@ -99,12 +119,18 @@ class ProcessStream:
         if self._child.poll() is None:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(self._child.pid, signal.SIGKILL)
-        for pipe in (self._child.stdout, self._child.stderr):
-            if pipe is not None:
-                pipe.close()
+        stdout, self._stdout = self._stdout, None
+        if stdout is not None:
+            os.close(stdout)
+        if self._child.stderr is not None:
+            self._child.stderr.close()
         self._child.wait()
 
     # -- internals -------------------------------------------------------------------------------------------
+
+    def _pause(self) -> None:
+        if self._may_pause:
+            time.sleep(_PAUSE_SECONDS)
 
     def _stall_deadline(self) -> float:
         return time.monotonic() + self._stall_seconds
@@ -133,6 +159,8 @@ class ProcessStream:
             count = os.readv(descriptor, [self._buffer])
         except BlockingIOError:
             return None
+        # Whole pages come from a full output buffer. An answer that somebody waits for has any length.
+        self._is_ahead = 0 < count < _CHUNK and count % _PAGE == 0
         if count == 0:
             del self._open_pipes[descriptor]
             return None

@@ -11,9 +11,9 @@ from hasteward.domain.errors import Unproven
 from hasteward.domain.events import StepDone
 from hasteward.domain.snapshots.manifest import MAX_PARTS, Section
 from hasteward.domain.units import size
-from hasteward.kit.processes.streaming import Download, is_scratch, start_download
+from hasteward.kit.processes.streaming import Download, start_download
 from hasteward.ports.context import DumpSink, EngineContext
-from hasteward.ports.host import Place
+from hasteward.ports.host import Place, is_local
 from hasteward.ports.optional import provides
 from hasteward.streams.appendix import AppendixSplitter
 from hasteward.streams.parts import PartsDigest
@@ -294,7 +294,7 @@ class SectionWriter:
         """
         if title and not self._sink.reads_sections:
             return PartsDigest(self._algorithm, title, self._parts_left)
-        if self._sink.reads_sections and is_scratch(pod):
+        if self._sink.reads_sections and is_local(pod):
             return Tail()
         return TailDigest(self._algorithm)
 

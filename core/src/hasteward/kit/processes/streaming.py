@@ -2,7 +2,7 @@
 
 A stream is complete only if the server sent a Status frame, the trailer carries our nonce, both report exit
 status 0, and the digest computed in the pod equals the one computed here. Otherwise an error says which of
-these is missing.
+these is missing. Local pipes lose nothing, so a local stream has only the digest that is computed here.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from typing import Required, TypedDict
 
 from hasteward.domain.errors import InvalidInput, RunFailed, Unproven
 from hasteward.ports.context import EngineContext
-from hasteward.ports.host import Host, HostRef, HostWithLockFiles, Place
+from hasteward.ports.host import Host, HostRef, HostWithLockFiles, Place, is_local
 from hasteward.ports.kubernetes import (
     ApiNotFound,
     Channel,
@@ -35,6 +35,7 @@ from hasteward.streams.proof import (
     Algorithm,
     Digest,
     StreamProof,
+    Tail,
     TailDigest,
     Trailer,
     TrailerHold,
@@ -118,10 +119,7 @@ def _mark_for_run(context: EngineContext, place: Place) -> str:
 
 
 def is_scratch(place: Place) -> bool:
-    """Return whether `place` is a scratch server's folder that this run made on this machine.
-
-    Its streams are local pipes, which lose nothing, so their digests need no comparison.
-    """
+    """Return whether `place` is a scratch server's folder that this run made on this machine."""
     return isinstance(place, HostRef) and place.scratch
 
 
@@ -146,18 +144,19 @@ def open_stream(context: EngineContext, pod: Place, wrapped: Sequence[str]) -> I
 
 
 def send_feed(stream: ExecStream, feed: str) -> None:
-    """Send the text `feed`, such as a password, as the first input of a stream. An empty feed sends nothing.
+    """Send the text `feed`, such as a password, as the first input of a stream, unless it is empty."""
+    if feed:
+        stream.send(_encode_feed(feed))
 
-    A line with a single dot marks the end of the feed, so the feed itself must not contain such a line.
-    """
-    if not feed:
-        return
+
+def _encode_feed(feed: str) -> bytes:
+    """Return the bytes of a feed. A line with a single dot ends it, so it must not contain such a line."""
     lines = feed.splitlines()
     if "." in lines:
         raise InvalidInput(
             "text for a program's standard input cannot contain a line with a single dot", code="feed.dot"
         )
-    stream.send("".join(f"{line}\n" for line in [*lines, "."]).encode("utf-8", "surrogateescape"))
+    return "".join(f"{line}\n" for line in [*lines, "."]).encode("utf-8", "surrogateescape")
 
 
 def drain(stream: ExecStream, ending: Ending, on_stdout: Callable[[memoryview], bool | None]) -> None:
@@ -218,7 +217,7 @@ class Receiver:
             self._pass_on(piece)
         return tail
 
-    def _pass_on(self, piece: memoryview) -> None:
+    def _pass_on(self, piece: bytes | memoryview) -> None:
         """Write a piece of data, and add it to the digest and the length."""
         if self._digest is not None:
             self._digest.update(piece)
@@ -270,6 +269,7 @@ def download(
     feed: str = "",
     digest: TailDigest | None = None,
     prompt: int = 0,
+    with_digest: bool = True,
 ) -> StreamProof:
     """Run a command in `pod` and pass its output to `write`; returns the proof.
 
@@ -278,12 +278,15 @@ def download(
     for callers that need more than the digest; it must be new and use `algorithm`. Raises RunFailed if the
     command failed, Unproven if the output is not provably complete, and whatever `write` raises.
 
-    Output is collected into large pieces, except its first `prompt` bytes.
+    Output is collected into large pieces, except its first `prompt` bytes. Without `with_digest`, the proof's
+    digest may be "": it is then computed only if it has to be compared, which a local stream does not need.
     """
+    if digest is None:
+        digest = TailDigest(algorithm) if with_digest or not is_local(pod) else Tail()
     with start_download(
         context, pod, argv, what=what, algorithm=algorithm, memory_limit=memory_limit, feed=feed
     ) as started:
-        return started.finish(write, digest or TailDigest(algorithm), prompt=prompt)
+        return started.finish(write, digest, prompt=prompt)
 
 
 class Download:
@@ -313,7 +316,7 @@ class Download:
             message = f"{self.what} in {self.place} exited with {trailer.exit_status}{ending.stderr_suffix()}"
             raise RunFailed(message, code="dump.failed")
         our_digest = digest.hexdigest()
-        if not is_scratch(self.place):
+        if not is_local(self.place):
             require_same_digest(self.what, self.place, trailer.digest, our_digest)
         return StreamProof(receiver.length, trailer.algorithm, our_digest, ending.stderr_tail())
 
@@ -341,12 +344,17 @@ def start_download(
         "algorithm": algorithm,
         "fed": bool(feed),
     }
-    if is_scratch(pod):
-        wrapped = local_argv(argv, "download", **arguments, memory_limit=memory_limit)
+    mark = _mark_for_run(context, pod)
+    feed_bytes = len(_encode_feed(feed))
+    if is_local(pod):
+        wrapped = local_argv(
+            argv, "download", **arguments, mark=mark, memory_limit=memory_limit, feed_bytes=feed_bytes
+        )
     else:
-        mark = _mark_for_run(context, pod)
         # held: after its output, the process waits until we have read everything and close its input
-        wrapped = download_argv(argv, **arguments, mark=mark, memory_limit=memory_limit, held=True)
+        wrapped = download_argv(
+            argv, **arguments, mark=mark, memory_limit=memory_limit, feed_bytes=feed_bytes, held=True
+        )
     with open_stream(context, pod, wrapped) as stream:
         send_feed(stream, feed)
         yield Download(stream, pod, what, nonce)
@@ -439,6 +447,7 @@ def upload(
     feed: str = "",
     short: bool = False,
     known: str = "",
+    with_digest: bool = True,
 ) -> StreamProof:
     """Pass `chunks` to the standard input of a command in `pod`, and return the proof of what arrived there.
 
@@ -447,11 +456,11 @@ def upload(
     if what arrived is not provably what was sent.
 
     `feed` is as in `download`, but the command reads it from `FED_DESCRIPTOR`. Set `short` for a script that
-    fits into memory: it starts and ends sooner, and leaves more space for arguments. If the digest of
-    `chunks` is `known` already, it is not computed again, unless `pod` is a scratch folder, where nothing
-    else computes it.
+    fits into memory: it starts and ends sooner, and leaves more space for arguments.
+
+    If the digest of `chunks` is `known`, what arrives is compared with it. Without `with_digest`, the proof's
+    digest may be "": it is then computed only if it has to be compared, which a local stream does not need.
     """
-    is_local = is_scratch(pod)
     nonce = secrets.token_hex(NONCE_BYTES)
     digest = new_digest(algorithm)
     arguments: WrapperArguments = {
@@ -460,11 +469,12 @@ def upload(
         "algorithm": algorithm,
         "fed": bool(feed),
     }
+    mark = _mark_for_run(context, pod)
     length = None
-    if is_local:
-        # A local pipe loses nothing, so a digest is needed only to check the data against `known`.
-        needs_digest = bool(known)
-        wrapped = local_argv(argv, "upload", **arguments)
+    if is_local(pod):
+        # What we write to a local pipe is what arrives, so our own digest is compared with `known`.
+        needs_digest = bool(known) or with_digest
+        wrapped = local_argv(argv, "upload", **arguments, mark=mark)
     else:
         needs_digest = not known
         if short:
@@ -472,14 +482,14 @@ def upload(
             script = b"".join(map(bytes, chunks))
             chunks = [script]
             length = len(script)
-        wrapped = upload_argv(argv, **arguments, mark=_mark_for_run(context, pod), short=short, length=length)
+        wrapped = upload_argv(argv, **arguments, mark=mark, short=short, length=length)
     sender = _Sender(digest if needs_digest else None)
     with open_stream(context, pod, wrapped) as stream:
         sender.run(stream, feed, chunks, has_known_length=length is not None)
     trailer = sender.require_success(what, pod, nonce)
-    computed = digest.hexdigest()
+    computed = digest.hexdigest() if needs_digest else ""
     expected = known or computed
-    arrived = computed if is_local else trailer.digest
+    arrived = computed if is_local(pod) else trailer.digest
     require_same_digest(what, pod, theirs=arrived, ours=expected)
     stderr = sender.ending.stderr.decode("utf-8", "replace")
     return StreamProof(sender.length, trailer.algorithm, expected, stderr)
