@@ -76,25 +76,11 @@ docs: setup-docs  ## the manual as a site in dist/manual; fails on a broken link
 	@sphinx-build --quiet --fail-on-warning --fresh-env --conf-dir docs --doctree-dir .make/doctrees . dist/manual
 	@echo "open dist/manual/index.html"
 
-bench: setup  ## ratios against the raw tools, and time to healthy; no test (BENCH_ARGS=--write keeps the pages)
+bench: setup  ## measure against the databases' own tools, on a quiet machine (BENCH_ARGS=--write updates the page)
 	@command -v mydumper >/dev/null || { echo 'make bench needs mydumper: apt-get install mydumper' >&2; exit 4; }
 	@command -v pt-table-sync >/dev/null || { echo 'make bench needs pt-table-sync: apt-get install percona-toolkit' >&2; exit 4; }
-	@python bench/run.py $(BENCH_ARGS)
-	@python bench/peers_postgresql.py $(BENCH_ARGS)
-	@python bench/heal.py $(BENCH_ARGS)
-	@python bench/galera.py $(BENCH_ARGS)
-	@python bench/peers_mariadb.py $(BENCH_ARGS)
-	@python bench/growth.py $(BENCH_ARGS)
-	@python bench/many.py
-	@python bench/fleet.py $(BENCH_ARGS)
-	@python bench/small.py $(BENCH_ARGS)
-	@python bench/copies.py $(BENCH_ARGS)
-	@python bench/files.py $(BENCH_ARGS)
-	@python bench/verify.py $(BENCH_ARGS)
-	@python bench/recovery.py $(BENCH_ARGS)
-	@python bench/rows.py $(BENCH_ARGS)
-	@python bench/serve.py $(BENCH_ARGS)
-	@python bench/console.py $(BENCH_ARGS)
+	@for script in peers_postgresql peers_mariadb startup other_commands recovery rows; do \
+	  python bench/$$script.py $(BENCH_ARGS); done
 
 fmt: setup-lint  ## put every file into its one form, with the safe fixes
 	@ruff format $(PYTHON)

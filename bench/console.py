@@ -1,11 +1,7 @@
-"""What the console takes with 1,000 clusters, and what it costs the command line to have it installed.
-
-usage: console.py [--write]
-"""
+"""What the console takes with 1,000 clusters, and what it costs the command line to have it installed."""
 
 from __future__ import annotations
 
-import argparse
 import json
 import os
 import statistics
@@ -15,11 +11,10 @@ import tempfile
 import time
 import urllib.request
 from collections.abc import Iterator
-from datetime import UTC, datetime
 from pathlib import Path
 
-from fleet import BACKUPS, REPOSITORIES, fill
-from measure import keep, machine
+from fleet import environment_in, fill
+from page import Row, show, table
 
 CLUSTERS, ROUNDS, READINGS = 1000, 30, 3
 _IMPORT = """
@@ -31,7 +26,7 @@ print(time.process_time() - begun)
 """
 
 
-def _rows(console: subprocess.Popen[str]) -> Iterator[tuple[str, str, str]]:
+def _rows(console: subprocess.Popen[str]) -> Iterator[Row]:
     assert console.stdout
     url, token = console.stdout.readline().strip().split("/login#")
 
@@ -55,40 +50,19 @@ def _rows(console: subprocess.Popen[str]) -> Iterator[tuple[str, str, str]]:
     yield "peak memory", f"{int(peak) * 1024 / 1e6:.0f} MB"
 
 
-def measured() -> Iterator[str]:
-    """The lines of the page."""
+def rows() -> Iterator[Row]:
     with tempfile.TemporaryDirectory(prefix="hasteward-console-") as name:
-        own = dict.fromkeys(("HOME", "XDG_CACHE_HOME", "XDG_STATE_HOME"), name) | {"RESTIC_PASSWORD": "bench"}
-        fill(Path(name), own, CLUSTERS)
-        argv = [
-            "hasteward",
-            "console",
-            "--listen=127.0.0.1:0",
-            "--refresh=10",
-            f"--config={name}/config.toml",
-        ]
-        with subprocess.Popen(argv, env=os.environ | own, stdout=subprocess.PIPE, text=True) as console:
+        fill(Path(name), CLUSTERS)
+        argv = ["hasteward", "console", "--listen=127.0.0.1:0", "--refresh=10"]
+        environment = os.environ | environment_in(Path(name))
+        with subprocess.Popen(argv, env=environment, stdout=subprocess.PIPE, text=True) as console:
             try:
-                rows = list(_rows(console))
+                yield from _rows(console)
             finally:
                 console.terminate()
     seconds = float(subprocess.check_output([sys.executable, "-c", _IMPORT]))
-    rows.append(("added to the start of other commands, CPU time", f"{1000 * seconds:.1f} ms"))
-    yield f"Measured {datetime.now(UTC):%Y-%m-%d} on {machine()}; load average {os.getloadavg()[0]:.0f}."
-    yield f"{CLUSTERS:,} clusters with {BACKUPS:,} backups in {REPOSITORIES} repositories."
-    yield from ("", "|  | measured |", "| --- | --- |")
-    yield from (f"| {' | '.join(row)} |" for row in rows)
-
-
-def main() -> None:
-    """Print the table."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--write", action="store_true", help="update the table in the manual")
-    write, lines = parser.parse_args().write, list(measured())
-    print("\n".join(lines))
-    if write:
-        keep(__file__, lines)
+    yield "added to the start of other commands, CPU time", f"{1000 * seconds:.1f} ms"
 
 
 if __name__ == "__main__":
-    main()
+    show(table(("", "measured"), rows()))

@@ -4,12 +4,11 @@ Each way has a scenario in which it is the least that helps. Every act of the re
 timed from the moment it is announced to the moment it is done, and counts as one of three: data movement
 (pg_rewind, pg_basebackup, IST, SST), waiting (for the operator, the kubelet, the server: a repair by hand
 would wait as long), and the rest, which is ours: starting up, triage, gates, journal, and the acts between.
-
-usage: heal.py [--megabytes N] [--rounds N] [--write]    --write updates docs/reference/performance.md
 """
 
 from __future__ import annotations
 
+import argparse
 import json
 import re
 import subprocess
@@ -17,14 +16,13 @@ import sys
 import threading
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
 from typing import Any
 
-import galera
-from measure import machine, page_of, versions
-from run import FILL, ROW_BYTES, table
+import mariadb_server
+from page import Row, show, table
+from postgresql_server import ONE_TABLE, ROW_BYTES
 
 from hasteward_cnpg.analyse.grace import SETTLE_SECONDS
 from hasteward_lab.lab import Lab
@@ -123,36 +121,36 @@ def operator_returns(lab: Lab, *, late: bool) -> None:
 
 def fill(lab: Lab, megabytes: int) -> None:
     """Write so much, and let both replicas have it before there is more."""
-    lab.psql("pg-1", FILL.format(rows=1), "app")
+    lab.psql("pg-1", ONE_TABLE.format(rows=1), "app")
     # it would write the table once more, and the repaired member would lag behind that
     lab.psql("pg-1", "ALTER TABLE big SET (autovacuum_enabled = false)", "app")
     lag = "SELECT count(*) FROM pg_stat_replication WHERE replay_lsn >= pg_current_wal_lsn()"
-    insert = FILL.replace("CREATE TABLE big AS", "INSERT INTO big")
+    insert = ONE_TABLE.replace("CREATE TABLE big AS", "INSERT INTO big")
     for _ in range(max(1, megabytes // STEP_MEGABYTES)):
         lab.psql("pg-1", insert.format(rows=STEP_MEGABYTES * 1_000_000 // ROW_BYTES), "app")
         lab.wait(lambda: lab.psql("pg-1", lag) == "2", 120)
     lab.psql("pg-1", "CHECKPOINT")
 
 
-def measured(way: Way, megabytes: int) -> tuple[Split, str]:
-    """One lab, filled, broken and repaired; and what took part."""
-    found = next(one for one in load.all_scenarios() if one.name == way.scenario)
+def measured(way: Way, megabytes: int) -> Split:
+    """One lab, filled, broken and repaired."""
+    found = load.scenario(way.scenario)
     # the new data beside the old, and log
     room = {"volume_size": f"{megabytes * 3 + 1024}Mi"}
     with start(found.model_copy(update=room), None, keep=False, say=lambda _message: None) as lab:
         fill(lab, megabytes)
         reach(lab, found)
         time.sleep(way.settles)
-        split = repaired(lab, ("-e", "cnpg", "-i", "3"), lambda: operator_returns(lab, late=way.late))
-        return split, versions(lab)
+        return repaired(lab, ("-e", "cnpg", "-i", "3"), lambda: operator_returns(lab, late=way.late))
 
 
-def of_galera(megabytes: int) -> tuple[dict[str, Split], str]:
-    """A member that was cut off catches up, and then gets all data anew; and the server's version."""
+def of_galera(megabytes: int) -> dict[str, Split]:
+    """A member that was cut off catches up, and then gets all data anew."""
     found = load.scenario("galera-partition-one-of-three")
     room = {"volume_size": f"{megabytes * 4 + 1024}Mi", "time_scale": 0.5}
     with start(found.model_copy(update=room), None, keep=False, say=lambda _message: None) as lab:
-        galera.fill(lab, megabytes)
+        lab.mariadb("db-0", f"CREATE DATABASE app; USE app; {mariadb_server.one_table(megabytes)}")
+        mariadb_server.settle(lab)
         reach(lab, found)
         lab.operator_up()
         cut_off = lab.pod("db-2")["metadata"]["uid"]
@@ -165,33 +163,31 @@ def of_galera(megabytes: int) -> tuple[dict[str, Split], str]:
         assert "Running IST" in lab.chaos.log("db-2")
         hand.healthy(lab)
         by_sst = repaired(lab, ("-e", "galera", "-i", "2", "--force"), lambda: None)
-        version = lab.mariadb("db-0", "SELECT VERSION()").partition("-")[0]
-    return {"Galera, IST": by_ist, "Galera, SST": by_sst}, version
+    return {"Galera, IST": by_ist, "Galera, SST": by_sst}
 
 
-def row(way: str, splits: list[Split]) -> tuple[str, ...]:
+def row(way: str, splits: list[Split]) -> Row:
     """The run whose own share is the median."""
-    middle = sorted(splits, key=lambda one: one.ours)[len(splits) // 2]
+    middle = sorted(splits, key=lambda split: split.ours)[len(splits) // 2]
     for text, seconds in middle.acts:
         print(f"    {seconds:6.2f} s  {text}", file=sys.stderr)
     return way, *(f"{seconds:.2f} s" for seconds in (middle.total, middle.ours, middle.data, middle.waits))
 
 
-def page(megabytes: int, rounds: int) -> Iterator[str]:
-    """The lines of its part of the page."""
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--megabytes", type=int, default=500, help="size of the data (%(default)s)")
+    parser.add_argument("--rounds", type=int, default=1, help="runs of each way (%(default)s)")
+    options = parser.parse_args()
     splits: dict[str, list[Split]] = defaultdict(list)
-    for _ in range(rounds):
+    for _ in range(options.rounds):
         for way in WAYS:
-            split, programs = measured(way, megabytes)
-            splits[f"PostgreSQL, {way.remedy}"].append(split)
-        both, mariadb = of_galera(megabytes)
-        for name, split in both.items():
+            splits[f"PostgreSQL, {way.remedy}"].append(measured(way, options.megabytes))
+        for name, split in of_galera(options.megabytes).items():
             splits[name].append(split)
-    yield f"Measured {datetime.now(UTC).date()} on {machine()}; {programs}, MariaDB {mariadb}."
-    yield f"{megabytes} MB of rows; runs per tool: {rounds}."
     heads = ("repair by", "until healthy", "hasteward", "data movement", "waits")
-    yield from table(heads, (row(name, found) for name, found in splits.items()))
+    show(table(heads, (row(name, found) for name, found in splits.items())))
 
 
 if __name__ == "__main__":
-    page_of("how long a repair takes, and what for", __file__, page, megabytes=2000, rounds=1)
+    main()

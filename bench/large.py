@@ -1,8 +1,6 @@
 """Backup, verify and restore of one large PostgreSQL database, once each. It is not part of `make bench`.
 
 The database is dropped after its backup, so twice its size in /tmp is enough.
-
-usage: large.py [--megabytes N] [--write]    --write updates docs/reference/performance.md
 """
 
 from __future__ import annotations
@@ -13,14 +11,11 @@ import sys
 import tempfile
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
-from datetime import UTC, datetime
 from pathlib import Path
 
-from measure import Taken, hasteward, keep, machine
-from peers import Row
-from peers_postgresql import Server, started
-from run import table
-from verify import WHERE
+from measure import Taken, hasteward
+from page import Row, show, table
+from postgresql_server import WHERE, Server, started
 
 from hasteward_lab.programs import postgres_bin
 
@@ -88,12 +83,12 @@ def rows(server: Server) -> Iterator[Row]:
     if verified.data["verdict"] != "verified":
         sys.exit(f"verify: {verified.data}")
     yield row
-    _, row = watched(server, *server.ours())
+    _, row = watched(server, *server.restore_arguments())
     yield row
 
 
 def measured(megabytes: int) -> Iterator[str]:
-    """Yield the lines of this script's part of the page."""
+    """Yield the lines to print."""
     documents = megabytes * 1_000_000 // DOCUMENT_BYTES
     with started("host", megabytes) as server:
         server.databases = [DATABASE]
@@ -102,28 +97,19 @@ def measured(megabytes: int) -> Iterator[str]:
         original = server.psql(FINGERPRINT, DATABASE)
         size = int(server.psql(f"SELECT pg_database_size('{DATABASE}')"))
         largest = int(server.psql("SELECT pg_table_size('documents')", DATABASE))
-        sizes = (
-            f"{gigabytes(size)} on disk; the largest table has {gigabytes(largest)} in {documents:,} rows."
-        )
-        print(sizes, flush=True)
-        yield f"Measured {datetime.now(UTC).date()} on {machine()}."
-        yield sizes
+        yield f"{gigabytes(size)} on disk; the largest table has {gigabytes(largest)} in {documents:,} rows."
         yield from table(HEADS, rows(server))
         restored = server.psql(FINGERPRINT, DATABASE)
         if restored != original:
             sys.exit(f"the restored database differs:\n{restored}\nthe original:\n{original}")
-        print("rows, indexes and constraints are those of the original")
+        yield "Rows, indexes and constraints are those of the original."
 
 
 def main() -> None:
     """Measure as the command line asks."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--megabytes", type=int, default=15_000, help="size of the database on disk")
-    parser.add_argument("--write", action="store_true", help="update the page of performance")
-    options = parser.parse_args()
-    lines = list(measured(options.megabytes))
-    if options.write:
-        keep(__file__, lines)
+    show(measured(parser.parse_args().megabytes))
 
 
 if __name__ == "__main__":

@@ -8,19 +8,13 @@ usage: many.py [--backups N]       each has a manifest: that is twice as many sn
 from __future__ import annotations
 
 import argparse
-import base64
-import hashlib
 import json
-import os
-import subprocess
-import tempfile
-from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
-from cryptography.hazmat.primitives.poly1305 import Poly1305
-from measure import hasteward, machine
+import machine
+from measure import hasteward
+from repositories import create, repositories, restic
 
 from hasteward.domain.snapshots.listing import PROOF, SnapshotTags, manifest_path
 
@@ -29,33 +23,11 @@ _IDS = ("id", "short_id")
 APART = timedelta(hours=6)
 
 
-class Sealed:
-    """Writes files of a repository: AES-256-CTR, and Poly1305-AES over it."""
-
-    def __init__(self, key: dict[str, object]) -> None:
-        mac = key["mac"]
-        assert isinstance(mac, dict)
-        self._encrypt = base64.b64decode(str(key["encrypt"]))
-        self._k, self._r = base64.b64decode(mac["k"]), base64.b64decode(mac["r"])
-
-    def write(self, folder: Path, document: object) -> Path:
-        """Under the name that its content gives it."""
-        nonce = os.urandom(16)
-        cipher = Cipher(algorithms.AES(self._encrypt), modes.CTR(nonce)).encryptor()
-        hidden = cipher.update(json.dumps(document).encode()) + cipher.finalize()
-        once = Cipher(algorithms.AES(self._k), modes.ECB()).encryptor()  # noqa: S305 (of one block)
-        content = nonce + hidden + Poly1305.generate_tag(self._r + once.update(nonce), hidden)
-        file = folder / hashlib.sha256(content).hexdigest()
-        file.write_bytes(content)
-        return file
-
-
-def fill(location: Path, count: int, restic: Callable[..., str]) -> None:
+def fill(location: Path, count: int) -> None:
     """So many proven backups of some clusters, one every few hours."""
-    restic("init", "--quiet")
-    restic("backup", "--quiet", "--stdin-filename", "x", "--stdin-from-command", "--", "date")
-    (model,) = json.loads(restic("snapshots", "--json"))
-    key = Sealed(json.loads(restic("cat", "masterkey")))
+    key = create(location)
+    restic(location, "backup", "--quiet", "--stdin-filename", "x", "--stdin-from-command", "--", "date")
+    (model,) = json.loads(restic(location, "snapshots", "--json"))
     now, path = datetime.now(UTC).replace(microsecond=0), "db/pg/pgdumpall.sql"
     for number in range(count):
         time = (now - APART * (number // CLUSTERS)).isoformat()
@@ -72,23 +44,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--backups", type=int, default=5_000)
     count = parser.parse_args().backups
-    with tempfile.TemporaryDirectory(prefix="hasteward-many-") as folder:
-        location = Path(folder, "repository")
-        own = {"RESTIC_PASSWORD": "bench", "RESTIC_REPOSITORY": str(location), "HOME": folder}
-        environment = os.environ | own
-
-        def restic(*arguments: str) -> str:
-            done = subprocess.run(
-                ["restic", *arguments], env=environment, check=True, capture_output=True, text=True
-            )
-            return done.stdout
-
-        fill(location, count, restic)
-        print(f"{count} backups of {CLUSTERS} clusters, {2 * count} snapshots; {machine()}")
+    with repositories() as stored:
+        fill(stored.folder / "many", count)
+        print(f"{count} backups of {CLUSTERS} clusters, {2 * count} snapshots; {machine.description()}")
         for words in (["get", "backups"], ["prune", "--dry-run"]):
             for _ in range(2):
-                taken = hasteward(*words, HASTEWARD_BACKUPS_PATH=str(location), **own)
-            used = f"{taken.wall:.2f} s, of that {taken.cpu:.2f} s ours, {taken.mib:.0f} MiB"
+                taken = hasteward(*words, **stored.at("many"))
+            used = f"{taken.wall:.2f} s, of that {taken.own_cpu:.2f} s ours, {taken.mib:.0f} MiB"
             print(f"{' '.join(words):<16} {used}")
 
 

@@ -1,15 +1,13 @@
-"""`restore --at` against the same steps by hand, in one run on one machine: `make bench`.
+"""`restore --at` against the same steps by hand.
 
 By hand, a scratch server without fsync is recovered, its database is dumped into restic, loaded from there
 beside the live one, and renamed. Every tenth order has changed since the backup.
-
-usage: recovery.py [--megabytes N] [--rounds N] [--write]    --write updates docs/reference/performance.md
 """
 
 from __future__ import annotations
 
+import argparse
 import os
-import statistics
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -18,16 +16,17 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-import peers_mariadb
-import peers_postgresql
-from measure import hasteward, machine, page_of, pipe, run
-from peers import Repositories, Row, repositories
-from run import table
-from verify import WHERE, server
+import mariadb_server
+import postgresql_server
+from measure import Taken, hasteward, pipe, run
+from page import Row, parsed, parser_for, report, table
+from peers import HEADS, OURS, Way, compared
+from postgresql_server import WHERE, server
+from repositories import Repositories, repositories
+from round_trip import Server
 
 from hasteward_lab.programs import postgres_bin
 
-HEADS = ("", "by hand", "hasteward", "time ratio (lower is better)", "peak memory")
 WORK = "UPDATE orders SET price = price + 1 WHERE id % 10 = 0"
 ACCIDENT = "DELETE FROM orders WHERE id <= 100"
 TOTAL = "SELECT count(*), sum(price) FROM orders"
@@ -81,7 +80,7 @@ class Case:
     """A server with backups in the repositories "ours" and "plain". `ask` runs SQL in its database."""
 
     title: str
-    on: peers_postgresql.Server | peers_mariadb.Server
+    on: Server
     home: Path
     by_hand: str
     ask: Callable[[str], str]
@@ -93,9 +92,9 @@ def postgresql(megabytes: int) -> Iterator[Case]:
     """A server that archives with pgBackRest."""
     programs = postgres_bin(None)
     drop = "setpriv --reuid=65534 --regid=65534 --clear-groups " if os.getuid() == 0 else ""
-    with repositories() as stored, server(programs, "-c listen_addresses= -c archive_mode=on") as home:
+    with repositories() as stored, server(programs, "-c archive_mode=on") as home:
         prefix = f"{drop}env -C / PGHOST={home} PATH={programs}:/usr/bin:/bin"
-        on = peers_postgresql.Server(f"{prefix} ", (*WHERE, "--via", prefix), stored)
+        on = postgresql_server.Server(f"{prefix} ", (*WHERE, "--via", prefix), stored)
         Path(home, "pgbackrest.conf").write_text(PGBACKREST.format(home=home), encoding="utf-8")
         tool = f"pgbackrest --config={home}/pgbackrest.conf --stanza=shop"
         pipe(f"{prefix} {tool} stanza-create")
@@ -105,7 +104,7 @@ def postgresql(megabytes: int) -> Iterator[Case]:
         stored.fresh("ours")
         stored.fresh("plain")
         yield Case(
-            f"pgBackRest, {size} on disk",
+            f"`restore --at`, pgBackRest, {size}",
             on,
             Path(home),
             POSTGRESQL_BY_HAND,
@@ -117,14 +116,14 @@ def postgresql(megabytes: int) -> Iterator[Case]:
 @contextmanager
 def mariadb(megabytes: int) -> Iterator[Case]:
     """A server whose binary log begins with its backups. Its rows are loaded twice, so it has fewer."""
-    with peers_mariadb.started("host", 0, "--log-bin=binlog", "--binlog-format=ROW") as on:
-        size = on.fill("large", max(1, megabytes // 5))
+    with mariadb_server.started("host", 0, "--log-bin=binlog", "--binlog-format=ROW") as on:
+        size = on.fill("large", max(1, megabytes // 2))
         on.sql("RESET MASTER; CREATE DATABASE replaced; DROP DATABASE replaced")
         hasteward("backup", *on.where, **on.stored.fresh("ours"))
         dump = f"{on.client}mariadb-dump --single-transaction --databases shop0"
         pipe(f"{dump} | restic backup -q --stdin", **on.stored.fresh("plain"))
         yield Case(
-            f"MariaDB, {size} as a dump",
+            f"`restore --at`, MariaDB, {size}",
             on,
             on.stored.folder,
             MARIADB_BY_HAND,
@@ -144,44 +143,42 @@ def borrowed(stored: Repositories, name: str) -> Iterator[dict[str, str]]:
     pipe(f"rm -rf {folder} && mv {folder}.before {folder}")
 
 
-def compared(case: Case, rounds: int) -> Row:
-    """Recover one moment in both ways, in turn. Each run must bring back its rows."""
+def recoveries(case: Case, options: argparse.Namespace) -> Iterator[Row]:
+    """Recover one moment in both ways. Each run must bring back its rows."""
     on = case.on
     case.ask(WORK)
     total = case.ask(TOTAL)
     time.sleep(2)
     moment = f"{datetime.now(UTC):%F %T}"
     time.sleep(1)
-    theirs, ours = [], []
-    for way in (["ours", "plain", "plain", "ours"] * rounds)[: 2 * rounds]:
+
+    def accident() -> None:
         case.ask(ACCIDENT)
         case.settle()
-        with borrowed(on.stored, way) as variables:
-            if way == "ours":
-                ours.append(hasteward(*on.ours("--at", f"{moment} UTC"), **variables))
-                hasteward("discard", *on.where, "--yes", **variables)
-            else:
-                theirs.append(pipe(case.by_hand, C=on.client, H=str(case.home), AT=moment, **variables))
-                case.ask("DROP DATABASE replaced")
-        assert case.ask(TOTAL) == total, way
-    by_hand, wall = statistics.median(theirs), statistics.median(taken.wall for taken in ours)
-    memory = max(taken.mib for taken in ours)
-    return case.title, f"{by_hand:.2f} s", f"{wall:.2f} s", f"{wall / by_hand:.2f}", f"{memory:.0f} MiB"
+
+    def ours() -> Taken:
+        with borrowed(on.stored, "ours") as variables:
+            taken = hasteward(*on.restore_arguments("--at", f"{moment} UTC"), **variables)
+            hasteward("discard", *on.where, "--yes", **variables)
+        assert case.ask(TOTAL) == total
+        return taken
+
+    def by_hand() -> Taken:
+        with borrowed(on.stored, "plain") as variables:
+            taken = pipe(case.by_hand, C=on.client, H=str(case.home), AT=moment, **variables)
+        case.ask("DROP DATABASE replaced")
+        assert case.ask(TOTAL) == total
+        return taken
+
+    yield from compared(case.title, {OURS: Way(ours, accident), "by hand": Way(by_hand, accident)}, options)
 
 
-def measured(megabytes: int, rounds: int) -> Iterator[str]:
-    """The lines of its part of the page."""
-
-    def rows() -> Iterator[Row]:
-        for started in (postgresql, mariadb):
-            for size, runs in ((max(1, megabytes // 10), 1), (megabytes, rounds)):
-                with started(size) as case:
-                    yield compared(case, runs)
-
-    yield f"Measured {datetime.now(UTC).date()} on {machine()}."
-    yield f"Runs per tool: {rounds}, and one at a tenth of the size."
-    yield from table(HEADS, rows())
+def rows(options: argparse.Namespace) -> Iterator[Row]:
+    for started in (postgresql, mariadb):
+        with started(options.megabytes) as case:
+            yield from recoveries(case, options)
 
 
 if __name__ == "__main__":
-    page_of("restore --at against the same steps by hand", __file__, measured, megabytes=500, rounds=2)
+    options = parsed(parser_for(__doc__, megabytes=40))
+    report(table(HEADS, rows(options)), options)

@@ -1,6 +1,6 @@
-"""What `hasteward serve` takes for 100, 1,000 and 10,000 databases whose runs end at once: `make bench`.
+"""What `hasteward serve` takes for 100, 1,000 and 10,000 databases whose runs end at once.
 
-usage: serve.py [--seconds N] [--write]    --write updates docs/reference/performance.md
+CPU time and requests are for an hour. Each database is backed up hourly, and triaged every 15 minutes.
 """
 
 from __future__ import annotations
@@ -8,9 +8,9 @@ from __future__ import annotations
 import argparse
 import os
 from collections.abc import Iterator
-from datetime import UTC, datetime
+from operator import itemgetter
 
-from measure import keep, machine
+from page import Row, show, table
 
 from hasteward_lab.crowd.cost import Cost, cost
 
@@ -29,10 +29,10 @@ COLUMNS = (
 _OWN = ("watch ", "list back", "list database", "list boxes", "list jobs")
 
 
-def row(found: Cost) -> str:
+def row(found: Cost) -> Row:
     """A line of the table. On a machine that is busy with something else, everything begins later."""
     own = sum(count for name, count in found.calls.items() if name.startswith(_OWN) or "leases" in name)
-    cells = (
+    return (
         f"{found.clusters:,}",
         f"{found.ready:.0f} s",
         f"{found.mib:.0f} MiB",
@@ -42,44 +42,22 @@ def row(found: Cost) -> str:
         f"{found.later_than(0.99):.1f} s" if found.late else "-",
         f"{max(0.0, os.getloadavg()[1] - (os.cpu_count() or 1)):.0f}",
     )
-    return f"| {' | '.join(cells)} |"
 
 
-def names(found: Cost) -> Iterator[str]:
-    """Which requests they are."""
-    yield ""
-    yield f"The requests of an hour with {found.clusters:,} databases:"
-    yield ""
-    yield "| request | for each database |"
-    yield "| --- | --- |"
-    for name, count in sorted(found.calls.items(), key=lambda one: -one[1]):
+def request_rows(found: Cost) -> Iterator[Row]:
+    for name, count in sorted(found.calls.items(), key=itemgetter(1), reverse=True):
         if count >= found.clusters / 100:
-            yield f"| {name} | {count / found.clusters:.2f} |"
+            yield name, f"{count / found.clusters:.2f}"
 
 
 def main() -> None:
-    """Print the page as it comes."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seconds", type=int, default=240, help="how long each is watched (default: 240)")
-    parser.add_argument("--write", action="store_true", help="update the tables in performance.md")
-    chosen = parser.parse_args()
-    lines: list[str] = []
-
-    def tell(line: str) -> None:
-        lines.append(line)
-        print(line, flush=True)
-
-    tell(f"Measured {datetime.now(UTC).date()} on {machine()}, for {chosen.seconds / 60:g} minutes each.\n")
-    tell(f"| {' | '.join(COLUMNS)} |")
-    tell("| --- " * len(COLUMNS) + "|")
-    costs = []
-    for clusters in CROWDS:
-        costs.append(cost(clusters, chosen.seconds))
-        tell(row(costs[-1]))
-    for line in names(costs[-1]):
-        print(line)
-    if chosen.write:
-        keep(__file__, lines)
+    parser.add_argument("--seconds", type=int, default=240, help="how long each is watched (%(default)s)")
+    seconds = parser.parse_args().seconds
+    costs = [cost(clusters, seconds) for clusters in CROWDS]
+    show(table(COLUMNS, map(row, costs)))
+    print()
+    show(table(("request", f"for each of {CROWDS[-1]:,} databases"), request_rows(costs[-1])))
 
 
 if __name__ == "__main__":

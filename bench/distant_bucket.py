@@ -25,15 +25,15 @@ class Bucket(ThreadingHTTPServer):
 
     def __init__(self, folder: Path, delay: float) -> None:
         super().__init__(("127.0.0.1", 0), _Request)
-        files = (one for one in folder.rglob("*") if one.is_file())
-        self.objects = {str(one.relative_to(folder)): one.read_bytes() for one in files}
+        files = (path for path in folder.rglob("*") if path.is_file())
+        self.objects = {str(file.relative_to(folder)): file.read_bytes() for file in files}
         self.delay, self.requests = delay, 0
         self.location = f"s3:http://127.0.0.1:{self.server_port}/bench"
 
     def page(self, prefix: str, after: str) -> bytes:
         """The answer to ListObjectsV2."""
-        found = sorted(one for one in self.objects.copy().items() if one[0].startswith(prefix))
-        rest = found[bisect.bisect(found, after, key=lambda one: one[0]) :]
+        found = sorted(item for item in self.objects.copy().items() if item[0].startswith(prefix))
+        rest = found[bisect.bisect(found, after, key=lambda item: item[0]) :]
         text = "".join(f"<Contents><Key>{k}</Key><Size>{len(v)}</Size></Contents>" for k, v in rest[:PAGE])
         if len(rest) > PAGE:
             text += "<IsTruncated>true</IsTruncated>"
