@@ -51,7 +51,7 @@ def test_the_log_of_a_kubernetes_job_has_every_step(
 ) -> None:
     monkeypatch.setenv("HASTEWARD_SUMMARY", str(tmp_path / "summary"))
 
-    assert re.search("Plan: .*digest compared", cli("backup", *there).err, re.DOTALL)
+    assert re.search("Plan: .*proven complete", cli("backup", *there).err, re.DOTALL)
 
 
 @pytest.mark.parametrize("flags", [(), ("--quiet",)])
@@ -97,11 +97,11 @@ def test_a_typed_flag_decides_between_quiet_and_verbose(
 ) -> None:
     monkeypatch.setenv("HASTEWARD_QUIET", "1")
     assert cli("backup", *there).out == ""
-    assert "digest compared" in cli("backup", *there, "-v").err
+    assert "proven complete" in cli("backup", *there, "-v").err
 
     monkeypatch.setenv("HASTEWARD_VERBOSE", "1")
     assert cli("backup", *there, "-q").err == WARNING
-    assert "digest compared" in cli("backup", *there, "-q", "-v").err
+    assert "proven complete" in cli("backup", *there, "-q", "-v").err
 
 
 def test_quiet_can_be_set_in_the_file(cli: Any, there: Flags, tmp_path: Path) -> None:

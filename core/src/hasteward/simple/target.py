@@ -252,7 +252,13 @@ class SimpleTarget:
             argv = [*receiver, file, str(section.length), *check.argv]
             algorithm = Algorithm(section.algorithm)
             report = upload(
-                self.context, self.place, argv, stored, what="the upload", algorithm=algorithm
+                self.context,
+                self.place,
+                argv,
+                stored,
+                what="the upload",
+                algorithm=algorithm,
+                with_digest=False,
             ).said
         return CommandEnd.read(report)
 

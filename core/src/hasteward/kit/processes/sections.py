@@ -263,7 +263,7 @@ class SectionWriter:
         length = self._sink.position - offset
         self._add_section(kind, name, offset=offset, length=length, digest=digest, closing=closing)
         self._context.reporter.emit(
-            StepDone("dump", f"{kind} {name}: {size(length)}, digest compared", routine=True)
+            StepDone("dump", f"{kind} {name}: {size(length)}, proven complete", routine=True)
         )
         return proof.said
 

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from hasteward.domain.errors import DependencyError, HastewardError, Refused, Untried
 from hasteward.domain.events import Warned
-from hasteward.domain.hosts.prefix import command_line, is_this_machine, stays_here
+from hasteward.domain.hosts.prefix import command_line
 from hasteward.domain.units import size
 from hasteward.kit.processes.questions import capture
 from hasteward.kit.scratch.cleanup import (
@@ -94,7 +94,7 @@ def scratch_folder(
     else:
         remove_dead_recoveries(context, beside)
         host = as_user(context, beside, user or str(NOBODY))
-    is_local = beside is None or (is_this_machine(beside.prefix) and stays_here(beside.prefix))
+    is_local = beside is None or beside.is_local
     with_path = ["sh", "-c", _WITH_PATH, "sh", programs]
     mode = "recovery" if beside else ""
     needed_kib = room // 1024 + 1

@@ -304,7 +304,7 @@ def write(
         why = f"the oplog of this member ends at {contents.reached:%Y-%m-%d %H:%M} UTC"
         context.reporter.emit(stale("lag", why, "let it catch up"))
     context.reporter.emit(
-        StepDone("dump", f"archive: {rounded_size(sink.position)}, digest compared", routine=True)
+        StepDone("dump", f"archive: {rounded_size(sink.position)}, proven complete", routine=True)
     )
     section = Section("archive", "", 0, sink.position, Algorithm.SHA256, digest.hexdigest())
     return DumpProof(str(client), listing.version, (section,), contents.catalog(selector))

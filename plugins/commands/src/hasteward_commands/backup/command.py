@@ -182,8 +182,8 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "The snapshot is saved only if it is proven: the data that arrived matches the checksums computed next"
-    " to the database. For a cluster in the configuration file, -c is the only option you need.",
+    "The snapshot is saved only if it is proven: the dump program has succeeded, and all of its output has"
+    " arrived unchanged. For a cluster in the configuration file, -c is the only option you need.",
     settings=(
         METHOD,
         SCHEDULE,

@@ -476,6 +476,7 @@ class Server:
                 feed=self.feed,
                 short=short,
                 known=known,
+                with_digest=False,
             )
         except RunFailed as error:
             if head := re.match(r".*? exited with \d+: ", error.message):

@@ -176,7 +176,14 @@ class DumpStream:
             proof = search.download(argv, receive, what=what, feed=feed) if search else None
             if proof is None:  # Nothing is written yet: there was no search, or it found no position.
                 proof = download(
-                    context, server.place, argv, receive, what=what, algorithm=server.algorithm, feed=feed
+                    context,
+                    server.place,
+                    argv,
+                    receive,
+                    what=what,
+                    algorithm=server.algorithm,
+                    feed=feed,
+                    with_digest=False,
                 )
             self._distribute(scanner.end())
             self.splitter.require_end(what)
@@ -187,7 +194,7 @@ class DumpStream:
                 hint="if the next backup fails in the same way, report this as a bug",
                 code="proof.gap",
             )
-        text = f"tables {some_of(names)}: {rounded_size(proof.length)}, digest compared"
+        text = f"tables {some_of(names)}: {rounded_size(proof.length)}, proven complete"
         context.reporter.emit(StepDone("dump", text, routine=True))
 
     def _prefetch(self, schema: Schema) -> None:

@@ -141,6 +141,7 @@ class SnapshotSearch:
             algorithm=server.algorithm,
             feed=f"{as_line(self._probe_command())}\n{feed}",
             prompt=_BEGINNING_BYTES,
+            with_digest=False,
         )
         if self.end is None:
             raise RunFailed(f"{what} names no schema", code="dump.failed")

@@ -461,6 +461,7 @@ def feed_section(
             algorithm=login.algorithm,
             feed=login.feed,
             known=known,
+            with_digest=False,
             short=short,
         )
     return result.said

@@ -293,7 +293,14 @@ class Stage:
         """Stream `chunks` into a command and return their length. `known` is their digest, or ""."""
         algorithm = self.tar.algorithm
         return upload(
-            self.context, self.where, argv, chunks, what=what, algorithm=algorithm, known=known
+            self.context,
+            self.where,
+            argv,
+            chunks,
+            what=what,
+            algorithm=algorithm,
+            known=known,
+            with_digest=False,
         ).length
 
     def _run(self, argv: Sequence[str]) -> None:

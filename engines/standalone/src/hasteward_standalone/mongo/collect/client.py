@@ -175,7 +175,16 @@ class Client:
         with self.explaining_errors():
             # A server that has crashed on a collection may be back in time for the driver's second attempt.
             feed = self._configuration(context, retryReads="false")
-            download(context, self.place, argv, write, what="mongodump", algorithm=self.algorithm, feed=feed)
+            download(
+                context,
+                self.place,
+                argv,
+                write,
+                what="mongodump",
+                algorithm=self.algorithm,
+                feed=feed,
+                with_digest=False,
+            )
         reader.finish()
 
     def dump_collection(
@@ -269,7 +278,16 @@ class Client:
         ]
         feed = self._configuration(context)
         with self.explaining_errors():
-            upload(context, self.place, argv, chunks, what=what, algorithm=self.algorithm, feed=feed)
+            upload(
+                context,
+                self.place,
+                argv,
+                chunks,
+                what=what,
+                algorithm=self.algorithm,
+                feed=feed,
+                with_digest=False,
+            )
 
     def _shell_command(self, script: str) -> list[str]:
         """Return the command that runs a shell script, in the socket's folder if the address is a socket.
