@@ -78,6 +78,9 @@ LATER = {
     # to find out why a server does not run
     Right("", "pods/log", "get"),
     Right("", "resourcequotas", "list"),
+    # to check the point-in-time recovery of a cluster that has an archive
+    Right("barmancloud.cnpg.io", "objectstores", "get"),
+    Right("postgresql.cnpg.io", "backups", "list"),
     # to increase the count of an Event
     *(Right("", "events", verb) for verb in ("get", "patch")),
     # to find out why the pod of a Job does not start
