@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward_sql.postgresql.facts.spans import Span, SpanKind, SpanRecorder, parse_spans, stages
+from hasteward_sql.load_order import LoadOrder
+from hasteward_sql.postgresql.facts.load_steps import LockFinder, load_steps
+from hasteward_sql.postgresql.facts.spans import Span, SpanKind, SpanRecorder, parse_spans
 
 from tests.engines.sql.postgresql.support.postgres_kit import finely_cut
 
@@ -14,6 +16,7 @@ SMALL = b"COPY s.a (id) FROM stdin;\n\\.\n"
 LARGE = b"\n-- Data\nCOPY s.b (id) FROM stdin;\n"
 ROWS = b"\\N\n\n--\n-- Name: i; Type: INDEX\n\\\\.\nCREATE INDEX i ON s.a USING btree (id);\n" * 2 + b"\\.\n"
 KEY = b"ALTER TABLE ONLY s.a\n    ADD CONSTRAINT k PRIMARY KEY (id);\n"
+KEY_OF_B = KEY.replace(b"s.a", b"s.b")
 INDEX = b"CREATE INDEX i ON s.b USING btree (id);\n"
 FOREIGN = b"ALTER TABLE ONLY s.b\n    ADD CONSTRAINT f FOREIGN KEY (id) REFERENCES s.a(id);\n"
 END = b"\n-- complete\n\n\\unrestrict key\n\n"
@@ -78,18 +81,54 @@ def test_defaults_and_the_servers_own_functions_do_not_keep_rows_in_order() -> N
     assert kinds(table + SMALL + SMALL) == "tables"
 
 
-def test_nothing_moves_past_a_statement_of_another_kind() -> None:
-    space, view = b"SET default_tablespace = t;\n", b"CREATE MATERIALIZED VIEW s.v AS SELECT;\n"
-    found = spans_of(HEAD + TABLES + SMALL + LARGE + ROWS + INDEX + space + INDEX + view + INDEX + END)
+def waits(*statements: bytes) -> list[tuple[str, list[int]]]:
+    """The steps after the rows, numbered from 1, each with the earlier steps that it waits for."""
+    dump = HEAD + TABLES + SMALL + LARGE + ROWS + b"".join(statements) + END
+    finder, order, offset, steps = LockFinder(), LoadOrder(), 0, []
+    for step in load_steps(spans_of(dump)):
+        text = dump[offset : offset + step.length]
+        offset += step.length
+        if step.kind is SpanKind.ROWS:
+            order.add(None)
+        elif offset > dump.index(ROWS) and step.kind not in {SpanKind.SETTINGS, SpanKind.VALID, SpanKind.END}:
+            steps.append((str(step.kind), sorted(order.add(finder.locks(step.kind, text)) - {0})))
+    return steps
 
-    assert [(kind, len(group)) for kind, group in stages(found)] == [
-        (SpanKind.SERIAL, 2),
-        (SpanKind.ROWS, 3),
-        (SpanKind.INDEXES, 3),
-        (SpanKind.SERIAL, 1),
-        (SpanKind.INDEXES, 1),
-        (SpanKind.END, 1),
+
+def test_an_index_waits_for_the_keys_of_its_table_and_a_foreign_key_for_both_tables() -> None:
+    clustered = INDEX + b"ALTER TABLE s.b CLUSTER ON i;\nCOMMENT ON INDEX s.i IS 'ON s.a IS ';\n"
+    space = b"SET default_tablespace = t;\n"
+
+    assert waits(KEY, KEY_OF_B, KEY_OF_B, clustered, space, INDEX, FOREIGN, FOREIGN) == [
+        ("keys", []),
+        ("keys", []),
+        ("keys", [2]),
+        ("indexes", [3]),
+        ("indexes", [3]),
+        ("foreign", [1, 3, 4, 5]),
     ]
+
+
+@pytest.mark.parametrize(
+    ("statement", "awaited"),
+    [
+        (
+            b'CREATE TRIGGER t AFTER INSERT OR UPDATE OF x, "ON s.b " ON s.a FOR EACH ROW EXECUTE s.f();\n',
+            [1],
+        ),
+        (b"COMMENT ON TRIGGER t ON s.a IS 'x';\n", [1]),
+        (FOREIGN.replace(b"s.b", b"s.a").replace(b";", b" NOT VALID;"), [1]),
+        (FOREIGN.replace(b"s.b", b"s.partitioned"), [1, 2]),
+        (b"CREATE CONSTRAINT TRIGGER t AFTER INSERT ON s.a FROM s.b FOR EACH ROW EXECUTE s.f();\n", [1, 2]),
+        (b"ALTER INDEX s.i ATTACH PARTITION s.j;\n", [1, 2]),
+        (b"COMMENT ON TRIGGER t ON s.a IS 'x';\nCOMMENT ON INDEX s.i IS 'x';\n", [1, 2]),
+        (b"CREATE MATERIALIZED VIEW s.v AS SELECT;\n", [1, 2]),
+    ],
+)
+def test_another_statement_waits_for_all_steps_unless_its_tables_are_known(
+    statement: bytes, awaited: list[int]
+) -> None:
+    assert waits(KEY, KEY_OF_B, statement)[-1] == ("serial", awaited)
 
 
 @pytest.mark.parametrize(

@@ -10,13 +10,17 @@ from typing import Any
 
 import pytest
 
-from hasteward import Progress, RunFailed, StepDone, Unproven
+from hasteward import HostRef, Progress, RunFailed, StepDone, Unproven, capture_each
 from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward_sql.parallel import Machine, machine_of, machine_question
+from hasteward_sql.postgresql.collect.client import Login
+from hasteward_sql.postgresql.collect.machine import ask_machine
+from hasteward_sql.postgresql.facts.quoting import literal
 
 from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.sql.postgresql.support.postgres_oracle import Oracle, differences, look
-from tests.engines.standalone.support.standalone_kit import Death, DyingHost, Watched
+from tests.engines.standalone.support.standalone_kit import PASSWORD, Death, DyingHost, Watched
 
 pytestmark = pytest.mark.servers
 
@@ -120,7 +124,7 @@ def assert_as_it_was(shop: Any) -> None:
 
 def pieces(keeper: Any) -> list[str]:
     steps = (one.text for one in keeper.reporter.events if isinstance(one, StepDone))
-    return [text.split(", ", 2)[2].rpartition(":")[0] for text in steps if text.startswith("shop, stage")]
+    return [text.removeprefix("shop, ").rpartition(":")[0] for text in steps if text.startswith("shop, ")]
 
 
 @pytest.mark.parametrize(("parallel", "as_superuser"), [(4, False), (4, True), (1, False)])
@@ -135,8 +139,22 @@ def test_it_is_the_same_through_one_session_and_through_four(
     assert_as_it_was(shop)
     shares = [one.share for one in keeper.reporter.events if isinstance(one, Progress)]
     assert (shares[0], shares[-1]) == (0, 1)
-    wanted = ["rows", "indexes of public.big", "keys of public.big", "foreign key of public.big"]
+    wanted = ["rows", "indexes of public.big", "keys of public.big", "validation of public.big"]
     assert [pieces(keeper).count(one) for one in wanted] == ([4, 2, 2, 1] if parallel > 1 else [0, 0, 0, 0])
+
+
+def test_a_server_on_another_machine_tells_its_cores_itself(oracle: Oracle) -> None:
+    server = oracle.server()
+    context = oracle.keeper(server).context()
+    login = Login(HostRef(server.prefix), "postgres", password=PASSWORD)
+    beside_it = machine_of(*capture_each(context, [machine_question(HostRef(("env", "container=any")))]))
+
+    machine = ask_machine(context, login, buffers=0)
+
+    assert machine.cores == (None if beside_it.memory is None else beside_it.cores)
+    assert (machine.memory is None) == (beside_it.memory is None)
+    server.psql(f"CREATE ROLE guest LOGIN PASSWORD {literal(PASSWORD)}")
+    assert ask_machine(context, replace(login, user="guest"), buffers=0) == Machine()
 
 
 def test_it_is_verified(keeper: Any) -> None:

@@ -219,7 +219,7 @@ class Postgres:
 
 @contextlib.contextmanager
 def finely_cut(block: int = spans.BLOCK) -> Iterator[None]:
-    """Load even a small database by stages, each index in its own session. Rows go in blocks of this size;
+    """Load even a small database in steps, each index in its own session. Rows go in blocks of this size;
     those of a table with several lose their order.
     """
     with pytest.MonkeyPatch.context() as patch:

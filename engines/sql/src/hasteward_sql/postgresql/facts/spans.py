@@ -1,14 +1,13 @@
 """Finds where the dump of a database can be cut, so that several sessions can load it. Pure.
 
-A backup records the spans while the dump passes, and a restore cuts only there. Neighbours of one kind may be
-loaded in any order; nothing moves past a span of another kind. Whatever is not known to be independent is
-`SERIAL`. Statements are recognised by their own text, never by the comments above them.
+A backup records the spans while the dump passes, and a restore cuts only there. Whatever is not known to be
+independent is `SERIAL`. Statements are recognised by their own text, never by the comments above them.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -29,8 +28,10 @@ _LONGEST = 16 * _MIB
 _SETTING = (b"SET ", b"SELECT pg_catalog.set_config(")
 _TABLE = re.compile(rb"CREATE (?:UNLOGGED )?TABLE (%s)" % QUALIFIED)
 _COPY = re.compile(rb"COPY (%s) .*FROM stdin;\n" % QUALIFIED, re.DOTALL)
-_KEY = re.compile(rb"ALTER TABLE ONLY (%s)\s+ADD CONSTRAINT %s (?:PRIMARY KEY|UNIQUE) " % (QUALIFIED, NAME))
-_INDEX = re.compile(rb"CREATE (?:UNIQUE )?INDEX %s ON (?:ONLY )?(%s) USING " % (NAME, QUALIFIED))
+KEY: Final = re.compile(
+    rb"ALTER TABLE ONLY (%s)\s+ADD CONSTRAINT %s (?:PRIMARY KEY|UNIQUE) " % (QUALIFIED, NAME)
+)
+INDEX: Final = re.compile(rb"CREATE (?:UNIQUE )?INDEX %s ON (?:ONLY )?(%s) USING " % (NAME, QUALIFIED))
 #: pg_dump writes these right after their index
 _OF_INDEX = re.compile(
     rb"COMMENT ON (?:INDEX|CONSTRAINT) |ALTER TABLE (?:ONLY )?%s (?:CLUSTER ON|REPLICA IDENTITY USING INDEX) "
@@ -105,32 +106,6 @@ def parse_spans(lines: Sequence[str], length: int) -> list[Span]:
     except ValueError:
         return []
     return spans if sum(span.length for span in spans) == length else []
-
-
-def stages(spans: Sequence[Span]) -> Iterator[tuple[SpanKind, list[Span]]]:
-    """Yield groups of consecutive spans, each with its kind. The groups are loaded one after the other.
-
-    Table data of any size forms a group of the kind `ROWS`. Settings do not interrupt a group of keys or
-    indexes. Other settings, and foreign keys, belong to a `SERIAL` group, which is loaded in order.
-    """
-    current_stage = SpanKind.SERIAL
-    group: list[Span] = []
-    for span in spans:
-        match span.kind:
-            case SpanKind.TABLES | SpanKind.COPY:
-                stage = SpanKind.ROWS
-            case SpanKind.SETTINGS if current_stage in {SpanKind.KEYS, SpanKind.INDEXES}:
-                stage = current_stage
-            case SpanKind.SETTINGS | SpanKind.FOREIGN:
-                stage = SpanKind.SERIAL
-            case other:
-                stage = other
-        if stage is not current_stage and group:
-            yield current_stage, group
-            group = []
-        current_stage = stage
-        group.append(span)
-    yield current_stage, group
 
 
 class SpanRecorder:
@@ -243,9 +218,9 @@ class SpanRecorder:
             self._add(SpanKind.SETTINGS, length, 0)
         elif match := _COPY.fullmatch(text):
             self._copy = (match[1], length)
-        elif (match := _KEY.match(text)) and self._is_plain(match[1]):
+        elif (match := KEY.match(text)) and self._is_plain(match[1]):
             self._add_index(SpanKind.KEYS, length, match[1])
-        elif match := _INDEX.match(text):
+        elif match := INDEX.match(text):
             self._add_index(SpanKind.INDEXES, length, match[1])
         elif previous_kind in {SpanKind.KEYS, SpanKind.INDEXES} and _OF_INDEX.match(text):
             self._spans[-1].length += length

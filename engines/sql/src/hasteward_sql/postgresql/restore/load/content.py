@@ -13,14 +13,16 @@ from functools import partial
 from typing import Protocol
 
 from hasteward import Feed, Piece, Section, SectionBytes, Unproven, Workers
+from hasteward_sql.load_order import LoadOrder, Locks
 from hasteward_sql.postgresql.facts import spans as cuts
-from hasteward_sql.postgresql.facts.spans import FOREIGN_KEY, Span, SpanKind, stages
+from hasteward_sql.postgresql.facts.load_steps import LockFinder, Step, load_steps
+from hasteward_sql.postgresql.facts.spans import FOREIGN_KEY, Span, SpanKind
 from hasteward_sql.postgresql.facts.statements import END_OF_ROWS, Chunks, Edit, edited
 from hasteward_sql.postgresql.restore.scripts.replay import ReplayedSection, unwrapped
 
 #: Up to this size a stream is kept in memory, and starts and ends sooner.
 _SHORT_BYTES = 2 * 1024 * 1024
-#: Another session for rows is worth starting only if it gets this many blocks.
+#: Another session for rows is worth starting only if it gets the work of this many blocks.
 _BLOCKS_PER_SESSION = 4
 #: No text of PostgreSQL contains it. In a block, it separates the COPY from rows that belong to it.
 _NUL = b"\0"
@@ -145,19 +147,35 @@ class _SectionReader:
             )
 
 
-class StagedLoad:
-    """Loads a section stage by stage. The tasks of one stage run in parallel sessions."""
+@dataclass(slots=True)
+class _Validation:
+    """The statements that validate the foreign keys of one table, whose `name` is for messages."""
+
+    name: str
+    text: bytes = b""
+    work: int = 0
+
+
+class ParallelLoad:
+    """Loads a section through several sessions. A step waits only for earlier steps on the same tables.
+
+    Rows, and steps whose tables are not known, wait for all earlier steps, and all later steps wait for them.
+    A dump has its keys and indexes after all rows, and the functions of an index may read any table.
+    """
 
     def __init__(self, workers: Workers, database: Database, stored: SectionBytes, after: Piece) -> None:
         """Prepare to load the dump `stored` into `database`, once the task `after` has created it."""
         self._workers = workers
         self._database = database
         self._reader = _SectionReader(stored)
-        self._previous_stage = after
+        self._finder = LockFinder()
+        self._order = LoadOrder()
+        #: The tasks of each step, by its number in `_order`. The first step creates the database.
+        self._tasks: list[list[Piece]] = [[after]]
+        self._order.add(None)
         #: The dump's SET statements so far, in the order of their last occurrence.
         self._settings: dict[bytes, None] = {}
-        self._unvalidated: list[tuple[Span, bytes]] = []
-        self._stage = 0
+        self._unvalidated: dict[bytes, _Validation] = {}
 
     def start(self, spans: Sequence[Span]) -> Piece:
         """Read the section and schedule the tasks that load it. Return a task that ends after all others.
@@ -165,37 +183,52 @@ class StagedLoad:
         `spans` are the consecutive parts of the dump that the backup has recorded: definitions, rows,
         indexes.
         """
-        for kind, group in stages(spans):
-            self._stage += 1
-            match kind:
+        for step in load_steps(spans):
+            match step.kind:
+                case SpanKind.SETTINGS:
+                    self._read_settings(step.spans[0])
                 case SpanKind.SERIAL:
-                    pieces = self._start_serial(group)
+                    self._start_statements(step)
                 case SpanKind.ROWS:
-                    pieces = self._start_rows(group)
+                    self._start_rows(step)
                 case SpanKind.KEYS | SpanKind.INDEXES:
-                    pieces = self._start_indexes(group)
+                    self._start_on_tables(step, f"{step.kind} of {step.table}")
+                case SpanKind.FOREIGN:
+                    self._start_foreign_keys(step)
                 case SpanKind.VALID:
-                    pieces = self._start_validations()
+                    self._start_validations()
                 case _:
                     # The comments at the end of the dump are read, but not sent.
-                    pieces = []
-                    self._reader.text(group[0].length)
-            # The next stage waits for this empty task, and so for all tasks of this stage.
-            self._previous_stage = self._workers.start(lambda: None, after=[self._previous_stage, *pieces])
+                    self._reader.text(step.length)
         self._reader.prove()
         if closing := self._database.closing():
             # A CHECK reads its whole table, so the session may be silent for long.
             stream = SessionInput([self._session_preamble(), closing], cuts.work_of(spans), short=True)
-            return self._start(partial(self._database.replay, stream), "checks")
-        return self._previous_stage
+            self._start(partial(self._database.replay, stream), "checks")
+        return self._workers.start(lambda: None, after=self._awaited(None))
 
-    def _start(self, run: Callable[[], None], what: str, *after: Piece, weight: int = 0) -> Piece:
-        """Schedule `run` as a task of the current stage. It waits for the previous stage and for `after`.
+    def _awaited(self, locks: Locks | None) -> list[Piece]:
+        """Add a step with these `locks` to the order, and return the tasks that it must wait for."""
+        return [task for number in self._order.add(locks) for task in self._tasks[number]]
 
-        `what` names the task in reports. Among the tasks that are ready, the highest `weight` starts first.
+    def _start(
+        self,
+        run: Callable[[], None],
+        what: str,
+        *,
+        locks: Locks | None = None,
+        weight: int = 0,
+        sessions: int = 1,
+    ) -> None:
+        """Schedule the next step: `run` in each of its `sessions`. Without `locks`, no other step runs too.
+
+        `what` names the step in reports. Among the tasks that are ready, the highest `weight` starts first.
         """
-        name = f"{self._database.name}, stage {self._stage}, {what}"
-        return self._workers.start(run, after=[self._previous_stage, *after], name=name, weight=weight)
+        after = self._awaited(locks)
+        name = f"{self._database.name}, {what}"
+        self._tasks.append(
+            [self._workers.start(run, after=after, name=name, weight=weight) for _ in range(sessions)]
+        )
 
     def _session_preamble(self) -> bytes:
         """Return the statements that give a new session the state that the dump expects at this point."""
@@ -217,99 +250,108 @@ class StagedLoad:
         edit = self._database.edit
         return edited(chunks, edit) if edit else chunks
 
-    def _start_serial(self, group: Sequence[Span]) -> list[Piece]:
-        """Send statements that must run in order through one session, and return that session's task."""
-        length = sum(span.length for span in group)
-        # Foreign keys are added as NOT VALID here. Their work counts when they are validated.
-        work = sum(span.work for span in group if span.kind is not SpanKind.FOREIGN)
+    def _start_statements(self, step: Step) -> None:
+        """Schedule one session for statements that must run in order."""
+        is_short = step.length <= _SHORT_BYTES
+        # Among the keys, these may be just triggers or foreign keys of small tables.
+        if self._finder.plain_tables and is_short and len(step.spans) == 1:
+            self._start_on_tables(step, "statements")
+            return
 
         def run(feed: Feed) -> None:
             """Replay the statements from `feed` in one session, and report the progress."""
-            self._database.replay(
-                SessionInput(_with_progress(self._workers, feed), work, length <= _SHORT_BYTES)
-            )
-            self._workers.advance(work)
+            self._database.replay(SessionInput(_with_progress(self._workers, feed), step.work, is_short))
+            self._workers.advance(step.work)
 
         with self._workers.feed() as feed:
-            piece = self._start(partial(run, feed), "statements")
+            self._start(partial(run, feed), "statements")
             feed.put(self._session_preamble())
-            for span in group:
+            for span in step.spans:
                 if span.kind is SpanKind.SETTINGS:
                     feed.put(self._read_settings(span))
-                elif span.kind is SpanKind.FOREIGN:
-                    feed.put(self._defer_validation(span))
                 else:
                     for chunk in self._edited(self._reader.take(span.length)):
                         feed.put(chunk)
             if held_back := self._database.before_rows():
                 feed.put(held_back)
-        return [piece]
 
-    def _defer_validation(self, span: Span) -> bytes:
-        """Read a foreign key, return its statement as NOT VALID, and queue its validation for a later stage.
+    def _read_statements(self, length: int) -> bytes:
+        """Read `length` bytes of statements into memory, and report them as progress."""
+        self._workers.advance(length, sent=length)
+        return self._reader.text(length)
 
-        Adding a key locks both tables against other keys, whereas validating it locks only one table.
+    def _start_on_tables(self, step: Step, what: str) -> None:
+        """Schedule a session for a step that waits only for the tables in its statements."""
+        dumped = self._read_statements(step.length)
+        text = b"".join(self._edited([dumped])) + self._database.before_rows()
+        self._start_session(text, what, locks=self._finder.locks(step.kind, dumped), work=step.work)
+
+    def _start_foreign_keys(self, step: Step) -> None:
+        """Schedule a session that adds the foreign keys of a large table NOT VALID; queue their validation.
+
+        Adding a key locks both tables against other keys, whereas validating it locks only its own table.
         """
-        text = b"".join(self._edited(self._reader.take(span.length)))
-        key = FOREIGN_KEY.search(text)
-        if key is None or text.endswith(_NOT_VALID):
-            self._workers.advance(span.work)
-            return text
-        validate = b"ALTER TABLE ONLY %s VALIDATE CONSTRAINT %s;\n" % key.group(1, 2)
-        # An edit may have set the search path in front of the key.
-        self._unvalidated.append((span, text[: key.start()] + validate))
-        return text.removesuffix(b";\n") + _NOT_VALID
+        dumped = b""
+        script = b""
+        deferred_work = 0
+        for span in step.spans:
+            statement = self._read_statements(span.length)
+            dumped += statement
+            text = b"".join(self._edited([statement]))
+            key = FOREIGN_KEY.search(text)
+            if key is None or text.endswith(_NOT_VALID):
+                script += text
+                continue
+            script += text.removesuffix(b";\n") + _NOT_VALID
+            validation = self._unvalidated.setdefault(key[1], _Validation(span.table))
+            # An edit may have set the search path in front of the key.
+            validation.text += text[: key.start()]
+            validation.text += b"ALTER TABLE ONLY %s VALIDATE CONSTRAINT %s;\n" % key.group(1, 2)
+            validation.work += span.work
+            deferred_work += span.work
+        self._start_session(
+            script,
+            f"foreign keys of {step.table}",
+            locks=self._finder.locks(step.kind, dumped),
+            work=step.work,
+            deferred_work=deferred_work,
+        )
 
-    def _start_validations(self) -> list[Piece]:
-        """Schedule the validation of the queued foreign keys, and return the last task of each table.
+    def _start_validations(self) -> None:
+        """Schedule a session for each table whose foreign keys are not validated yet."""
+        for table, validation in self._unvalidated.items():
+            what = f"validation of {validation.name}"
+            self._start_session(validation.text, what, locks=Locks(exclusive={table}), work=validation.work)
+        self._unvalidated = {}
 
-        A validation locks its table, so the keys of one table are validated one after another.
+    def _start_session(
+        self, text: bytes, what: str, *, locks: Locks | None, work: int, deferred_work: int = 0
+    ) -> None:
+        """Schedule a session that runs the SQL `text`. `what` names it in reports.
+
+        Of its estimated `work`, a later session does `deferred_work`, and reports that as its own progress.
         """
-        last_of_table: dict[str, Piece] = {}
-        for span, text in self._unvalidated:
-            previous = [last_of_table[span.table]] if span.table in last_of_table else []
-            last_of_table[span.table] = self._start_session(
-                span, text, f"foreign key of {span.table}", *previous
-            )
-        self._unvalidated = []
-        return list(last_of_table.values())
-
-    def _start_indexes(self, group: Sequence[Span]) -> list[Piece]:
-        """Schedule a session for each span of keys or indexes in `group`, and return their tasks."""
-        pieces = []
-        for span in group:
-            if span.kind is SpanKind.SETTINGS:
-                self._read_settings(span)
-            else:
-                text = b"".join(self._edited([self._reader.text(span.length)]))
-                pieces.append(self._start_session(span, text, f"{span.kind} of {span.table}"))
-            self._workers.advance(span.length, sent=span.length)
-        return pieces
-
-    def _start_session(self, span: Span, text: bytes, what: str, *after: Piece) -> Piece:
-        """Schedule a session that runs the SQL `text` once the tasks in `after` have ended.
-
-        `span` is the part of the dump that `text` comes from, with its estimated work. `what` names the task.
-        """
-        stream = SessionInput([self._session_preamble(), text], span.work, short=True)
+        stream = SessionInput([self._session_preamble(), text], work, short=True)
 
         def run() -> None:
             """Replay the statements in a new session, and report the progress."""
             self._database.replay(stream)
-            self._workers.advance(span.work)
+            self._workers.advance(work - deferred_work)
 
-        return self._start(run, what, *after, weight=span.work)
+        self._start(run, what, locks=locks, weight=work)
 
-    def _start_rows(self, group: Sequence[Span]) -> list[Piece]:
-        """Distribute the rows in `group` over parallel sessions, and return the sessions' tasks.
+    def _start_rows(self, step: Step) -> None:
+        """Distribute the rows of `step` over parallel sessions.
 
         The sessions take blocks from one queue. A block is a COPY statement, a NUL byte and some rows. Other
         statements are sent as a block without a COPY.
         """
         workers = self._workers
         opening = self._session_preamble()
-        length = sum(span.length for span in group)
-        session_count = max(1, min(workers.size, length // (_BLOCKS_PER_SESSION * cuts.BLOCK)))
+        length = step.length
+        # Many small tables take much longer than their bytes suggest, but each session needs a block.
+        worthwhile = min((length + step.work) // _BLOCKS_PER_SESSION, length) // cuts.BLOCK
+        sessions = max(1, min(workers.size, worthwhile))
 
         def run(feed: Feed) -> None:
             """Load blocks of rows from the shared `feed` in one session."""
@@ -317,9 +359,9 @@ class StagedLoad:
             self._database.replay(SessionInput(stream, 0, short=length <= _SHORT_BYTES, only_rows=True))
 
         with workers.feed() as feed:
-            pieces = [self._start(partial(run, feed), "rows") for _ in range(session_count)]
+            self._start(partial(run, feed), "rows", sessions=sessions)
             copy = b""
-            for span in group:
+            for span in step.spans:
                 if span.kind is SpanKind.COPY:
                     copy = self._reader.text(span.length)
                 elif span.kind is SpanKind.ROWS:
@@ -327,7 +369,6 @@ class StagedLoad:
                 else:
                     feed.put(_NUL + self._reader.text(span.length))
                     workers.advance(span.work)
-        return pieces
 
     def _queue_row_blocks(self, feed: Feed, copy: bytes, length: int) -> None:
         """Read `length` bytes of a table's rows, and queue them in blocks that any parallel session can load.

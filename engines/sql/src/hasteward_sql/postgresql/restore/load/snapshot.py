@@ -24,7 +24,7 @@ from hasteward_sql.postgresql.facts.memberships import grant_or_fallback, grants
 from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.facts.spans import Span, parse_spans, work_of
 from hasteward_sql.postgresql.names import section_keys
-from hasteward_sql.postgresql.restore.load.content import StagedLoad, load_whole
+from hasteward_sql.postgresql.restore.load.content import ParallelLoad, load_whole
 from hasteward_sql.postgresql.restore.load.database import DatabaseLoader, SharedLoadState
 from hasteward_sql.postgresql.restore.load.non_superuser import NonSuperuserLoader, role_script
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, LoadSessions, PreparedRestore
@@ -197,10 +197,10 @@ class SnapshotLoader:
         """Schedule the creation of a database and the load of its content. Return the task that ends last."""
         created = self._creation_task(workers, database)
         item = database.item
-        # Unless the user has asked for one session, even a single session loads by stages, to show progress.
+        # Unless the user has asked for one session, even a single session loads in steps, to show progress.
         spans = [] if self._context.tuning.parallel == 1 else _spans(item)
         if spans:
-            return StagedLoad(workers, database, stored, created).start(spans)
+            return ParallelLoad(workers, database, stored, created).start(spans)
         return load_whole(workers, database, section, stored, after=created, work=item_work(item))
 
     def _creation_task(self, workers: Workers, database: DatabaseLoader) -> Piece:
