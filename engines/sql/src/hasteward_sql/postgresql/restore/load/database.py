@@ -63,11 +63,12 @@ from hasteward_sql.postgresql.restore.scripts.load_triggers import (
     UNPOPULATED,
     WIDEN,
     WRAPPERS_BACK,
+    drop_triggers,
     enable_refresh,
     install_triggers,
     needs_helper_tables,
     refresh,
-    remove_triggers,
+    remove_helpers,
 )
 from hasteward_sql.postgresql.restore.scripts.maintain_privilege import with_maintain
 from hasteward_sql.postgresql.restore.scripts.replay import replay_command, unwrapped
@@ -511,8 +512,11 @@ class DatabaseLoader:
                 text = f"{item.name}: {what}; the rows are kept as dumped"
                 self._context.reporter.emit(Warned("restore.check", text))
         self._analyse()
-        # This takes back the loading role's privileges on foreign-data wrappers.
-        script = WRAPPERS_BACK if self.has_findings else ""
+        # The triggers go first, because they would fire for the owner and the privileges of each object.
+        script = "\n".join([*drop_triggers(), ""])
+        if self.has_findings:
+            # This takes back the loading role's privileges on foreign-data wrappers.
+            script += WRAPPERS_BACK
         script += self.rights() + disable_encoding_conversion(login)
         if findings["views"]:
             self._refresh_views(script)
@@ -522,7 +526,7 @@ class DatabaseLoader:
         if role:
             script += role.hand_over(item, superuser)
         else:
-            script += "\n".join([*remove_triggers(superuser, tables=self.has_findings), ""])
+            script += "\n".join([*remove_helpers(superuser, tables=self.has_findings), ""])
         return script + self.comparison()
 
     def _analyse(self) -> None:

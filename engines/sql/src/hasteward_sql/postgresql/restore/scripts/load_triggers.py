@@ -299,7 +299,7 @@ def _create_trigger(trigger: _Trigger) -> list[str]:
     return lines
 
 
-def _drop_triggers() -> list[str]:
+def drop_triggers() -> list[str]:
     """Return the statements that drop all event triggers of the load."""
     lines = []
     for trigger in _TRIGGERS:
@@ -426,12 +426,12 @@ UNPOPULATED = (
 
 
 def enable_refresh(role: str, owner: str) -> str:
-    """Return the script that drops the load's triggers, and lets `role` refresh the materialized views.
+    """Return the script that lets `role` refresh the materialized views, after `drop_triggers`.
 
     A superuser runs it after all owners are restored. `owner` is the owner of the database. `role` is "" if
     the superuser itself loads the dump, and so needs no privileges lent.
     """
-    lines = _drop_triggers()
+    lines = []
     if role:
         quoted = identifier(role)
         lend = _LENT.replace("$role", literal(quoted)).replace("$quoted", quoted)
@@ -458,12 +458,17 @@ def refresh(views: Iterable[str] = (), *, analyse: bool = False) -> str:
 
 
 def remove_triggers(superuser: str, *, lent: bool = False, tables: bool = True) -> list[str]:
-    """Return the statements with which a superuser removes the load's triggers and helper schema.
+    """Return the statements of `drop_triggers` and `remove_helpers`, which end an interrupted load."""
+    return [*drop_triggers(), *remove_helpers(superuser, lent=lent, tables=tables)]
+
+
+def remove_helpers(superuser: str, *, lent: bool = False, tables: bool = True) -> list[str]:
+    """Return the statements with which a superuser removes the load's helper schema, after `drop_triggers`.
 
     If the helper `tables` exist, the deferred CHECKs are enabled again. `lent` says that an unprivileged role
     has loaded the dump: it loses the privileges that it was lent, and its extensions go to `superuser`.
     """
-    lines = _drop_triggers()
+    lines = []
     if tables:
         lines.append(f"UPDATE pg_class c SET relchecks = {_N_CHECKS} FROM {SCHEMA}.checked WHERE id = c.oid;")
     if tables and lent:

@@ -25,7 +25,7 @@ from hasteward_sql.postgresql.restore.model import DatabaseRestore, Destination
 from hasteward_sql.postgresql.restore.scripts.load_triggers import (
     install_triggers,
     needs_helper_tables,
-    remove_triggers,
+    remove_helpers,
 )
 
 #: Iterations slow down guessing, and every login. Nobody guesses 192 random bits.
@@ -99,13 +99,13 @@ class LoadRole:
     def hand_over(self, item: DatabaseRestore, superuser: str) -> str:
         """Return the superuser's script that gives all that this role still owns to the database's owner.
 
-        It also removes the load's triggers and this role's privileges, and closes the database until the
+        It also removes the load's helpers and this role's privileges, and closes the database until the
         swap.
         """
         name = identifier(self.name)
         database = identifier(item.loaded_as)
         lines = [
-            *remove_triggers(superuser, lent=True, tables=needs_helper_tables(item)),
+            *remove_helpers(superuser, lent=True, tables=needs_helper_tables(item)),
             "BEGIN;",
             f"REASSIGN OWNED BY {name} TO {identifier(item.entry['owner'])};",
             f"DROP OWNED BY {name};",
