@@ -19,6 +19,7 @@ from hasteward_sql.postgresql.collect.catalog import BYTES_OF_D, TRUSTED_V
 from hasteward_sql.postgresql.collect.client import Login, Query, json_query, run_each
 from hasteward_sql.postgresql.collect.lock import HOLDERS
 from hasteward_sql.postgresql.collect.lock_diagnosis import STANDBYS, missing_standby
+from hasteward_sql.postgresql.collect.machine import ask_machine
 from hasteward_sql.postgresql.facts.marks import (
     KEPT_OF_D,
     RECORDS,
@@ -97,7 +98,8 @@ SELECT json_build_object(
         FROM pg_roles WHERE rolname = user AND rolconnlimit >= 0 AND NOT rolsuper)),
     'busy', EXISTS (SELECT FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND datid IS NOT NULL
       AND usesysid IS NOT NULL AND coalesce(backend_type, 'client backend') = 'client backend'
-      AND (datname <> 'postgres' OR usesysid <> 10))),
+      AND (datname <> 'postgres' OR usesysid <> 10)
+      AND (state = 'idle' AND state_change < now() - interval '10 min') IS NOT TRUE)),
  'parameters', (SELECT json_agg(name) FROM pg_settings),
  'autovacuum', current_setting('autovacuum') = 'on' AND current_setting('track_counts') = 'on',
  'committed', CASE WHEN current_setting('track_commit_timestamp') = 'on'
@@ -179,15 +181,16 @@ def _server_machine(
     """Return the cores and memory of the server's machine; an empty `Machine` if they are unknown.
 
     `probe` has measured them where psql runs, so it counts only if the server runs there too. That is so if
-    `capacity`, the server's answer, shows a Unix socket, or the loopback address within a container.
+    `capacity`, the server's answer, shows a Unix socket, or the loopback address within a container. Any
+    other server is asked itself. Without a `probe`, nothing is going to be loaded.
     """
-    may_be_local = capacity["socket"] or capacity["loopback"]
-    if not probe or not may_be_local:
+    if not probe:
         return Machine()
-    measured = read_machine(context, login.place, probe, buffers=capacity["buffers"])
-    if capacity["socket"] or measured.contained:
-        return measured
-    return Machine()
+    if capacity["socket"] or capacity["loopback"]:
+        measured = read_machine(context, login.place, probe, buffers=capacity["buffers"])
+        if capacity["socket"] or measured.contained:
+            return measured
+    return ask_machine(context, login, buffers=capacity["buffers"])
 
 
 def _choose_sessions(
