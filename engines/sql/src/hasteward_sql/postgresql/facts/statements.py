@@ -27,6 +27,10 @@ CALL: Final = re.compile(rb"\.%s\(|OPERATOR\(" % NAME)
 #: the line after the last row
 END_OF_ROWS: Final = b"\\.\n"
 _END = b"\n" + END_OF_ROWS
+_COMMENT_STARTS = (b"--", b"\\", b"\n")
+_LINE = re.compile(rb".*\n")
+#: most statements have no quotes, and so need not be read line by line
+_PLAIN_STATEMENT = re.compile(rb"""[^'"$;]*;\n""")
 
 
 class Part(Enum):
@@ -58,6 +62,9 @@ class Splitter:
             if self._rows_tail:  # within the rows of a COPY
                 end = self._end_of_rows(data, start)
                 yield Part.ROWS, data[start:end]
+            elif whole := self._whole_piece(data, start):
+                end = start + len(whole[1])
+                yield whole
             else:
                 newline = data.find(b"\n", start)
                 end = len(data) if newline < 0 else newline + 1
@@ -76,6 +83,16 @@ class Splitter:
         if self._statement:
             yield Part.STATEMENT, b"".join(self._statement)
 
+    def _whole_piece(self, data: bytes, start: int) -> tuple[Part, bytes] | None:
+        """Return the comment or the statement without quotes that begins at `start` and ends in `data`."""
+        if self.pending:
+            return None
+        if data.startswith(_COMMENT_STARTS, start):
+            comment = _LINE.match(data, start)
+            return (Part.COMMENT, comment[0]) if comment else None
+        statement = _PLAIN_STATEMENT.match(data, start)
+        return self._finish_statement(statement[0]) if statement else None
+
     def _take_line(self) -> Iterator[tuple[Part, bytes]]:
         """Yield the buffered line if it is a comment. Otherwise add it to the current statement.
 
@@ -83,7 +100,7 @@ class Splitter:
         """
         line = b"".join(self._line)
         self._line = []
-        if not self._statement and line.startswith((b"--", b"\\", b"\n")):
+        if not self._statement and line.startswith(_COMMENT_STARTS):
             self.pending = 0
             yield Part.COMMENT, line
             return
@@ -93,10 +110,14 @@ class Splitter:
             statement = b"".join(self._statement)
             self._statement = []
             self.pending = 0
-            if statement.startswith(b"COPY ") and statement.endswith(b" FROM stdin;\n"):
-                # Rows follow. In an empty table, this line break is the start of the end marker.
-                self._rows_tail = b"\n"
-            yield Part.STATEMENT, statement
+            yield self._finish_statement(statement)
+
+    def _finish_statement(self, statement: bytes) -> tuple[Part, bytes]:
+        """Return a complete statement as a piece, and note whether rows follow it."""
+        if statement.startswith(b"COPY ") and statement.endswith(b" FROM stdin;\n"):
+            # In an empty table, this line break is the start of the end marker.
+            self._rows_tail = b"\n"
+        return Part.STATEMENT, statement
 
     def _end_of_rows(self, data: bytes, start: int) -> int:
         """Return the position after the end marker of a COPY, or the length of `data` if the rows continue.
