@@ -134,6 +134,8 @@ def user_defined(schema: str) -> str:
     return f"oid >= {FIRST_OWN_OID} AND ({schema} IN (TABLE s)) IS TRUE"
 
 
+#: excludes the rows of pg_type that belong to a table or a view
+NO_ROW_TYPE = "(typrelid = 0 OR typrelid IN (SELECT oid FROM pg_class WHERE relkind = 'c'))"
 #: Indexes on tables of extensions. No dump holds them: a restore gets what the extension's version creates,
 #: and none that a user added.
 EXTENSION_INDEXES = "extension_indexes"
@@ -146,12 +148,12 @@ _COUNTED = {
     "materialized_views": "r WHERE relkind = 'm'",
     "sequences": "r WHERE relkind = 'S'",
     "functions": f"pg_proc WHERE {user_defined('pronamespace')} AND {_non_member('pg_proc')}",
-    "triggers": "r, LATERAL (SELECT FROM pg_trigger WHERE tgrelid = r.oid AND NOT tgisinternal OFFSET 0) t",
+    "triggers": "r, LATERAL (SELECT FROM pg_trigger WHERE tgrelid = r.oid AND NOT tgisinternal OFFSET 0) t"
+    " WHERE relhastriggers",
     "constraints": f"pg_constraint WHERE contype IN ('c','f','p','u','x') AND {user_defined('connamespace')}"
     f" AND {_non_member('pg_class', 'conrelid')}",
-    "types": f"pg_type WHERE {user_defined('typnamespace')} AND {_non_member('pg_type')} AND typelem = 0"  # noqa: S608  constants
-    " AND typtype IN ('b','c','d','e','r')"
-    " AND (typrelid = 0 OR (SELECT relkind FROM pg_class c WHERE c.oid = typrelid) = 'c')",
+    "types": f"pg_type WHERE {user_defined('typnamespace')} AND {_non_member('pg_type')} AND typelem = 0"
+    f" AND typtype IN ('b','c','d','e','r') AND {NO_ROW_TYPE}",
     # "public" is counted even if it was dropped: every new database has it, and a dump does not drop it
     "schemas": f"(SELECT nspname FROM pg_namespace WHERE {USER_SCHEMA} AND {_non_member('pg_namespace')}"  # noqa: S608  constants
     " UNION SELECT 'public') n",
@@ -163,9 +165,10 @@ _COUNTED = {
 #: partitioned tables.
 COUNTS = f"""
 SELECT ({_LISTS},
- r AS (SELECT oid, relkind FROM pg_class WHERE {user_defined("relnamespace")} AND {_non_member("pg_class")}),
+ r AS (SELECT oid, relkind, relhastriggers FROM pg_class
+  WHERE {user_defined("relnamespace")} AND {_non_member("pg_class")}),
  i AS (SELECT indrelid FROM r, LATERAL (SELECT * FROM pg_index WHERE indexrelid = r.oid OFFSET 0) x
-  WHERE indisvalid OR relkind = 'I')
+  WHERE relkind IN ('i','I') AND (indisvalid OR relkind = 'I'))
  SELECT json_build_object(
   {", ".join(f"'{kind}', (SELECT count(*) FROM {rows})" for kind, rows in _COUNTED.items())}))
 """  # noqa: S608  constants

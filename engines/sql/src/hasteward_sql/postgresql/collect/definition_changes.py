@@ -40,7 +40,7 @@ def tables_sql(without_rows: Sequence[Name]) -> str:
     excluded = ", ".join(f"({literal(schema)}, {literal(name)})" for schema, name in without_rows)
     exclusion = f"AND (nspname::text, relname::text) NOT IN (VALUES {excluded})" if excluded else ""
     return f"""SELECT format('%s/%s table %I.%I', relfilenode, (SELECT sum(hashtext(attnum || attname))
- FROM pg_attribute WHERE attrelid = c.oid), nspname, relname)
+ FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0), nspname, relname)
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'r' AND {USER_SCHEMA}
 AND NOT (relpersistence = 'u' AND pg_is_in_recovery()) AND c.oid NOT IN (SELECT objid FROM pg_depend
  WHERE refclassid = 'pg_extension'::regclass AND classid = 'pg_class'::regclass AND deptype = 'e'

@@ -12,6 +12,7 @@ from hasteward_sql.postgresql.collect.catalog import (
     COUNTS,
     FIRST_OWN_OID,
     LASTING_GRANT,
+    NO_ROW_TYPE,
     SIZES,
     TRUSTED_V,
     USER_SCHEMA,
@@ -68,10 +69,7 @@ def _without_schema(kind: str, catalog: str, prefix: str, *, acl: bool = False, 
 
 
 _OF_TABLES = "relkind IN ('r','p','v','m','f','S') AND relpersistence <> 't'"
-_OF_TYPES = (
-    "typtype IN ('b','c','d','e','r') AND typinput <> 'array_in'::regproc AND"
-    " (typrelid = 0 OR (SELECT relkind FROM pg_class c WHERE c.oid = typrelid) = 'c')"
-)
+_OF_TYPES = f"typtype IN ('b','c','d','e','r') AND typinput <> 'array_in'::regproc AND {NO_ROW_TYPE}"
 #: A recreated schema "public" has no ACL, but a restore starts with initdb's schema, which is open to all.
 _SCHEMA_ACL = "coalesce(nspacl, CASE nspname WHEN 'public' THEN acldefault('n', nspowner) END)"
 _OBJECTS_WITH_ACL = (
@@ -206,12 +204,14 @@ _SUPERUSER_OBJECTS = (
     _ROUTINES.format("planner support", "", "prosupport <> 0"),
     _ROUTINES.format("with settings of a superuser", "", _HAS_SUPERUSER_SETTINGS),
     "SELECT 'pg_proc'::regclass, aggfnoid, format('aggregate %s (internal state)', aggfnoid::regprocedure)"
-    " FROM pg_aggregate WHERE 'internal'::regtype IN (aggtranstype, aggmtranstype)",
+    f" FROM pg_aggregate WHERE aggfnoid >= {FIRST_OWN_OID}"
+    " AND 'internal'::regtype IN (aggtranstype, aggmtranstype)",
     "SELECT 'pg_type'::regclass, oid, format('type %s', oid::regtype) FROM pg_type"
-    " WHERE typtype = 'b' AND typinput <> 'array_in'::regproc OR typtype = 'p'",
+    f" WHERE oid >= {FIRST_OWN_OID} AND (typtype = 'b' AND typinput <> 'array_in'::regproc OR typtype = 'p')",
     "SELECT 'pg_cast'::regclass, oid, format('cast from %s to %s', castsource::regtype, casttarget::regtype)"
-    " FROM pg_cast k WHERE castmethod = 'b' OR NOT EXISTS (SELECT FROM pg_type t WHERE t.oid IN (castsource,"
-    f" casttarget) AND t.oid >= {FIRST_OWN_OID} AND NOT EXISTS (SELECT FROM e WHERE o = t.oid))",
+    f" FROM pg_cast WHERE oid >= {FIRST_OWN_OID} AND (castmethod = 'b' OR NOT EXISTS (SELECT FROM pg_type t"
+    f" WHERE t.oid IN (castsource, casttarget) AND t.oid >= {FIRST_OWN_OID}"
+    " AND NOT EXISTS (SELECT FROM e WHERE o = t.oid)))",
     _select_by_identity("operator class", "pg_opclass"),
     _select_by_identity(
         "operator family", "pg_opfamily", "NOT EXISTS (SELECT FROM pg_opclass WHERE opcfamily = x.oid)"
