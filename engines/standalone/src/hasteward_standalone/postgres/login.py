@@ -5,7 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hasteward import ClusterRef, EngineContext, Place
+from hasteward_sql.address import Address
 from hasteward_sql.postgresql.collect.client import Login
+from hasteward_sql.postgresql.collect.programs import ClientPrograms, choose_programs
 from hasteward_sql.postgresql.collect.server import Server, connect
 from hasteward_standalone.collect.connection.credentials import read_credentials
 from hasteward_standalone.collect.connection.tls import with_system_cas
@@ -25,6 +27,19 @@ def postgresql_server(
     login = replace(
         login, home=wanted.auth_database or home, variables=tuple(map("=".join, variables.items()))
     )
-    return with_system_cas(
-        context, where, login.address, lambda address: connect(context, replace(login, address=address))
-    )
+    programs = _client_programs(context, login)
+
+    def connect_to(address: Address) -> Server:
+        return connect(context, replace(login, address=address), programs)
+
+    return with_system_cas(context, where, login.address, connect_to)
+
+
+def _client_programs(context: EngineContext, login: Login) -> ClientPrograms:
+    """Choose the client programs once for each run, which may log in several times."""
+    key = ("client programs", login.place, login.address.host)
+    programs = context.memo.get(key)
+    if not isinstance(programs, ClientPrograms):
+        programs = choose_programs(context, login)
+        context.memo[key] = programs
+    return programs

@@ -12,7 +12,7 @@ from hasteward_sql.login import connection_hint
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.look import LOOK_FIELDS, parse_look, read_look
 from hasteward_sql.postgresql.collect.pooler import check_session_pooling
-from hasteward_sql.postgresql.collect.programs import OLDEST, choose_programs
+from hasteward_sql.postgresql.collect.programs import OLDEST, ClientPrograms, choose_programs
 from hasteward_sql.postgresql.facts.look import SYSTEM
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
@@ -61,9 +61,12 @@ class Server:
     look: ServerLook = _NOT_SEEN
 
 
-def connect(context: EngineContext, login: Login) -> Server:
-    """Connect to the server of `login`. Raises DependencyError, Refused or RunFailed."""
-    programs = choose_programs(context, login)
+def connect(context: EngineContext, login: Login, programs: ClientPrograms | None = None) -> Server:
+    """Connect to the server of `login`. Raises DependencyError, Refused or RunFailed.
+
+    `programs` is what `choose_programs` has returned for `login`, if the caller has asked already.
+    """
+    programs = programs or choose_programs(context, login)
     # until the version is known, only settings that every version has are sent
     login = replace(login, programs=programs.folder, major=OLDEST)
     login, facts = _log_in_to_any_database(context, login)

@@ -83,11 +83,8 @@ def write(
     _write_globals(writer, found)
     _warn_of_globals(context, found)
     major = source.release.major
-    login = replace(source.login, major=major)
-    width = 1
-    if len(choice.databases) > _FEW_DATABASES:
-        login = without_wrapper(context, login, major)
-        width = _parallel_dump_count(context, login)
+    login = without_wrapper(context, replace(source.login, major=major), major)
+    width = _parallel_dump_count(context, login) if len(choice.databases) > _FEW_DATABASES else 1
     options = _options_query(context, login)
     parameters = parameters_query(context, login, major)
     run_each(context, options, parameters)
