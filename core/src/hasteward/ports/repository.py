@@ -53,6 +53,13 @@ class SaveStream(Protocol):
         """Let restic save the snapshot, and check that it holds exactly what was written."""
 
 
+class LockingStream(Protocol):
+    """A `SaveStream` that locks the repository in the background. Optional."""
+
+    def wait_for_lock(self) -> None:
+        """Return once the stream holds its shared lock and accepts data. Raises as `write` does."""
+
+
 class Repository(Protocol):
     """A restic repository.
 

@@ -40,9 +40,11 @@ class Machine:
     repository: str
     stack: ExitStack
     settings: list[str] = field(default_factory=list)
+    #: with a prefix, the directory is saved as a stream
+    via: str = ""
 
     def start(self, *words: str) -> subprocess.Popen[str]:
-        cluster = ['engine = "standalone"', 'namespace = "web"', 'db_type = "files"', 'via = ""']
+        cluster = ['engine = "standalone"', 'namespace = "web"', 'db_type = "files"', f'via = "{self.via}"']
         lines = ["[clusters.site]", *cluster, f'path = ["{self.folder}/site"]', *self.settings]
         (self.folder / "config.toml").write_text("\n".join(lines))
         environment = os.environ | {
@@ -110,6 +112,51 @@ def in_place(lock: Path, location: Path) -> Iterator[None]:
     placed = Path(shutil.copy(lock, location / "locks"))
     yield
     placed.unlink()
+
+
+def test_restic_is_started_no_more_often_than_needed(machine: Machine) -> None:
+    machine.via = "env"
+    restore = ("restore", "-c", "site", f"--into={machine.folder}/back", "--yes")
+
+    dry_run = machine.restic_calls("backup", "-c", "site", "--dry-run")
+    machine.run("backup", "-c", "site")
+
+    assert dry_run == ["cat", "snapshots", "version"]
+    # the lock, the manifest, the data, and the listing, which also identifies the repository
+    assert machine.restic_calls(*restore) == ["backup", "dump", "dump", "snapshots", "version"]
+    assert machine.restic_calls("backup", "-c", "site") == ["backup", "backup", "snapshots", "version"]
+
+
+def test_no_dump_starts_before_the_repository_is_locked(machine: Machine, location: Path) -> None:
+    machine.via = "env"
+    seen = machine.folder / "locks-seen"
+    (machine.folder / "before-backup").write_text("sleep 2")
+    (machine.folder / "tar").write_text(
+        f'#!/bin/sh\ncase "$1" in --format=*) ls {location}/locks | wc -l >>{seen} ;; esac\n'
+        f'exec {shutil.which("tar")} "$@"\n'
+    )
+    (machine.folder / "tar").chmod(0o755)
+
+    machine.run("backup", "-c", "site")
+
+    assert int(seen.read_text().split()[0]) > 0
+
+
+def test_a_refused_backup_leaves_no_lock(machine: Machine, location: Path) -> None:
+    machine.via = "env"
+    (machine.folder / "site/page").unlink()
+
+    machine.run("backup", "-c", "site", status=21)
+
+    assert "backup" in (machine.folder / "calls").read_text().split()
+    assert [*location.glob("locks/*"), *location.glob("snapshots/*")] == []
+
+
+def test_a_missing_repository_is_reported_before_an_option_that_the_engine_lacks(machine: Machine) -> None:
+    machine.run("backup", "-c", "site", "--database=shop", status=3)
+    machine.repository = str(machine.folder / "nowhere")
+
+    machine.run("backup", "-c", "site", "--database=shop", status=10)
 
 
 def test_a_backup_waits_before_its_hook_and_is_saved_afterwards(

@@ -51,12 +51,16 @@ class Witness:
     def keep(self, repository: str, listed: Sequence[Snapshot]) -> None:
         """Cache the ids of the repository and its newest snapshot, so that the next run can skip opening it.
 
-        The cache only saves time, so write errors are ignored. It is cleared if listing would be too slow.
+        The cache is cleared if listing would be too slow.
         """
-        # the newest is the last that a prune removes
-        snapshot_id = max(listed, key=lambda snapshot: snapshot.time).id
         if len(listed) > _QUICKLY_LISTED:
-            repository = snapshot_id = ""
+            self.store("", "")
+            return
+        # the newest is the last that a prune removes
+        self.store(repository, max(listed, key=lambda snapshot: snapshot.time).id)
+
+    def store(self, repository: str, snapshot_id: str) -> None:
+        """Cache these ids. The cache only saves time, so write errors are ignored."""
         if (repository, snapshot_id) == (self.repository, self.snapshot):
             return
         with contextlib.suppress(OSError):

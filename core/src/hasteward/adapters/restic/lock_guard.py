@@ -119,7 +119,9 @@ class LockGuard:
     def _not_listed(self, processes: Sequence[ResticProcess]) -> set[ResticProcess]:
         """Return the running ones of `processes` for which the repository has no lock."""
         wanted = {process.pid: process for process in processes if not process.gone}
-        for name in self._locks.names():
+        names = self._locks.names()
+        self._locks.load(names[: len(wanted)])  # usually these are all the locks
+        for name in names:
             if not wanted:
                 break
             lock = self._locks.read(name)

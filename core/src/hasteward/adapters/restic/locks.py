@@ -18,7 +18,7 @@ from typing import TypeVar
 
 from hasteward.adapters.restic.failures import Retries
 from hasteward.adapters.restic.lock_holders import EXPIRY_SECONDS, Holder, claimed_holders
-from hasteward.adapters.restic.process import Launcher
+from hasteward.adapters.restic.process import Launcher, Query
 from hasteward.domain.errors import RepositoryLocked, RunFailed
 from hasteward.domain.events import WAIT_REPEAT_SECONDS
 
@@ -68,16 +68,22 @@ class LockReader:
 
     def read(self, name: str) -> Lock | None:
         """Return a lock, or None if its file is gone, empty or damaged."""
+        self.load([name])
+        return self._known.get(name)
+
+    def load(self, names: Sequence[str]) -> None:
+        """Read these locks at the same time, so that `read` need not wait for each."""
         from hasteward.adapters.restic.messages import LockDocument
 
-        if name not in self._known:
-            try:
-                text = self._launcher.run(["cat", "lock", name, "--no-lock"], doing="reading a lock")
-                document = LockDocument.model_validate_json(text)
-            except (RunFailed, ValueError):
-                return None
-            self._known[name] = Lock(document.hostname, document.pid, document.time.timestamp())
-        return self._known[name]
+        with contextlib.ExitStack() as stack:
+            queries = {}
+            for name in set(names) - set(self._known):
+                query = Query(self._launcher, ["cat", "lock", name, "--no-lock"], doing="reading a lock")
+                queries[name] = stack.enter_context(contextlib.closing(query))
+            for name, query in queries.items():
+                with contextlib.suppress(RunFailed, ValueError):
+                    document = LockDocument.model_validate_json(query.answer())
+                    self._known[name] = Lock(document.hostname, document.pid, document.time.timestamp())
 
 
 def are_dead(locks: Sequence[Lock], holders: Sequence[Holder], now: float) -> bool:

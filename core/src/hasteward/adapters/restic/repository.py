@@ -128,6 +128,7 @@ class ResticRepository:
         self._witness = None if needed else witness
         self._needed = needed
         self._id = ""
+        self._was_empty = False
 
     def __repr__(self) -> str:
         return f"ResticRepository({self._where!r})"
@@ -299,7 +300,13 @@ class ResticRepository:
             ) from error
         if self._witness and self._id and snapshots:
             self._witness.keep(self._id, snapshots)
+        self._was_empty = not snapshots
         return snapshots
+
+    def _note_saved(self, snapshot_id: str) -> None:
+        """Let a new snapshot identify the repository in the next run, if the listing had none for that."""
+        if self._witness and self._id and self._was_empty:
+            self._witness.store(self._id, snapshot_id)
 
     def save(
         self, path: str, tags: SnapshotTags, time: datetime, *, stall_seconds: float
@@ -309,7 +316,15 @@ class ResticRepository:
         Call it from the thread that continues until the end of the save.
         """
         launcher = self._for_small_files if tags.type in METADATA_TYPES else self.launcher
-        return saving(launcher, path, tags, time, stall_seconds=stall_seconds, guard=self._guard)
+        return saving(
+            launcher,
+            path,
+            tags,
+            time,
+            stall_seconds=stall_seconds,
+            guard=self._guard,
+            on_saved=self._note_saved,
+        )
 
     def save_tree(
         self,

@@ -58,6 +58,7 @@ class ResticSaveStream:
         stall_seconds: float,
         guard: LockGuard,
         is_manifest: bool,
+        on_saved: Callable[[str], None],
         is_record: bool = False,
     ) -> None:
         """Launch restic by calling `start`, which is called again if the repository is locked."""
@@ -65,6 +66,7 @@ class ResticSaveStream:
         self._guard = guard
         self._is_manifest = is_manifest
         self._is_record = is_record
+        self._on_saved = on_saved
         self._start = start
         self._process, self._pipes = start()
         self._doing = f"saving {path}"
@@ -87,13 +89,15 @@ class ResticSaveStream:
                 self._startup_buffer += view
                 self._written += len(view)
                 return
-            self._begin()
+            self.wait_for_lock()
         self._write_all(view)
         self._written += len(view)
 
-    def _begin(self) -> None:
-        """Wait until restic is ready, and write what was buffered."""
-        # A dump already holds its locks in the database. So its caller waits instead, and begins again.
+    def wait_for_lock(self) -> None:
+        """Wait until restic has locked the repository and is ready, and write what was buffered."""
+        if self._is_connected:
+            return
+        # A backup has its Lease and its facts by now. So its caller waits instead, and begins again.
         seconds = None if self._is_record else 0
         locks.retry_while_locked(self._launcher, self._connect, seconds=seconds, before_retry=self._restart)
         self._is_connected = True
@@ -139,8 +143,7 @@ class ResticSaveStream:
     def end(self) -> None:
         """Signal the end of the data."""
         self._check_alive()
-        if not self._is_connected:
-            self._begin()
+        self.wait_for_lock()
         self._ended = True
         self._pipes.close_data()
 
@@ -166,7 +169,9 @@ class ResticSaveStream:
         except ResticStalled:
             raise self._stalled_after_commit() from None
         self._guard.require_locks()
-        return self._verify_saved(outcome)
+        saved = self._verify_saved(outcome)
+        self._on_saved(saved.snapshot_id)
+        return saved
 
     def _verify_saved(self, outcome: ResticExit) -> Saved:
         """Return the saved snapshot if restic succeeded and stored exactly as many bytes as were written.
@@ -311,10 +316,12 @@ def saving(
     *,
     stall_seconds: float,
     guard: LockGuard | None = None,
+    on_saved: Callable[[str], None] = lambda _: None,
 ) -> Iterator[ResticSaveStream]:
     """Begin a snapshot of one file. Nothing is saved if the context ends without `commit`.
 
     The snapshots of one backup share a `guard`, so that none is saved if another has lost its lock.
+    `on_saved` is called with the id of the committed snapshot.
     """
     guard = guard or LockGuard(launcher)
     is_manifest = tags.type == SnapshotType.MANIFEST
@@ -328,6 +335,7 @@ def saving(
             stall_seconds=stall_seconds,
             guard=guard,
             is_manifest=is_manifest,
+            on_saved=on_saved,
             is_record=not is_backup,
         )
         try:

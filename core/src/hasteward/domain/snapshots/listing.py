@@ -88,7 +88,8 @@ class SnapshotEntry:
     that cluster's last backup. `followers` is empty unless a backup with an earlier date was made after this
     one (see the module `order`). If `records_gaps` is False, an older release made the backup, and its gaps
     are unknown. `pins` protect the backup from pruning after a loss of data. `fork` is set if the backup
-    is from after a fork, on a branch that has a rival or was given up.
+    is from after a fork, on a branch that has a rival or was given up. `databases_tag` lists the
+    backup's databases, if the engine has announced them.
     """
 
     snapshot: Snapshot
@@ -106,6 +107,7 @@ class SnapshotEntry:
     records_gaps: bool = False
     pins: tuple[Pin, ...] = ()
     fork: ForkedBranch | None = None
+    databases_tag: str = field(default="", compare=False)
 
     @property
     def position(self) -> order.Times:
@@ -251,6 +253,7 @@ def _data_entries(
             manifest_tree=manifest.tree,
             verdict=verdicts.get(verdict_subject(snapshot.tree, manifest.tree)),
             records_gaps=bool(manifest.tags.gaps),
+            databases_tag=manifest.tags.databases,
         )
         listing.append(entry)
     return listing

@@ -1,8 +1,8 @@
 """Back up a cluster: the engine dumps into a snapshot that exists only after it was proven.
 
-Order: open the repository, approve the plan and take the Lease, prove every section, save the manifest, and
-only then let restic save the data snapshot. If the process is killed earlier, there is no data snapshot.
-For a tree the order is the other way round; see `hasteward.ports.tree`.
+Order: open the repository, approve the plan, take the Lease and the repository's lock, prove every section,
+save the manifest, and only then let restic save the data snapshot. If the process is killed earlier, there is
+no data snapshot. For a tree the order is the other way round; see `hasteward.ports.tree`.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, RepositoryLocked, SourceLost
 from hasteward.domain.events import StepDone, Warned
+from hasteward.domain.plan import Plan
 from hasteward.domain.reading import Unread, why_not
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.damage import known_damage
@@ -42,7 +43,7 @@ from hasteward.pipelines.common.approval import guarded, with_shared_host
 from hasteward.pipelines.snapshots.catalog import describe_incomplete
 from hasteward.pipelines.snapshots.hold import must_wait, shared_lock
 from hasteward.pipelines.snapshots.manifests import ManifestCache, read_manifest
-from hasteward.pipelines.snapshots.ownership import read_identifiers, read_identity
+from hasteward.pipelines.snapshots.ownership import identify_while_opening, read_identifiers, read_identity
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
 from hasteward.ports.optional import provides
@@ -60,8 +61,9 @@ class BackupOptions:
 
     `type` is ``backup`` or ``diverged``; for the latter, `instance` is the ordinal of the member. `source` is
     the member to dump for a backup of the whole cluster; None lets the engine choose. `schedule` and
-    `schedule_name` are recorded; see `SnapshotTags`. For `configuration` see `Manifest`, and for the other
-    fields `Baseline`.
+    `schedule_name` are recorded; see `SnapshotTags`. With `early`, restic locks the repository while the
+    engine is still planning, which a dry run must not do. For `configuration` see `Manifest`, and for the
+    other fields `Baseline`.
     """
 
     type: SnapshotType = SnapshotType.BACKUP
@@ -77,6 +79,7 @@ class BackupOptions:
     configuration: Mapping[str, Any] | None = field(default=None, repr=False, compare=False)
     may_shrink: tuple[str, ...] = ()
     cache: ManifestCache | None = field(default=None, repr=False, compare=False)
+    early: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,7 +144,7 @@ def backup(
     if options.instance is not None:
         engine.require_options(Capability.DUMP, "-i")
     context = replace(context, databases=options.selection.databases)
-    identity = read_identity(engine, context, cluster)
+    identity = identify_while_opening(engine, context, cluster, repository)
     info = repository.open()
     context.reporter.emit(
         StepDone("repository", f"repository {info.id[:10]} at {info.location} is open", routine=True)
@@ -257,7 +260,19 @@ def save_dump(
             expected=sink.comparison.expected,
             previous=sink.comparison.previous,
         )
-        dump_context = replace(context, reporter=sink.comparison)
+        # Local directories need no stream: restic reads them itself, once it has its lock.
+        is_stream = trees is None or context.via is None or bool(context.via.prefix)
+
+        def approve(plan: Plan) -> bool:
+            """Have the plan approved, and then hold the dump back until the repository is locked."""
+            is_approved = context.approve(plan)
+            if is_approved and is_stream:
+                sink.lock_repository()
+            return is_approved
+
+        if options.early and is_stream:
+            sink.prepare()
+        dump_context = replace(context, reporter=sink.comparison, approve=approve)
         return spec.dump(context=dump_context, cluster=cluster, sink=sink, options=dump_options)
 
     known = Baseline(

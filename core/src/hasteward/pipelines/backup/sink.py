@@ -29,7 +29,8 @@ from hasteward.domain.units import some_of
 from hasteward.pipelines.backup.gaps import BackupComparison, Baseline
 from hasteward.pipelines.snapshots.manifests import encode_within_limit, without_configuration
 from hasteward.ports.context import DumpProof, EngineContext
-from hasteward.ports.repository import Repository, Saved, SaveStream
+from hasteward.ports.optional import provides
+from hasteward.ports.repository import LockingStream, Repository, Saved, SaveStream
 from hasteward.ports.tree import DAMAGED_PARENT, TreeRepository, Walk
 
 _PROGRESS_SECONDS = 0.2
@@ -66,10 +67,10 @@ def _new_manifest(context: EngineContext, tags: SnapshotTags, path: str, proof: 
 class SnapshotSink:
     """The sink of a dump. It writes the data snapshot and the manifest snapshot, and reports progress.
 
-    Both snapshots are started with the first byte, so that a dry run starts none. The manifest is written
-    last, but starts this early because restic needs half a second to open the repository. If that restic
-    exits during the dump, the dump stops at once instead of hours later. Neither snapshot exists before its
-    commit. Unless the usual size is `known`, the manifest records the order of the backups.
+    The data snapshot is started by `prepare`, by `lock_repository` or by the first byte. The manifest is
+    written last, but starts with the first byte because restic needs half a second to open the repository. If
+    that restic exits during the dump, the dump stops at once instead of hours later. Neither snapshot exists
+    before its commit. Unless the usual size is `known`, the manifest records the order of the backups.
     """
 
     def __init__(
@@ -97,6 +98,7 @@ class SnapshotSink:
         # Each stream is None until its restic process has been started.
         self._data_stream: SaveStream | None = None
         self._manifest_stream: SaveStream | None = None
+        self._needs_lock = False
         # The manifest's own tags start with their usual values, and are corrected after the dump.
         # `follows` records the true order of backups, in case a clock is wrong. That needs a listing of
         # the repository, which is avoided if the caller knows the usual size.
@@ -113,6 +115,21 @@ class SnapshotSink:
         self.incomplete: tuple[str, ...] = ()
         self.left_out: tuple[str, ...] = ()
         self.changing: tuple[str, ...] = ()
+
+    def prepare(self) -> None:
+        """Start the data snapshot's restic, which opens the repository while the engine makes its plan."""
+        self._open_data()
+
+    def lock_repository(self) -> None:
+        """Wait until the data snapshot's restic holds its lock. If the dump begins again, so does this wait.
+
+        A dump that started earlier would keep its locks in the database while it waits for restic, and would
+        be made in vain if a prune has the repository.
+        """
+        self._needs_lock = True
+        stream = self._open_data()
+        if provides(stream, LockingStream):
+            stream.wait_for_lock()
 
     def announce(self, databases: Sequence[str]) -> None:
         """Note the dump's databases for the manifest's tags (`DumpOptions.announce`).
@@ -134,11 +151,15 @@ class SnapshotSink:
                 hint="run the same command again",
                 code="proof.flag",
             )
-        self.incomplete = tuple(sorted({*self.incomplete, *databases}))
-        if self.incomplete:
+        incomplete = tuple(sorted({*self.incomplete, *databases}))
+        if incomplete != self.incomplete:
+            self.incomplete = incomplete
             # Also clear the tag `data`, which may say that the server is empty: the engine may have ignored
             # a flagged database when it decided that.
-            self._tags = replace(self._tags, incomplete=selection_tag(self.incomplete), data="")
+            self._tags = replace(self._tags, incomplete=selection_tag(incomplete), data="")
+            self._discard_streams()  # restic cannot change the tags of a running snapshot
+        if self._needs_lock:
+            self.lock_repository()
 
     def restart(self, without: Sequence[str], changing: Sequence[str] = ()) -> None:
         """Discard what was written, so that the dump can begin again (`SectionWriter.restart`).
@@ -154,13 +175,16 @@ class SnapshotSink:
                 hint="run the same command again when the migration has ended",
                 code="dump.changing",
             )
-        self._stack.close()
-        self._data_stream = None
-        self._manifest_stream = None
+        self._discard_streams()
         self.position = 0
         self.left_out = tuple(sorted({*self.left_out, *without}))
         self.changing = tuple(sorted({*self.changing, *changing}))
         self.flag_incomplete(flagged)
+
+    def _discard_streams(self) -> None:
+        self._stack.close()
+        self._data_stream = None
+        self._manifest_stream = None
 
     def _start_snapshot(self, path: str, tags: SnapshotTags) -> SaveStream:
         """Start restic for a new snapshot, and return its input. The snapshot exists only after a commit."""
@@ -202,6 +226,8 @@ class SnapshotSink:
         restic skips the files that are unchanged since a parent snapshot. If that parent turns out to be
         damaged, all files are read again.
         """
+        if self._data_stream is not None:
+            self._discard_streams()
         self._tags = replace(self._tags, format=tree_format)
         listed = self._repository.snapshots()
         # The engine may be trying again, or the whole backup, after its manifest has met a prune's lock.
@@ -229,8 +255,7 @@ class SnapshotSink:
         The abandoned snapshot may already exist. A manifest proves the snapshots with its run id, so with the
         same id it would make that snapshot look like a valid backup.
         """
-        self._stack.close()
-        self._manifest_stream = None
+        self._discard_streams()
         self._tags = replace(self._tags, run=f"{self._tags.run}-2")
 
     def _save_files(self, walk: Walk) -> None:

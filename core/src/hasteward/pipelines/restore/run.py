@@ -43,8 +43,8 @@ from hasteward.pipelines.snapshots.missing_rows import MissingTable, missing_tab
 from hasteward.pipelines.snapshots.ownership import (
     SnapshotOwner,
     describe_succession,
+    identify_while_opening,
     if_identifying,
-    read_identity,
 )
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
@@ -105,14 +105,13 @@ def restore(
         text = f"--no-keep-old has no effect on engine {engine.info.name}, which may keep the replaced data"
         context.reporter.emit(Warned("option.unused", text))
     request = replace(request, command=request.command or f"hasteward restore {cluster.flags}")
-    repository.open()
     context = with_shared_host(engine, context, cluster)
     named = (*request.options.databases, request.options.rename)
     copies_database = bool(request.options.rename) and not request.options.table
     # On a shared server, a copy made with --as belongs to this cluster, whatever the cluster selects.
     share = replace(context.share, claims=copies_database)
     context = replace(context, databases=tuple(name for name in named if name), share=share)
-    identity = read_identity(engine, context, cluster)
+    identity = identify_while_opening(engine, context, cluster, repository)
     branch = identity.branch if identity else None
     run = _RestoreRun(engine, context, cluster, repository, request, if_identifying(identity), branch)
 
@@ -195,8 +194,9 @@ class _RestoreRun:
         command = request.command
         options = request.options
         chosen: LatestChooser | None = None
+        listed = entries(self.repository.snapshots(), context.clock.now())
         if options.from_cluster:
-            destination.require_backups(entries(self.repository.snapshots()), options.from_cluster)
+            destination.require_backups(listed, options.from_cluster)
             chosen = partial(destination.newest_unambiguous, command)
         elif self.identity is not None:
             origin = request.lineage.origin(self.identity.identifiers) if request.lineage else {}
@@ -223,6 +223,7 @@ class _RestoreRun:
             now=context.clock.now(),
             databases=options.databases,
             table=options.table,
+            listed=listed,
         )
         if entry.predecessor and not self.by_id:
             # --force does not override this, because it may have been given for another reason.

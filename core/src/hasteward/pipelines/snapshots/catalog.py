@@ -30,6 +30,7 @@ from hasteward.pipelines.snapshots.dropped_data import (
     describe_snapshot,
     fallback_backups,
     is_proven_match,
+    is_tagged_with_required,
     newest_with_required,
 )
 from hasteward.pipelines.snapshots.manifests import read_manifest
@@ -116,7 +117,7 @@ def find_snapshot(
     if entry.damaged:
         entry = _fall_back_to_undamaged(entry, on_branch(best, entry.fork), wanted, tell)
     # A database or table that was asked for by name may have been dropped before the newest backup.
-    if wanted[0].required:
+    if wanted[0].required and not is_tagged_with_required(entry, wanted[0]):
         entry = newest_with_required(
             repository, fallback_backups(entry, unflagged, wanted), wanted[0], now, tell
         )

@@ -19,6 +19,7 @@ from hasteward.domain.snapshots.listing import (
     manifest_path,
     newest_proven,
 )
+from hasteward.domain.snapshots.tags import selection_of
 from hasteward.domain.units import age
 from hasteward.pipelines.snapshots.manifests import read_manifest
 from hasteward.ports.repository import Repository
@@ -55,6 +56,14 @@ def fallback_backups(
         entry for entry in older if not entry.damaged and set(wanted[0].misses(entry.snapshot)) <= may_miss
     ]
     return [newest, *usable]
+
+
+def is_tagged_with_required(entry: SnapshotEntry, wanted: SnapshotFilter) -> bool:
+    """Return whether the listing shows that a backup has the databases that `wanted` requires.
+
+    The choice then needs no manifest, so a restore can read the manifest and the data at the same time.
+    """
+    return not wanted.table and set(wanted.required) <= set(selection_of(entry.databases_tag))
 
 
 def newest_with_required(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -81,6 +81,7 @@ def choose_dump(
     databases: tuple[str, ...] = (),
     table: str = "",
     needs_last_commits: bool = False,
+    listed: Sequence[SnapshotEntry] | None = None,
 ) -> SnapshotEntry:
     """Return the snapshot that `reference` means: a dump, or a capture that can be turned into a dump.
 
@@ -88,6 +89,7 @@ def choose_dump(
     the cluster's backups. `databases` and `table` are what was asked for by name. `chosen` replaces the rule
     that the newest candidate is taken, and `tell` receives warnings. With `needs_last_commits`, a capture
     wins even if the engine prefers dumps, because a member can commit between its dump and its capture.
+    `listed` are the repository's entries, if the caller already has them.
 
     Raises InvalidInput if the newest data of a member is a capture that the engine cannot turn into a dump.
     """
@@ -108,6 +110,7 @@ def choose_dump(
         selections=engine.info.selections,
         tell=tell,
         now=now,
+        listed=listed,
     )
     if files is None or instance is None or includes_captures:
         return find_among(*wanted)

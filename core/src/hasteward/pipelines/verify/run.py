@@ -39,13 +39,15 @@ class VerifyParameters:
     """Which snapshot to verify, and how.
 
     `snapshot` is as for a restore. `instance` selects the diverged dump of that member. `selection` is what
-    ``latest`` should hold.
+    ``latest`` should hold. With `early`, restic locks the repository while the manifest is read, which a dry
+    run must not do.
     """
 
     snapshot: str = LATEST
     instance: int | None = None
     options: DrillOptions = field(default_factory=DrillOptions)
     selection: Selection = WHOLE
+    early: bool = False
 
 
 def verify(
@@ -79,12 +81,12 @@ def verify(
     for newer in untried:
         text = f"a newer backup of {', '.join(newer.selection) or 'the whole cluster'} was not tested"
         warn(Warned("verify.other_series", f"{text}; --snapshot {newer.short_id} tries it"))
-    manifest = read_manifest(repository, entry)
-    require_format(entry.snapshot, manifest, engine.info.name, layout)
-    for warning in warnings_about_lacking_data(entry, manifest):
-        warn(warning)
-    hold = snapshot_hold(repository, entry.snapshot, purpose=LockPurpose.READ)
+    hold = snapshot_hold(repository, entry.snapshot, early=request.early, purpose=LockPurpose.READ)
     with guarded(context, hold=hold) as guarded_context, ExitStack() as stack:
+        manifest = read_manifest(repository, entry)
+        require_format(entry.snapshot, manifest, engine.info.name, layout)
+        for warning in warnings_about_lacking_data(entry, manifest):
+            warn(warning)
         writer = VerdictWriter(context, repository, entry, stack)
         test = RestoreTestRun(engine, guarded_context, cluster, repository, entry, manifest, writer)
         result = test.run(request.options)

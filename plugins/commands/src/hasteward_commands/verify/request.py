@@ -126,7 +126,9 @@ class VerifyRequest:
             # The scratch server will be a pod, which needs privileges in Kubernetes.
             permissions.require(run, self.cluster, engine, Capability.DRILL, repository=repository)
             permissions.require_scratch(run, self.cluster, self.options.namespace)
-        request = VerifyParameters(self.snapshot, self.instance, self.options, self.selection)
+        request = VerifyParameters(
+            self.snapshot, self.instance, self.options, self.selection, early=not run.dry_run
+        )
         result = verify(engine, run.context(self.cluster), self.cluster.cluster, repository, request)
         return VerifyData(
             cluster=ClusterData.of(self.cluster.cluster),
