@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -25,6 +25,8 @@ NEW_PREFIX = "hasteward_new_"
 OLD_PREFIX = "hasteward_old_"
 #: the marker table, in which a restore keeps its state in those schemas; its rows are called marks
 MARKER_TABLE = "hasteward_kept"
+#: a longer mark, such as the text of many stored programs, is not read together with those of other schemas
+_LONG_MARK_BYTES = 64 * 1024
 #: the name of an incomplete schema's marker table while that schema is set aside
 INCOMPLETE = "hasteward_incomplete"
 #: the schema with the record of restores
@@ -437,13 +439,51 @@ def _parse_account(user: str, host: str | None, lines: list[str]) -> Account:
 
 def read_marks(context: EngineContext, server: Server, schema: str) -> dict[str, bytes]:
     """Return the rows of a schema's marker table, where a restore keeps its state; {} if there is none."""
-    sql = (
-        f"SELECT {as_hex('TABLE_NAME')} FROM information_schema.TABLES"
+    return read_marks_of(context, server, [schema])[schema]
+
+
+def read_marks_of(
+    context: EngineContext, server: Server, schemas: Sequence[str]
+) -> dict[str, dict[str, bytes]]:
+    """Return `read_marks` for each of `schemas`. They share the runs of the client."""
+    queries = [
+        f"SELECT {number} FROM information_schema.TABLES"
         f" WHERE TABLE_SCHEMA = {text_literal(schema)} AND TABLE_NAME = '{MARKER_TABLE}'"
-    )
-    if not schema or not server.rows(context, sql):
-        return {}
-    return read_rows(context, server, schema, MARKER_TABLE)
+        for number, schema in enumerate(schemas)
+        if schema
+    ]
+    marked = []
+    for batch in batches(queries):
+        marked += [schemas[int(number)] for number in server.lines(context, "; ".join(batch))]
+    return {schema: {} for schema in schemas} | _read_marker_tables(context, server, marked)
+
+
+def _read_marker_tables(
+    context: EngineContext, server: Server, schemas: Sequence[str]
+) -> dict[str, dict[str, bytes]]:
+    """Return the rows of the marker table that each of `schemas` has.
+
+    A table with a long row is read on its own, because the size of an answer is limited.
+    """
+    if len(schemas) == 1:
+        return {schemas[0]: read_rows(context, server, schemas[0], MARKER_TABLE)}
+    queries = [
+        f"SELECT {number}, HEX(part), IF(LENGTH(body) > {_LONG_MARK_BYTES}, NULL, HEX(body))"
+        f" FROM {qualified(schema, MARKER_TABLE)}"
+        for number, schema in enumerate(schemas)
+    ]
+    marks: dict[str, dict[str, bytes]] = {schema: {} for schema in schemas}
+    with_long_rows = set()
+    for batch in batches(queries):
+        for number, part, body in server.table(context, "; ".join(batch)):
+            schema = schemas[int(number)]
+            if body == "NULL":
+                with_long_rows.add(schema)
+            else:
+                marks[schema][bytes.fromhex(part).decode()] = bytes.fromhex(body)
+    for schema in sorted(with_long_rows):
+        marks[schema] = read_rows(context, server, schema, MARKER_TABLE)
+    return marks
 
 
 def read_rows(context: EngineContext, server: Server, schema: str, table: str) -> dict[str, bytes]:
@@ -462,7 +502,5 @@ def read_all_marks(
     loading. `RECORD` holds the history of runs instead. A schema without a marker table gets {}.
     """
     names = [name for name, schema in schemas.items() if name != RECORD and (is_ours(name) or schema.loading)]
-    return {
-        name: read_rows(context, server, name, MARKER_TABLE) if MARKER_TABLE in schemas[name].tables else {}
-        for name in names
-    }
+    marked = [name for name in names if MARKER_TABLE in schemas[name].tables]
+    return {name: {} for name in names} | _read_marker_tables(context, server, marked)

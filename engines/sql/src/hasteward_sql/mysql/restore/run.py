@@ -368,10 +368,12 @@ class _Restore:
         load, from `publish` (`published` has its tables, by schema), or from the dump itself, if the schema
         was backed up during an unfinished restore.
         """
+        closed = []
         for item in self.target.items:
             dumped_with_barriers = item.entry.get("incomplete") and not self.server.scratch
             if item.barriers or published.get(item.names.live) or dumped_with_barriers:
-                remove_barriers(self.context, self.server, [item.names.live])
+                closed.append(item.names.live)
+        remove_barriers(self.context, self.server, closed)
 
     def _failure(self, error: HastewardError, live: Sequence[str]) -> RunFailed:
         """Return an error that adds which schemas are already `live`, which are not, and what to do next."""

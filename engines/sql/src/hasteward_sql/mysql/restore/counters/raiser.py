@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from hasteward import EngineContext, RunFailed, Unproven, Warned
-from hasteward_sql.mysql.collect.catalog import read_marks, read_schemas
+from hasteward_sql.mysql.collect.catalog import read_marks, read_marks_of, read_schemas
 from hasteward_sql.mysql.collect.client import Server, plain_each
 from hasteward_sql.mysql.collect.marks import KeptSchema, set_mark_sql
 from hasteward_sql.mysql.collect.parked_tables import TableName
@@ -96,8 +96,10 @@ class CounterRaiser:
         show which columns hold such numbers; they are in `definitions`, or else in the marker tables.
         """
         arrivals = Arrivals(read_schemas(self.context, self.server), is_one_moment=self.is_one_moment)
+        marked = [names.new for names in waiting if not definitions.get(names.live)]
+        stored = read_marks_of(self.context, self.server, marked)
         for names in waiting:
-            marks = definitions.get(names.live) or read_marks(self.context, self.server, names.new)
+            marks = definitions.get(names.live) or stored[names.new]
             arrivals.add_schema(names.live, names.new, marks)
         return self._find_lags(arrivals)
 

@@ -156,6 +156,14 @@ def _keeping_live_triggers(server: Server, programs: bytes, live: Schema) -> byt
     return replacing_triggers(loadable(server, programs)) if live.triggers else loadable(server, programs)
 
 
+def needs_activation(live: Schema, marks: Mapping[str, bytes], *, like: Schema | None) -> bool:
+    """Return whether `activate` has anything to create, drop or alter in the schema `live`."""
+    has_programs = marks.get("programs", NO_PROGRAMS) != NO_PROGRAMS
+    has_views = marks.get("views", NO_VIEWS) != NO_VIEWS
+    has_other_options = like is not None and bool(alter_like_sql(live, like))
+    return has_programs or has_views or has_other_options or bool(live.unmovable)
+
+
 def activate(
     context: EngineContext,
     server: Server,

@@ -196,15 +196,19 @@ class LockRetry:
 
     def load(self, sql: bytes, *, what: str) -> None:
         """Run a script that is safe to repeat, and retry until it gets its locks or the time is up."""
-        while True:
-            self._context.check_lease()
-            settings = script([session_sql(self._context, self.seconds)])
-            try:
-                self._server.load(self._context, [settings + sql], what=what, short=True)
-            except RunFailed as error:
-                self.pause_after(error)
-            else:
-                return
+        while not self.attempt(sql, what=what):
+            pass
+
+    def attempt(self, sql: bytes, *, what: str) -> bool:
+        """Run a script once. If it does not get its locks, pause and return False, as in `pause_after`."""
+        self._context.check_lease()
+        settings = script([session_sql(self._context, self.seconds)])
+        try:
+            self._server.load(self._context, [settings + sql], what=what, short=True)
+        except RunFailed as error:
+            self.pause_after(error)
+            return False
+        return True
 
     def _read_blockers(self) -> tuple[list[BlockingConnection], str]:
         """Return the connections that blocked the last attempt, and a sentence about them for the user.

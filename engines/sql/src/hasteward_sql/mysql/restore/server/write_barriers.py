@@ -14,11 +14,21 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import groupby
+from operator import itemgetter
 
-from hasteward import EngineContext
+from hasteward import EngineContext, some_of
 from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, Schema
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
-from hasteward_sql.mysql.facts.quoting import encoded, identifier, qualified, script, text_literal, use
+from hasteward_sql.mysql.facts.quoting import (
+    batches,
+    encoded,
+    identifier,
+    qualified,
+    script,
+    text_literal,
+    use,
+)
 from hasteward_sql.mysql.facts.scanner import (
     Chunks,
     Unit,
@@ -229,28 +239,39 @@ def has_barrier_triggers(schema: Schema) -> bool:
 
 def remove_barriers(context: EngineContext, server: Server, schemas: Sequence[str]) -> None:
     """Drop the triggers and checks that blocked writes to `schemas` during a restore. Safe to repeat."""
-    for schema in schemas:
-        patience = LockRetry(context, server, [schema])
-        if drops := _drop_sql(context, server, schema):
-            patience.run(use(schema), *drops, what=f"opening the tables of {schema} for writes")
+    patience = LockRetry(context, server, schemas)
+    # Each attempt looks again, so that it locks no table that is open already.
+    while drops := _drop_sql(context, server, schemas):
+        if patience.attempt(script(drops), what=f"opening the tables of {some_of(schemas)} for writes"):
+            return
 
 
-def _drop_sql(context: EngineContext, server: Server, schema: str) -> list[str]:
-    """Find the barrier triggers and checks in a schema, and return the statements that drop them."""
-    rows = server.rows(
-        context,
-        f"SELECT {as_hex('TRIGGER_NAME')}, NULL FROM information_schema.TRIGGERS"
-        f" WHERE EVENT_OBJECT_SCHEMA = {text_literal(schema)} AND TRIGGER_NAME LIKE '{BARRIER_PREFIX}%';"
-        f" SELECT {as_hex('CONSTRAINT_NAME')}, {as_hex('TABLE_NAME')} FROM"
-        " information_schema.TABLE_CONSTRAINTS"
-        f" WHERE TABLE_SCHEMA = {text_literal(schema)} AND CONSTRAINT_TYPE = 'CHECK'"
-        f" AND CONSTRAINT_NAME LIKE '{BARRIER_PREFIX}%'",
-    )
+def _drop_sql(context: EngineContext, server: Server, schemas: Sequence[str]) -> list[str]:
+    """Find the barrier triggers and checks in `schemas`, and return the statements that drop them."""
+    queries = [_barriers_sql(schema, number) for number, schema in enumerate(schemas)]
+    rows = []
+    for batch in batches(queries):
+        rows += server.rows(context, "; ".join(batch))
     check = "CONSTRAINT IF EXISTS" if server.flavour is Flavour.MARIADB else "CHECK"
     drops = []
-    for name, table in rows:
-        if table is None:
-            drops.append(f"DROP TRIGGER IF EXISTS {qualified(schema, str(name))}")
-        else:
-            drops.append(f"ALTER TABLE {qualified(schema, table)} DROP {check} {identifier(name)}")
+    for number, barriers in groupby(rows, itemgetter(0)):
+        schema = schemas[int(str(number))]
+        drops.append(use(schema))
+        for _, name, table in barriers:
+            if table is None:
+                drops.append(f"DROP TRIGGER IF EXISTS {qualified(schema, str(name))}")
+            else:
+                drops.append(f"ALTER TABLE {qualified(schema, table)} DROP {check} {identifier(name)}")
     return drops
+
+
+def _barriers_sql(schema: str, number: int) -> str:
+    """Return the queries for a schema's barriers. Each row has `number`, the name, and a check's table."""
+    return (
+        f"SELECT HEX('{number}'), {as_hex('TRIGGER_NAME')}, NULL FROM information_schema.TRIGGERS"
+        f" WHERE EVENT_OBJECT_SCHEMA = {text_literal(schema)} AND TRIGGER_NAME LIKE '{BARRIER_PREFIX}%';"
+        f" SELECT HEX('{number}'), {as_hex('CONSTRAINT_NAME')}, {as_hex('TABLE_NAME')} FROM"
+        " information_schema.TABLE_CONSTRAINTS"
+        f" WHERE TABLE_SCHEMA = {text_literal(schema)} AND CONSTRAINT_TYPE = 'CHECK'"
+        f" AND CONSTRAINT_NAME LIKE '{BARRIER_PREFIX}%'"
+    )

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import count
 
-from hasteward import EngineContext, HastewardError, RunFailed, StepDone, Warned
+from hasteward import EngineContext, HastewardError, RunFailed, StepDone, Warned, some_of
 from hasteward_sql.mysql.collect.catalog import (
     MARKER_TABLE,
     OLD_PREFIX,
@@ -21,6 +21,7 @@ from hasteward_sql.mysql.collect.catalog import (
     Schema,
     read_all,
     read_marks,
+    read_marks_of,
     read_schemas,
 )
 from hasteward_sql.mysql.collect.client import Server
@@ -53,6 +54,7 @@ from hasteward_sql.mysql.facts.quoting import identifier, qualified
 from hasteward_sql.mysql.restore.programs.activation import (
     activate,
     complete_views,
+    needs_activation,
     spare_changed_objects,
     try_definers_sql,
 )
@@ -111,7 +113,8 @@ def swap(
     Return, for `finish_swaps`, the SQL of the views that refer to something that does not exist yet, by
     schema.
     """
-    incoming = {names: read_marks(context, server, names.new) for names in swaps}
+    stored = read_marks_of(context, server, [names.new for names in swaps])
+    incoming = {names: stored[names.new] for names in swaps}
     moves = [_forward_move(names, marks.get("programs", b"")) for names, marks in incoming.items()]
     made: set[str] = set()
     locked_schemas = [names.live for names in swaps] + [names.new for names in swaps]
@@ -165,14 +168,21 @@ def _prepare_all(
     marked as "made", so that an undo drops it again.
     """
     schemas, crossings = read_all(context, server)
+    statements = []
     for names in swaps:
         if names.live not in schemas:
             schemas[names.live] = create_missing(context, server, names, schemas)
             made.add(names.live)
         live = schemas[names.live]
         more = {**rows, "made": "1"} if names.live in made and live.bare else rows
-        _prepare_old_schema(context, server, names, live, crossings, swaps=swaps, more=more)
+        statements += _old_schema_sql(context, server, names, live, crossings, swaps=swaps, more=more)
+    context.check_lease()
+    server.run(context, *statements, what=f"recording the definition of {_live_names(swaps)}")
     return schemas, crossings
+
+
+def _live_names(swaps: Sequence[SwapNames]) -> str:
+    return some_of([names.live for names in swaps])
 
 
 def create_missing(
@@ -188,7 +198,7 @@ def create_missing(
     return read_schemas(context, server, names.live)[names.live]
 
 
-def _prepare_old_schema(
+def _old_schema_sql(
     context: EngineContext,
     server: Server,
     names: SwapNames,
@@ -197,8 +207,8 @@ def _prepare_old_schema(
     *,
     swaps: Sequence[SwapNames],
     more: Mapping[str, str],
-) -> None:
-    """Create the schema `names.old`, and store in its marker table all that is needed to revert the swap.
+) -> list[str]:
+    """Return the SQL that creates the schema `names.old`, and marks it with all that a reversal needs.
 
     That is the live schema's programs, views, grants on routines and foreign keys across schemas, and the
     marker rows in `more`. The stage is written last, so a schema that has a stage is fully prepared.
@@ -213,9 +223,7 @@ def _prepare_old_schema(
     rows = {"programs": programs, "views": views, ROUTINE_GRANTS: read_routine_grants(context, server, live)}
     rows[OWN_KEYS] = serialized(key for key in keys if key.schema == names.live)
     rows[INCOMING_KEYS] = serialized(key for key in keys if key.schema not in swapped)
-    context.check_lease()
-    server.run(
-        context,
+    return [
         f"CREATE DATABASE {identifier(names.old)} {schema_options_sql(live)}",
         *(try_definers_sql(names.old, programs, views) if server.sets_definers else ()),
         create_marker_sql(names.old),
@@ -223,8 +231,7 @@ def _prepare_old_schema(
         *origin_sql(context, names.old, names.live, **texts),
         *(set_mark_sql(names.old, part, body) for part, body in rows.items()),
         set_mark_sql(names.old, "stage", Stage.SWAPPING.value.encode()),
-        what=f"recording the definition of {names.live}",
-    )
+    ]
 
 
 def _activate_restored(
@@ -236,7 +243,8 @@ def _activate_restored(
     recorded them, and is empty when an interrupted run is finished. Return the SQL of the views that cannot
     be created yet, by schema.
     """
-    outgoing = {names: read_marks(context, server, names.old) for names in incoming}
+    recorded = read_marks_of(context, server, [names.old for names in incoming])
+    outgoing = {names: recorded[names.old] for names in incoming}
     schemas = finish_exchange(
         context, server, {_forward_move(names): marks for names, marks in outgoing.items()}
     )
@@ -250,7 +258,8 @@ def _activate_restored(
             marks, spared = spare_changed_objects(
                 context, server, live, stored, outgoing[names], altered=True
             )
-        if not activate(context, server, names.live, marks, like=names.new, spared=spared):
+        is_needed = needs_activation(live, marks, like=schemas.get(names.new))
+        if is_needed and not activate(context, server, names.live, marks, like=names.new, spared=spared):
             pending_views[names.live] = marks.get("views", b"")
         add_keys(context, server, [(stored, OWN_KEYS), (outgoing[names], INCOMING_KEYS)])
         restore_routine_grants(context, server, stored, outgoing[names])
@@ -272,11 +281,22 @@ def finish_swaps(
 ) -> None:
     """Create the `views` that waited for other schemas, drop the emptied schemas, and mark the swaps done."""
     complete_views(context, server, views)
+    if staying := [names for names in swaps if not names.vacate]:
+        _mark_finished(context, server, staying, read_schemas(context, server))
+    # A live schema is dropped right after it was found empty, because an application may still fill it.
     for names in swaps:
-        schemas = read_schemas(context, server, names.live, names.new)
+        if names.vacate:
+            _mark_finished(context, server, [names], read_schemas(context, server, names.live, names.new))
+
+
+def _mark_finished(
+    context: EngineContext, server: Server, swaps: Sequence[SwapNames], schemas: Mapping[str, Schema]
+) -> None:
+    """Drop the schemas that `swaps` have emptied, and mark each swap as done, in one session."""
+    statements = []
+    for names in swaps:
         live = schemas.get(names.live)
         new = schemas.get(names.new)
-        statements = []
         if new and new.name.startswith(OLD_PREFIX) and not new.empty:
             # An undo could not move all kept tables, so their schema stays.
             statements += unmark_sql(new.name)
@@ -285,7 +305,7 @@ def finish_swaps(
         if names.vacate and live and live.bare:
             statements.append(f"DROP DATABASE {identifier(names.live)}")
         statements.append(set_mark_sql(names.old, "stage", Stage.KEPT.value.encode()))
-        server.run(context, *statements, what=f"finishing the swap of {names.live}")
+    server.run(context, *statements, what=f"finishing the swap of {_live_names(swaps)}")
 
 
 def _drop_unused_old_schema(context: EngineContext, server: Server, name: str) -> None:
@@ -409,8 +429,7 @@ def finish_interrupted(context: EngineContext, server: Server, restored: Collect
     old_schemas = [name for name in schemas if name.startswith(OLD_PREFIX) and name not in spared]
     by_remedy: dict[Remedy, dict[SwapNames, _Marks]] = {kind: {} for kind in Remedy}
     messages = []
-    for old in old_schemas:
-        marks = read_marks(context, server, old)
+    for old, marks in read_marks_of(context, server, old_schemas).items():
         names = SwapNames(mark_text(marks, "live"), mark_text(marks, "new"), old, vacate="vacate" in marks)
         messages += _finish_interrupted_table(context, server, names, marks)
         by_remedy[choose_remedy(marks, schemas[old])][names] = marks
