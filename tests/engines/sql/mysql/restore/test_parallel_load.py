@@ -109,6 +109,23 @@ def test_an_offset_that_is_not_the_end_of_a_statement_fails(end: int) -> None:
         list(SectionCutter(INSERTS[:1]).statements(end))
 
 
+@pytest.mark.parametrize(
+    ("clause", "referenced", "later", "expected"),
+    [
+        (b"", [], False, True),
+        (b"", ["t"], True, False),
+        (b",\n  `k` int DEFAULT nextval(`a`.`s`)", [], True, False),
+        (b",\n  CONSTRAINT `up` FOREIGN KEY (`n`) REFERENCES `p` (`n`)", ["p"], False, False),
+        (b",\n  CONSTRAINT `up` FOREIGN KEY (`n`) REFERENCES `p` (`n`)", ["p"], True, True),
+    ],
+)
+def test_a_table_is_independent_unless_it_locks_another(
+    clause: bytes, referenced: list[str], *, later: bool, expected: bool
+) -> None:
+    create = CREATE.replace(b"`t`", b"`T`").replace(b"\n) ENGINE", clause + b"\n) ENGINE")
+    assert SplitDefinition.of(create, later=later).is_independent(referenced) is expected
+
+
 @pytest.fixture
 def many(mariadb: Any, steward: Any) -> Iterator[Any]:
     mariadb.sql(CONTENT)
@@ -142,6 +159,30 @@ def test_four_sessions_restore_what_one_does(many: Any, steward: Any) -> None:
     assert [one.share for one in steward.reporter.events if isinstance(one, Progress)][-1] == 1
     steward.restore("many", rename="copy")
     assert many.content("copy").replace("copy", "many") == many.content("many")
+
+
+@pytest.mark.servers
+def test_a_large_table_goes_first_and_is_not_blamed_for_a_small_one(mariadb: Any, steward: Any) -> None:
+    """Without a primary key, `a` is never cut. A dump has six digits of a FLOAT, so it gets a duplicate."""
+    mariadb.sql(
+        "CREATE DATABASE lab; USE lab; CREATE TABLE a (f FLOAT UNIQUE) SELECT 1 f;"
+        "CREATE TABLE b (n INT PRIMARY KEY, k INT, KEY (k)) SELECT 1 n, 1 k"
+    )
+    steward.tuning = replace(steward.tuning, parallel=2)
+    try:
+        steward.backup()
+        steward.restore(keep_old=False)
+        by_age = (
+            "SELECT NAME FROM information_schema.INNODB_SYS_TABLES WHERE NAME LIKE 'lab/%' ORDER BY SPACE"
+        )
+        assert mariadb.sql(by_age).split() == ["lab/b", "lab/a"]
+
+        mariadb.sql("INSERT INTO lab.a VALUES (7654321), (7654322)")
+        steward.backup()
+        with pytest.raises(RunFailed, match=r"constraint a\.f of schema lab"):
+            steward.restore()
+    finally:
+        mariadb.sql("".join(f"DROP DATABASE `{name}`;" for name in mariadb.schemas()))
 
 
 @pytest.mark.servers

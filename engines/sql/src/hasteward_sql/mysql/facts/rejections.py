@@ -44,6 +44,8 @@ class Rejection:
     of_rows: bool = False
     #: The name of the violated object, if the server has reported it.
     name: str = ""
+    #: The table, if the session has worked on only one.
+    table: str = ""
 
 
 def rejection_in(error: RunFailed) -> Rejection | None:

@@ -20,6 +20,7 @@ from hasteward_sql.mysql.facts.scanner import (
     Unit,
     UnitKind,
     clauses,
+    edited,
     unquoted,
     with_clauses,
 )
@@ -45,6 +46,12 @@ _NEEDS_ONE_SESSION = re.compile(
 #: with these, an index that is added later may differ or fail
 _KEEPS_KEYS = re.compile(rb"GENERATED ALWAYS|KEY_BLOCK_SIZE|\n  (?:UNIQUE )?KEY [^\n]*[(,]\(")
 _COUNTER = re.compile(rb"\n  (%b) [^\n]* AUTO_INCREMENT" % NAME)
+#: the end of a table's heading, and the settings under which its CREATE TABLE is read
+_BEFORE_CREATE = re.compile(
+    rb"\n--\n\n(/\*!40101 SET @saved_cs_client += @@character_set_client \*/;\n"
+    rb"/\*!\d+ SET character_set_client = \w+ \*/;\n)\Z"
+)
+_BEFORE_CREATE_BYTES = 256
 _KEY = re.compile(rb"KEY %b \((%b)" % (NAME, NAME))
 
 
@@ -111,9 +118,37 @@ class SplitDefinition:
             leading=tuple(key[1] for key in keys),
         )
 
+    def is_independent(self, referenced: Collection[str]) -> bool:
+        """Return whether the table can be created, filled and indexed without a lock on any other table.
+
+        `referenced` are the tables that foreign keys refer to, in lower case.
+        """
+        has_parent = any(map(FOREIGN_KEY.match, clauses(self.definition).body))
+        has_child = unquoted(self.name).lower() in referenced
+        return not (has_parent or has_child or b"nextval(" in self.definition)
+
     def adding(self, clauses: Collection[bytes]) -> bytes:
         """Return the ALTER TABLE statement that adds these key clauses to the table."""
         return b"ALTER TABLE %b ADD %b;\n" % (self.name, b", ADD ".join(clauses))
+
+
+def settings_of_next_table(text: bytes) -> bytes:
+    """Return the settings at the end of `text`, a dump up to a CREATE TABLE, which that statement needs.
+
+    Return b"" if it ends otherwise than usual. The table must then be created in the same session.
+    """
+    settings = _BEFORE_CREATE.search(text[-_BEFORE_CREATE_BYTES:])
+    return settings[1] if settings else b""
+
+
+def without_key_switches(chunks: Chunks, table: bytes) -> Iterator[bytes]:
+    """Drop DISABLE KEYS and ENABLE KEYS for `table`. In InnoDB they do nothing but wait for its lock."""
+    switches = [b"/*!40000 ALTER TABLE %b %b KEYS */;\n" % (table, word) for word in (b"DISABLE", b"ENABLE")]
+
+    def change(unit: Unit) -> bytes:
+        return b"" if unit.kind is UnitKind.STATEMENT and unit.data in switches else unit.data
+
+    return edited(chunks, change)
 
 
 def _folded(*names: bytes) -> tuple[str, ...]:

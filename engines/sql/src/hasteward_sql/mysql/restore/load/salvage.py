@@ -7,7 +7,7 @@ name the rejected object.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, IntEnum, auto
 from itertools import chain, groupby
@@ -115,6 +115,8 @@ class Salvage:
     context: EngineContext
     server: Server
     live_names: Mapping[str, str]
+    #: by schema, the tables that a session of their own has created, outside the order of the dump
+    out_of_order: Mapping[str, Collection[str]] = field(default_factory=dict)
     #: The postponed foreign keys. They are added last, when their parent tables have their indexes.
     _foreign_keys: list[tuple[LoadedTable, bytes]] = field(default_factory=list)
 
@@ -126,7 +128,7 @@ class Salvage:
         None if it was about another schema in the same session.
         """
         retries: dict[str, _Form] = {}
-        for dumped, progress in self._with_progress(schema, read()):
+        for dumped, progress in self._with_progress(schema, read(), rejection):
             # The table whose rows were rejected would fail again, so it starts with only its primary key.
             suspected = progress is _Progress.LAST and rejection is not None and rejection.of_rows
             self._reload_table(schema, dumped, _Form.PRIMARY_KEY if suspected else _Form.WHOLE, retries)
@@ -141,7 +143,7 @@ class Salvage:
         If rows were rejected, the object belongs to the last table that exists. Otherwise it belongs to the
         first missing table, which is created key by key until the server rejects one.
         """
-        for dumped, progress in self._with_progress(schema, chunks):
+        for dumped, progress in self._with_progress(schema, chunks, rejection):
             table = self._loaded_table(schema, dumped.name)
             if progress is _Progress.LAST and rejection.of_rows:
                 if name := rejection.name or self._find_violated_key(table, dumped):
@@ -162,12 +164,27 @@ class Salvage:
         """Return where a dumped table is loaded, with its name in lower case if the server stores it so."""
         return LoadedTable(schema, self.live_names[schema], name.lower() if self.server.lower_case else name)
 
-    def _with_progress(self, schema: str, chunks: Chunks) -> Iterator[tuple[_DumpedTable, _Progress]]:
-        """Yield each dumped table with how far the failed load got, judging by the tables that exist."""
-        unseen = set(read_schemas(self.context, self.server, schema)[schema].content)
+    def _with_progress(
+        self, schema: str, chunks: Chunks, rejection: Rejection | None
+    ) -> Iterator[tuple[_DumpedTable, _Progress]]:
+        """Yield each dumped table with how far the failed session got, judging by the tables that exist.
+
+        The tables that this session has certainly not worked on count as passed.
+        """
+        existing = set(read_schemas(self.context, self.server, schema)[schema].content)
+        if rejection and rejection.table:
+            only = self._loaded_table(schema, rejection.table).name
+            others = set()
+            unseen = existing & {only}
+        else:
+            only = ""
+            others = {self._loaded_table(schema, name).name for name in self.out_of_order.get(schema, ())}
+            unseen = existing - others
         for dumped in _tables_in(chunks):
             name = self._loaded_table(schema, dumped.name).name
-            if name in unseen:
+            if name in others or only not in {"", name}:
+                yield dumped, _Progress.PASSED
+            elif name in unseen:
                 unseen.remove(name)
                 yield dumped, _Progress.PASSED if unseen else _Progress.LAST
             else:

@@ -272,7 +272,8 @@ class _Loader:
             return
         pieces = self._begin([item], adapt, exclusive=exclusive)
         if spans:
-            pieces.cut(chunks, item.entry["head"], spans, length=section.length)
+            referenced = item.entry.get("referenced")
+            pieces.cut(chunks, item.entry["head"], spans, length=section.length, referenced=referenced)
         elif self.server.algorithm == section.algorithm and not adapters:
             # the bytes are sent unchanged, so the manifest has their digest already
             pieces.whole(checked_head(chunks.fed(), strip=False), known=section.fed_digest)
@@ -314,7 +315,9 @@ class _Loader:
 
     def _salvage(self, items: Sequence[RestoreItem]) -> Salvage:
         """Return the helper that finds and skips rejected objects in the loaded schemas of `items`."""
-        return Salvage(self.context, self.server, {item.names.new: item.names.live for item in items})
+        live_names = {item.names.new: item.names.live for item in items}
+        out_of_order = {pieces.schema: pieces.out_of_order for pieces in self.begun}
+        return Salvage(self.context, self.server, live_names, out_of_order)
 
     def _read_again(self, item: RestoreItem) -> Generator[bytes | memoryview]:
         """Read a schema's tables from the snapshot a second time, adapted as for the first load."""
