@@ -81,7 +81,7 @@ def back_up(shop: Postgres, keeper: Any, way: str) -> None:
     """Make a backup, and prepare the server for this `way` of loading it."""
     if way in {"owner", "in place"}:
         keeper.options["db_user"] = "clerk"
-    if way in {"stages", "owner"}:
+    if way in {"parallel", "owner"}:
         with finely_cut():
             keeper.backup()
     else:
@@ -91,7 +91,8 @@ def back_up(shop: Postgres, keeper: Any, way: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "way", ["stages", *(pytest.param(way, marks=LONG) for way in ("in place", "role", "superuser", "owner"))]
+    "way",
+    ["parallel", *(pytest.param(way, marks=LONG) for way in ("in place", "role", "superuser", "owner"))],
 )
 def test_force_gets_the_rows_and_the_listed_sql_gets_the_rest(shop: Postgres, keeper: Any, way: str) -> None:
     shop.psql(UNDUMPED + AS_CLERK + VIEWS, "shop")
