@@ -208,7 +208,7 @@ class Database:
             (r"^SHOW GRANTS$", lambda _: ["GRANT ALL PRIVILEGES ON *.* TO `root`@`%`"]),
             (r"information_schema\.COLUMNS|FROM mysql\.(procs_priv|servers)", lambda _: []),
             (r"TABLE_CONSTRAINTS", lambda _: []),
-            (rf"EVENT_OBJECT_SCHEMA = CONVERT\({_HEX}", self._barriers),
+            (rf"^SELECT HEX\('(\d+)'\).*EVENT_OBJECT_SCHEMA = CONVERT\({_HEX}", self._barriers),
             (rf"^SHOW CREATE VIEW {_TWO}", self._show_view),
             (r"^SHOW GLOBAL VARIABLES LIKE 'wsrep_on'", lambda _: galera),
             (r"^SHOW GLOBAL VARIABLES WHERE.*'replicate_do_db'", lambda _: self.filters.get(pod.name, [])),
@@ -234,7 +234,8 @@ class Database:
                 rf"^SHOW GRANTS FOR {_NAME}",
                 lambda found: [f"GRANT {self.accounts[found[1]]} TO `{found[1]}`"],
             ),
-            (rf"TABLE_SCHEMA = CONVERT\({_HEX}", self._has_mark),
+            (rf"^SELECT (\d+) FROM .*TABLE_SCHEMA = CONVERT\({_HEX}", self._has_mark),
+            (rf"^SELECT (\d+), HEX\(part\), .* FROM {_TWO}", self._read_numbered_marks),
             (rf"^SELECT HEX\(part\), HEX\(body\) FROM {_TWO}", self._read_marks),
             (r"^CHECKSUM TABLE (.*)", lambda found: self._checksums(pod, found[1])),
         ]
@@ -279,8 +280,8 @@ class Database:
         ]
 
     def _barriers(self, found: re.Match[str]) -> list[str]:
-        triggers = self._schema(bytes.fromhex(found[1]).decode()).triggers
-        return [_hex(name, None) for name in triggers if name.startswith(catalog.BARRIER_PREFIX)]
+        triggers = self._schema(bytes.fromhex(found[2]).decode()).triggers
+        return [_hex(found[1], name, None) for name in triggers if name.startswith(catalog.BARRIER_PREFIX)]
 
     def _has_row(self, found: re.Match[str]) -> list[str]:
         return ["1"] if self._schema(found[1]).tables[found[2]] != "no row" else []
@@ -290,8 +291,12 @@ class Database:
         return ["\t".join([found[2], f"CREATE SQL SECURITY DEFINER VIEW `{found[2]}` AS X'{body}'", *ALIKE])]
 
     def _has_mark(self, found: re.Match[str]) -> list[str]:
-        schema = self.schemas.get(bytes.fromhex(found[1]).decode())
-        return [] if schema is None or schema.marks is None else [_hex(catalog.MARKER_TABLE)]
+        schema = self.schemas.get(bytes.fromhex(found[2]).decode())
+        return [] if schema is None or schema.marks is None else [found[1]]
+
+    def _read_numbered_marks(self, found: re.Match[str]) -> list[str]:
+        marks = self._schema(found[2]).own[found[3]]
+        return [f"{found[1]}\t{part.encode().hex()}\t{body.hex()}" for part, body in marks.items()]
 
     def _read_marks(self, found: re.Match[str]) -> list[str]:
         marks = self._schema(found[1]).own[found[2]]
