@@ -1,4 +1,4 @@
-"""The repository opens and is locked while the server is asked, and no dump starts before that."""
+"""The repository is locked while the server is asked, and no dump starts before that."""
 
 from __future__ import annotations
 
@@ -113,24 +113,6 @@ def test_a_dump_that_begins_again_waits_for_the_lock_again(world: Any) -> None:
     world.toy.is_restarted = True
 
     assert back_up(world, early=True) == ["start", "plan", "lock", "end", "start", "lock", "dump", "end"]
-
-
-@pytest.mark.parametrize(("seconds", "is_asked_again"), [(1, False), (60, True)])
-def test_the_identity_is_read_again_after_a_long_wait_for_the_repository(
-    world: Any, seconds: int, is_asked_again: bool
-) -> None:
-    execs_at_open = []
-
-    def open_slowly(call: str) -> None:
-        if call == "open":
-            execs_at_open.append(world.streams.execs)
-            world.clock.sleep(seconds)
-
-    world.repository.on_call = open_slowly
-    back_up(world)
-
-    assert execs_at_open[0] > 0
-    assert (execs_at_open[-1] > execs_at_open[0]) is is_asked_again
 
 
 def test_a_restore_of_a_database_that_the_tags_name_reads_manifest_and_data_together(world: Any) -> None:

@@ -43,7 +43,7 @@ from hasteward.pipelines.common.approval import guarded, with_shared_host
 from hasteward.pipelines.snapshots.catalog import describe_incomplete
 from hasteward.pipelines.snapshots.hold import must_wait, shared_lock
 from hasteward.pipelines.snapshots.manifests import ManifestCache, read_manifest
-from hasteward.pipelines.snapshots.ownership import identify_while_opening, read_identifiers, read_identity
+from hasteward.pipelines.snapshots.ownership import read_identifiers, read_identity
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
 from hasteward.ports.optional import provides
@@ -144,7 +144,7 @@ def backup(
     if options.instance is not None:
         engine.require_options(Capability.DUMP, "-i")
     context = replace(context, databases=options.selection.databases)
-    identity = identify_while_opening(engine, context, cluster, repository)
+    identity = read_identity(engine, context, cluster)
     info = repository.open()
     context.reporter.emit(
         StepDone("repository", f"repository {info.id[:10]} at {info.location} is open", routine=True)
