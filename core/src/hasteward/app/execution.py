@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import secrets
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import AbstractContextManager, ExitStack
+from contextlib import AbstractContextManager, ExitStack, closing
 from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import cached_property, partial
 from pathlib import Path
@@ -41,6 +41,7 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.restore.server_share import ServerShare
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.domain.text import others_may_read
+from hasteward.kit.processes.shells import ResidentShells
 from hasteward.pipelines.common.observers import Observers
 from hasteward.plugins import Engine, Observer, Plugins, built_in
 from hasteward.ports.context import Depth, EngineContext, Run
@@ -177,6 +178,7 @@ class Execution:
         self._clusters: set[ClusterRef] = set()
         self._repositories: list[Repository] = []
         self._opened: list[RepositoryRequest] = []
+        self._shells = ResidentShells()
         self._workers: dict[tuple[str, ...], Worker] = {}
         self.recorder = recorder(self) if recorder else Recorder(command, self.run.id, now=self.clock.now)
 
@@ -337,6 +339,7 @@ class Execution:
             via=request.via,
             own_paths=partial(own_paths, request.own_paths, self._opened),
             share=ServerShare(f"{request.cluster.namespace}/{request.cluster.name}", request.selection),
+            shells=self._shells,
         )
 
     def leased(self, request: ClusterRequest) -> AbstractContextManager[EngineContext]:
@@ -505,7 +508,8 @@ class Execution:
         finished = Finished(
             status, data, error, report=lambda: self._report(finished), answer=lambda: self.envelope(finished)
         )
-        with self.held_locks:
+        # Commands that follow an interruption, or release a lock, start shells again.
+        with closing(self._shells), self.held_locks:
             if status == ExitCode.INTERRUPTED:
                 self.on_interruption()
             self.recorder.close()
@@ -565,7 +569,7 @@ class Execution:
         )
 
     def release(self) -> None:
-        """Close the repositories that were used so far, and their workers."""
+        """Close the repositories that were used so far, their workers, and the resident shells."""
         for repository in self._repositories:
             repository.close()
         self._repositories.clear()
@@ -573,6 +577,7 @@ class Execution:
         while self._workers:
             _names, worker = self._workers.popitem()
             worker.close()
+        self._shells.close()
 
     def envelope(self, finished: Finished) -> Envelope:
         """Build the JSON envelope of the finished run, with the warnings so far."""

@@ -70,3 +70,7 @@ class _WatchedStream:
 
     def finish_input(self) -> None:
         self._stream.finish_input()
+
+    def __getattr__(self, name: str) -> object:
+        """Pass on the stream's optional members."""
+        return getattr(self._stream, name)

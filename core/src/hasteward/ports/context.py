@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import IntEnum
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
@@ -19,8 +20,11 @@ from hasteward.domain.restore.server_share import ServerShare
 from hasteward.domain.restore.skipped_objects import SkippedObject
 from hasteward.domain.snapshots.manifest import Manifest, Section
 from hasteward.domain.snapshots.selection import WHOLE, Selection
-from hasteward.ports.host import Host, HostRef, NoHost
+from hasteward.ports.host import Host, HostRef, NoHost, Place
 from hasteward.ports.kubernetes import Kubernetes
+
+if TYPE_CHECKING:
+    from hasteward.streams.resident import Reply, ShortCommand
 
 
 class Clock(Protocol):
@@ -121,6 +125,19 @@ class SaveLiveData(Protocol):
         """
 
 
+class Shells(Protocol):
+    """The resident shells of a run. Hooks use them through `capture`, `capture_each` and `upload`."""
+
+    def start(
+        self, context: EngineContext, place: Place, command: ShortCommand, *, what: str, mark: str
+    ) -> AbstractContextManager[Callable[[int], Reply] | None]:
+        """Start `command` in a shell that has `mark` in the process list. Leaving the context ends it.
+
+        Yields a function that waits for the proven reply, of at most the given number of bytes. `what` names
+        the command in its errors. Yields None if no shell can run the command, which then has not run.
+        """
+
+
 def _no_live_copy(**_arguments: object) -> str:
     raise InvalidInput("only the hook restore can save the live data")
 
@@ -144,7 +161,7 @@ class EngineContext:
     `share` is the cluster's part of a server that it shares with other clusters.
 
     `save_live_data` is for a `restore` that cannot keep the replaced data in the server. Call it after the
-    plan was approved.
+    plan was approved. Without `shells`, each short command starts a process of its own.
     """
 
     kubernetes: Kubernetes
@@ -164,6 +181,7 @@ class EngineContext:
     memo: dict[object, object] = field(default_factory=dict, compare=False, repr=False)
     is_unlocked: bool = False
     save_live_data: SaveLiveData = field(default=_no_live_copy, compare=False, repr=False)
+    shells: Shells | None = field(default=None, compare=False, repr=False)
 
 
 class DumpSink(Protocol):

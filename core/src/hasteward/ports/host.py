@@ -80,6 +80,14 @@ class HostWithLockFiles(Protocol):
         """The folder of these files."""
 
 
+class HostWithShells(Protocol):
+    """A `Host` whose commands really run, so that a resident shell can stay there. Optional."""
+
+    @property
+    def runs_shells(self) -> object:
+        """Present on such a host."""
+
+
 class NoHost:
     """The default: the run has no host, and every method raises."""
 

@@ -148,6 +148,20 @@ class ExecStream(Protocol):
         """Close the process's standard input. Output and exit status can still be received."""
 
 
+class AdjustableStream(Protocol):
+    """An `ExecStream` that can serve commands with different timeouts. Optional."""
+
+    def set_stall_timeout(self, seconds: float) -> None:
+        """Change the stall timeout of all later waits."""
+
+
+class KubernetesWithShells(Protocol):
+    """A `Kubernetes` whose execs really run, so that a resident shell can stay in a pod. Optional."""
+
+    def pod_uid(self, pod: PodRef) -> str:
+        """Return the uid of the pod that has this name now. It never comes from a cache."""
+
+
 class Kubernetes(Protocol):
     """An authenticated client of the API server.
 

@@ -89,6 +89,8 @@ if LC_ALL=C perl -e 1 >/dev/null 2>&1; then c='env LC_ALL=C PERL5OPT= perl -e' p
 _LIMITS = """n=; if command -v nice >/dev/null 2>&1; then n='nice -n 5'; fi
 [ "$m" = 0 ] || ulimit -v "$m"
 """
+#: Takes the algorithm and the memory limit from the arguments, and sets $a, $d and $n for short commands.
+CHOOSE_SHORT_PROGRAMS = _START + _CHOOSE + _SHORT + _LIMITS
 
 #: A background subshell kills the process group when standard input closes, which means that we are gone.
 _LIFELINE = """(

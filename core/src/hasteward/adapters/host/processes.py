@@ -46,6 +46,8 @@ _HOLDER_BYTES = 1024
 class HostProcesses:
     """Implements `hasteward.ports.host.Host`. Lock files are in the folder `locks` and are never deleted."""
 
+    runs_shells = True
+
     def __init__(self, environment: Mapping[str, str], locks: Path) -> None:
         self._environment = child_environment(environment)
         self.locks = locks

@@ -113,6 +113,10 @@ class ProcessStream:
         if stdin is not None:
             os.close(stdin)
 
+    def set_stall_timeout(self, seconds: float) -> None:
+        """Change the stall timeout of all later waits."""
+        self._stall_seconds = seconds
+
     def close(self) -> None:
         """Kill the process. With docker and ssh, the remote process ends because its input is closed."""
         self.finish_input()

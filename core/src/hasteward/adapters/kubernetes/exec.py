@@ -94,6 +94,10 @@ class PodExec:
         """Close the process's standard input. Output and exit status can still be received."""
         self._send_frame(encode(Opcode.BINARY, bytes((_STDIN,)), channel=_CLOSE_CHANNEL), last=True)
 
+    def set_stall_timeout(self, seconds: float) -> None:
+        """Change the stall timeout of all later waits."""
+        self._stall_seconds = seconds
+
     def close(self) -> None:
         """Close the connection without waiting. A close frame is sent only if that is possible at once."""
         can_send_close = not (

@@ -32,6 +32,7 @@ from hasteward.adapters.kubernetes.tls import client_context
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.kubernetes import (
     LEASES,
+    PODS,
     ApiConflict,
     ApiUnauthorized,
     ApiUnavailable,
@@ -265,6 +266,11 @@ class KubernetesApi:
         }
         answer = self._send(ApiRequest(("create",), _REVIEWS), "POST", path_of(_REVIEWS, ""), review)
         return (answer.get("status") or {}).get("allowed") is True
+
+    def pod_uid(self, pod: PodRef) -> str:
+        """Return the uid of the pod that has this name now."""
+        metadata = self.get(PODS, pod.namespace, pod.name).get("metadata") or {}
+        return str(metadata.get("uid") or "")
 
     def exec(
         self, pod: PodRef, argv: Sequence[str], *, stdin: bool, stall_seconds: float

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import secrets
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
+from typing import TypeVar
 
 from hasteward.domain.errors import HastewardError, Unproven
 from hasteward.kit.processes.streaming import (
@@ -13,17 +15,20 @@ from hasteward.kit.processes.streaming import (
     Receiver,
     WrapperArguments,
     drain,
-    is_scratch,
+    fed_text,
     open_stream,
     require_same_digest,
     require_trailer,
     send_feed,
 )
 from hasteward.ports.context import EngineContext
-from hasteward.ports.host import Place
+from hasteward.ports.host import Place, is_local
 from hasteward.ports.kubernetes import ExecStream
 from hasteward.streams.proof import NONCE_BYTES, Algorithm, new_digest
+from hasteward.streams.resident import Reply, ShortCommand
 from hasteward.streams.wrapper import READ_MARK, download_argv, local_argv
+
+T = TypeVar("T")
 
 _CAPTURE_LIMIT = 64 * 1024 * 1024
 
@@ -48,7 +53,7 @@ class Question:
 
 
 class _OutputCollector:
-    """Collects the output of one short command, and proves it complete. `wrapped` is the command to start."""
+    """Collects and proves the output of a short command that has a wrapper of its own."""
 
     def __init__(self, context: EngineContext, question: Question, limit: int) -> None:
         """Prepare to collect at most `limit` bytes of output, and build the command line to start.
@@ -67,7 +72,7 @@ class _OutputCollector:
             "nonce": self._nonce,
             "fed": bool(question.feed),
         }
-        if is_scratch(question.place):
+        if is_local(question.place):
             self.wrapped = local_argv(question.argv, "download", **arguments)
         else:
             self.wrapped = download_argv(question.argv, **arguments, mark=READ_MARK, short=True, held=True)
@@ -81,16 +86,9 @@ class _OutputCollector:
             )
         self._stdout.extend(data)
 
-    def begin(self, stream: ExecStream) -> None:
-        """Send the question's `feed`, if it has one, to the command's standard input."""
-        send_feed(stream, self._question.feed)
-
-    def take(self, stream: ExecStream) -> None:
-        """Read the command's output until the connection ends."""
+    def read(self, stream: ExecStream) -> Captured:
+        """Read the command's output. Raise Unproven unless trailer and digest show that it is complete."""
         drain(stream, self._ending, self._receiver.take)
-
-    def proven(self) -> Captured:
-        """Return the collected output. Raise Unproven unless trailer and digest show that it is complete."""
         tail = self._receiver.end()
         program = self._question.argv[0]
         place = self._question.place
@@ -98,7 +96,7 @@ class _OutputCollector:
             program, place, length=self._receiver.length, tail=tail, nonce=self._nonce, ending=self._ending
         )
         stdout = bytes(self._stdout)
-        if not is_scratch(place):
+        if not is_local(place):
             digest = new_digest(trailer.algorithm)
             digest.update(stdout)
             require_same_digest(program, place, trailer.digest, digest.hexdigest())
@@ -113,11 +111,8 @@ def capture(
     Raises Unproven for an incomplete answer (which must become Unread, never a fact) and for one of more
     than `limit` bytes. `feed` is text for the command's standard input, such as a password.
     """
-    answer = _OutputCollector(context, Question(pod, argv, feed), limit)
-    with open_stream(context, pod, answer.wrapped) as stream:
-        answer.begin(stream)
-        answer.take(stream)
-    return answer.proven()
+    with _start(context, Question(pod, argv, feed), limit) as wait_for_answer:
+        return wait_for_answer()
 
 
 def capture_each(
@@ -128,33 +123,42 @@ def capture_each(
     All commands are started before the first output is read, in one thread. So the outputs must be short, or
     the last command has to wait.
     """
-    answers: list[Captured | HastewardError] = []
-    with contextlib.ExitStack() as streams:
-        attempts = [_start_capture(streams, context, question, limit) for question in questions]
-        for attempt in attempts:
-            if isinstance(attempt, HastewardError):
-                answers.append(attempt)
-                continue
-            answer, stream = attempt
-            try:
-                answer.take(stream)
-                answers.append(answer.proven())
-            except HastewardError as error:
-                answers.append(error)
-    return answers
+    with contextlib.ExitStack() as running:
+        attempts = [
+            _or_error(partial(running.enter_context, _start(context, question, limit)))
+            for question in questions
+        ]
+        return [
+            attempt if isinstance(attempt, HastewardError) else _or_error(attempt) for attempt in attempts
+        ]
 
 
-def _start_capture(
-    streams: contextlib.ExitStack, context: EngineContext, question: Question, limit: int
-) -> tuple[_OutputCollector, ExecStream] | HastewardError:
-    """Start a short command, and return its output collector and its stream, or the error if it cannot start.
-
-    The stream stays open until `streams` is closed.
-    """
-    answer = _OutputCollector(context, question, limit)
+def _or_error(act: Callable[[], T]) -> T | HastewardError:
     try:
-        stream = streams.enter_context(open_stream(context, question.place, answer.wrapped))
-        answer.begin(stream)
+        return act()
     except HastewardError as error:
         return error
-    return answer, stream
+
+
+@contextlib.contextmanager
+def _start(context: EngineContext, question: Question, limit: int) -> Iterator[Callable[[], Captured]]:
+    """Start a short command, and yield the function that waits for its answer. Leaving the block ends it.
+
+    It runs in a resident shell if one can take it, and otherwise under a wrapper of its own.
+    """
+    if context.shells is not None:
+        command = ShortCommand(question.argv, fed_text(question.feed))
+        program = question.argv[0]
+        with context.shells.start(context, question.place, command, what=program, mark=READ_MARK) as reply:
+            if reply is not None:
+                yield lambda: _captured(reply(limit))
+                return
+    collector = _OutputCollector(context, question, limit)
+    with open_stream(context, question.place, collector.wrapped) as stream:
+        send_feed(stream, question.feed)
+        yield partial(collector.read, stream)
+
+
+def _captured(reply: Reply) -> Captured:
+    stderr = Ending(stderr=bytearray(reply.stderr)).stderr_tail()
+    return Captured(reply.stdout, stderr, reply.exit_status, reply.algorithm)

@@ -43,6 +43,7 @@ from hasteward.streams.proof import (
     new_digest,
     parse_trailer,
 )
+from hasteward.streams.resident import Reply, ShortCommand
 from hasteward.streams.wrapper import READ_MARK, STREAM_MARK, download_argv, local_argv, upload_argv
 
 _Write = Callable[[bytes | memoryview], None]
@@ -150,13 +151,18 @@ def send_feed(stream: ExecStream, feed: str) -> None:
 
 
 def _encode_feed(feed: str) -> bytes:
-    """Return the bytes of a feed. A line with a single dot ends it, so it must not contain such a line."""
+    """Return the bytes that are sent for a feed. A line with a single dot ends it."""
+    return fed_text(feed) + b".\n"
+
+
+def fed_text(feed: str) -> bytes:
+    """Return the bytes that a command reads for `feed`, which must not have a line with a single dot."""
     lines = feed.splitlines()
     if "." in lines:
         raise InvalidInput(
             "text for a program's standard input cannot contain a line with a single dot", code="feed.dot"
         )
-    return "".join(f"{line}\n" for line in [*lines, "."]).encode("utf-8", "surrogateescape")
+    return "".join(f"{line}\n" for line in lines).encode("utf-8", "surrogateescape")
 
 
 def drain(stream: ExecStream, ending: Ending, on_stdout: Callable[[memoryview], bool | None]) -> None:
@@ -436,6 +442,28 @@ class _Sender:
         return trailer
 
 
+def _hex_digest(algorithm: Algorithm, data: bytes) -> str:
+    digest = new_digest(algorithm)
+    digest.update(data)
+    return digest.hexdigest()
+
+
+def _prove_arrival(
+    what: str, pod: Place, reply: Reply, *, length: int, algorithm: Algorithm, expected: str
+) -> StreamProof:
+    """Return the proof of an upload to a resident shell, whose `reply` repeats the data that has arrived.
+
+    Raises RunFailed if the command failed, and Unproven unless it took `length` bytes of digest `expected`.
+    """
+    if reply.exit_status != 0:
+        reason = Ending(stderr=bytearray(reply.stderr)).stderr_suffix()
+        raise RunFailed(f"{what} in {pod} exited with {reply.exit_status}{reason}", code="load.failed")
+    if len(reply.stdout) < length:
+        raise Unproven(f"{what} in {pod} ended before it had read all data", code="proof.digest")
+    require_same_digest(what, pod, theirs=_hex_digest(algorithm, reply.stdout), ours=expected)
+    return StreamProof(len(reply.stdout), algorithm, expected, reply.stderr.decode("utf-8", "replace"))
+
+
 def upload(
     context: EngineContext,
     pod: Place,
@@ -461,6 +489,18 @@ def upload(
     If the digest of `chunks` is `known`, what arrives is compared with it. Without `with_digest`, the proof's
     digest may be "": it is then computed only if it has to be compared, which a local stream does not need.
     """
+    if short and context.shells is not None:
+        script = b"".join(map(bytes, chunks))
+        chunks = [script]
+        command = ShortCommand(argv, fed_text(feed), script)
+        mark = _mark_for_run(context, pod)
+        with context.shells.start(context, pod, command, what=what, mark=mark) as wait_for_reply:
+            if wait_for_reply is not None:
+                expected = known or _hex_digest(algorithm, script)
+                reply = wait_for_reply(len(script))
+                return _prove_arrival(
+                    what, pod, reply, length=len(script), algorithm=algorithm, expected=expected
+                )
     nonce = secrets.token_hex(NONCE_BYTES)
     digest = new_digest(algorithm)
     arguments: WrapperArguments = {
