@@ -64,6 +64,24 @@ def test_the_words_are_those_of_one_server(tool: Tool) -> None:
     assert " live" not in tool.said("verify", *tool.server, "--verbose")
 
 
+def test_the_questions_of_a_backup_share_their_logins(tool: Tool) -> None:
+    log = tool.folder / "logins"
+    login = tool.folder / "login"
+    login.write_text(
+        f"""#!/bin/sh
+for word; do case $word in hasteward-*:*) echo "${{word%%:*}}" >>{log} ;; esac; done
+exec "$@"
+"""
+    )
+    login.chmod(0o755)
+    tool.prefix = (str(login), *tool.prefix)
+
+    tool.json("backup", *tool.server)
+
+    # A slow machine lets a shell expire now and then.
+    assert 1 <= log.read_text().split().count("hasteward-read") <= 5
+
+
 def test_no_command_shows_or_leaves_a_secret(shop: Any, tool: Tool, word: str) -> None:
     shop.sql(
         f"CREATE TABLE birds AS SELECT '{(row := f'canary-{secrets.token_hex(8)}')}' AS bird",
