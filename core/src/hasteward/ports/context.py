@@ -24,7 +24,7 @@ from hasteward.ports.host import Host, HostRef, NoHost, Place
 from hasteward.ports.kubernetes import Kubernetes
 
 if TYPE_CHECKING:
-    from hasteward.streams.resident import Reply, ShortCommand
+    from hasteward.streams.resident import ShellReply, ShortCommand
 
 
 class Clock(Protocol):
@@ -130,7 +130,7 @@ class Shells(Protocol):
 
     def start(
         self, context: EngineContext, place: Place, command: ShortCommand, *, what: str, mark: str
-    ) -> AbstractContextManager[Callable[[int], Reply] | None]:
+    ) -> AbstractContextManager[Callable[[int], ShellReply] | None]:
         """Start `command` in a shell that has `mark` in the process list. Leaving the context ends it.
 
         Yields a function that waits for the proven reply, of at most the given number of bytes. `what` names

@@ -134,7 +134,7 @@ class ShortCommand:
 
 
 @dataclass(frozen=True, slots=True)
-class Reply:
+class ShellReply:
     """The proven answer to a `ShortCommand`. `stderr` is the end of what the command wrote there."""
 
     stdout: bytes

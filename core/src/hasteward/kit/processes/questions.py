@@ -25,7 +25,7 @@ from hasteward.ports.context import EngineContext
 from hasteward.ports.host import Place, is_local
 from hasteward.ports.kubernetes import ExecStream
 from hasteward.streams.proof import NONCE_BYTES, Algorithm, new_digest
-from hasteward.streams.resident import Reply, ShortCommand
+from hasteward.streams.resident import ShellReply, ShortCommand
 from hasteward.streams.wrapper import READ_MARK, download_argv, local_argv
 
 T = TypeVar("T")
@@ -159,6 +159,6 @@ def _start(context: EngineContext, question: Question, limit: int) -> Iterator[C
         yield partial(collector.read, stream)
 
 
-def _captured(reply: Reply) -> Captured:
+def _captured(reply: ShellReply) -> Captured:
     stderr = Ending(stderr=bytearray(reply.stderr)).stderr_tail()
     return Captured(reply.stdout, stderr, reply.exit_status, reply.algorithm)

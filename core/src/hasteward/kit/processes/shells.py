@@ -35,7 +35,7 @@ from hasteward.streams.proof import NONCE_BYTES, new_digest
 from hasteward.streams.resident import (
     ANSWER_OVERHEAD,
     PING,
-    Reply,
+    ShellReply,
     ShortCommand,
     encode_request,
     ending_algorithm,
@@ -121,7 +121,7 @@ class _Shell:
         self.is_idle = False
         self._send(request, stall_seconds)
 
-    def finish(self, what: str, nonce: str, limit: int) -> Reply:
+    def finish(self, what: str, nonce: str, limit: int) -> ShellReply:
         """Read the answer to the command `what`. Raise Unproven unless it is provably complete."""
         place = self.address.place
         stderr_end = f"{nonce} end\n".encode()
@@ -148,7 +148,7 @@ class _Shell:
             raise too_long
         self.is_idle = True
         self._answered_at = time.monotonic()
-        return Reply(answer.stdout, bytes(self._ending.stderr), answer.exit_status, algorithm)
+        return ShellReply(answer.stdout, bytes(self._ending.stderr), answer.exit_status, algorithm)
 
     def close(self) -> None:
         """Let an idle shell exit, and close the connection, which ends a command that is still running."""
@@ -221,7 +221,7 @@ class ResidentShells:
     @contextlib.contextmanager
     def start(
         self, context: EngineContext, place: Place, command: ShortCommand, *, what: str, mark: str
-    ) -> Iterator[Callable[[int], Reply] | None]:
+    ) -> Iterator[Callable[[int], ShellReply] | None]:
         """Start `command` in a shell, and yield the function that waits for its reply; None if none can."""
         generation = self._generation
         nonce = secrets.token_hex(NONCE_BYTES)

@@ -43,7 +43,7 @@ from hasteward.streams.proof import (
     new_digest,
     parse_trailer,
 )
-from hasteward.streams.resident import Reply, ShortCommand
+from hasteward.streams.resident import ShellReply, ShortCommand
 from hasteward.streams.wrapper import READ_MARK, STREAM_MARK, download_argv, local_argv, upload_argv
 
 _Write = Callable[[bytes | memoryview], None]
@@ -449,7 +449,7 @@ def _hex_digest(algorithm: Algorithm, data: bytes) -> str:
 
 
 def _prove_arrival(
-    what: str, pod: Place, reply: Reply, *, length: int, algorithm: Algorithm, expected: str
+    what: str, pod: Place, reply: ShellReply, *, length: int, algorithm: Algorithm, expected: str
 ) -> StreamProof:
     """Return the proof of an upload to a resident shell, whose `reply` repeats the data that has arrived.
 
