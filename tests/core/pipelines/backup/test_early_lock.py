@@ -46,6 +46,7 @@ class Noting(ToyEngine):
     steps: list[str]
     loading: tuple[str, ...] = ()
     is_restarted = False
+    announced_late: tuple[str, ...] = ()
 
     @hookimpl
     def dump(self, context: Any, cluster: Any, sink: Any, options: Any) -> DumpProof:
@@ -55,6 +56,8 @@ class Noting(ToyEngine):
         return replace(proof, catalog={"databases": {"box": {}}})
 
     def dumped(self, context: Any, sink: Any, place: Any) -> DumpProof:
+        if self.announced_late:
+            sink.announce(self.announced_late)
         if self.loading:
             sink.flag_incomplete(self.loading)
         if self.is_restarted:
@@ -107,6 +110,20 @@ def test_a_late_flag_reaches_the_tags_through_a_new_restic_with_its_own_lock(wor
 
     assert back_up(world, early=True) == ["start", "plan", "lock", "end", "start", "lock", "dump", "end"]
     assert [snapshot.incomplete for snapshot in world.repository.listed] == [("box",), ("box",)]
+
+
+@pytest.mark.parametrize(("announced_late", "saves"), [((), 2), (("box",), 3)])
+def test_only_databases_that_are_announced_after_the_approval_cost_another_restic(
+    world: Any, announced_late: tuple[str, ...], saves: int
+) -> None:
+    calls: list[str] = []
+    world.repository.on_call = calls.append
+    world.toy.announced_late = announced_late
+
+    back_up(world, early=True)
+
+    assert calls.count("save") == saves
+    assert world.repository.listed[0].tags.databases == "box"
 
 
 def test_a_dump_that_begins_again_waits_for_the_lock_again(world: Any) -> None:

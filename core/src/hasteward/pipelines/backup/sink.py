@@ -67,9 +67,9 @@ def _new_manifest(context: EngineContext, tags: SnapshotTags, path: str, proof: 
 class SnapshotSink:
     """The sink of a dump. It writes the data snapshot and the manifest snapshot, and reports progress.
 
-    The data snapshot is started by `prepare`, by `lock_repository` or by the first byte. The manifest is
-    written last, but starts with the first byte because restic needs half a second to open the repository. If
-    that restic exits during the dump, the dump stops at once instead of hours later. Neither snapshot exists
+    `prepare` starts the data snapshot; `lock_repository` or the first byte starts both. The manifest
+    is written last, but starts this early because restic needs half a second to open the repository. If that
+    restic exits during the dump, the dump stops at once instead of hours later. Neither snapshot exists
     before its commit. Unless the usual size is `known`, the manifest records the order of the backups.
     """
 
@@ -99,6 +99,7 @@ class SnapshotSink:
         self._data_stream: SaveStream | None = None
         self._manifest_stream: SaveStream | None = None
         self._needs_lock = False
+        self._has_begun = False
         # The manifest's own tags start with their usual values, and are corrected after the dump.
         # `follows` records the true order of backups, in case a clock is wrong. That needs a listing of
         # the repository, which is avoided if the caller knows the usual size.
@@ -128,24 +129,26 @@ class SnapshotSink:
         """
         self._needs_lock = True
         stream = self._open_data()
+        self._open_manifest()
         if provides(stream, LockingStream):
             stream.wait_for_lock()
 
     def announce(self, databases: Sequence[str]) -> None:
         """Note the dump's databases for the manifest's tags (`DumpOptions.announce`).
 
-        Later backups then see them in a listing, without reading the manifest. Once the manifest's restic has
-        started, its tags are fixed, and the call is ignored.
+        Later backups then see them in a listing, without reading the manifest. After `lock_repository`, the
+        manifest's restic has to start again for that. Once the dump has begun, the call is ignored.
         """
-        if self._manifest_stream is None:
+        if not self._has_begun:
             self._databases = _databases_tag(databases)
+            self._manifest_stream = None
 
     def flag_incomplete(self, databases: Sequence[str]) -> None:
         """Tag the snapshot as possibly incomplete in these databases (`DumpOptions.flag_incomplete`).
 
         Raises Unproven once the dump has begun, because restic already has the tags by then.
         """
-        if databases and self._manifest_stream is not None:
+        if databases and self._has_begun:
             raise Unproven(
                 f"{some_of(databases)} was found incomplete after the dump had begun, so nothing is saved",
                 hint="run the same command again",
@@ -183,6 +186,7 @@ class SnapshotSink:
 
     def _discard_streams(self) -> None:
         self._stack.close()
+        self._has_begun = False
         self._data_stream = None
         self._manifest_stream = None
 
@@ -212,6 +216,7 @@ class SnapshotSink:
         """Append `data` to the data snapshot, and report progress from time to time."""
         data_stream = self._open_data()
         manifest_stream = self._open_manifest()
+        self._has_begun = True
         data_stream.write(data)
         self.position += len(data)
         now = self._context.clock.monotonic()
@@ -262,6 +267,7 @@ class SnapshotSink:
         """Save the files as a tree snapshot, which stays unproven until `commit` writes its manifest."""
         tags = replace(self._tags, proof=TREE_PROOF, path=self._path)
         manifest_stream = self._open_manifest()
+        self._has_begun = True
 
         def report_progress(done: int) -> None:
             manifest_stream.write(b"")  # Raises if the manifest's restic has exited.

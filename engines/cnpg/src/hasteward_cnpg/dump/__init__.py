@@ -56,9 +56,9 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
         excluded=databases.excluded,
         doubt=analysis.doubt,
     )
+    options.announce(databases.names)
     if not context.approve(plan):
         return DumpProof(choice.member, choice.server.version, (), planned_only=True)
-    options.announce(databases.names)
     if databases.incomplete:
         options.flag_incomplete(databases.incomplete)
     source = source_of(cluster, analysis, choice)

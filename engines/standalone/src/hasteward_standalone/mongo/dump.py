@@ -96,10 +96,10 @@ def dump(
         notes.append("mongodump also reads what the selection leaves out; it is not stored")
     if limit := check_restore(context, client, listing, selection):
         context.reporter.emit(Warned("dump.restore_rights", f"{limit.what}; {limit.remedy}"))
+    options.announce(databases)
     if not context.approve(Plan(title, steps, notes=tuple(notes))):
         return DumpProof(str(client), listing.version, (), planned_only=True)
     end_orphans(context, client.place)
-    options.announce(databases)
     if incomplete := sorted({name.database for name in state.incomplete} & set(databases)):
         options.flag_incomplete(incomplete)
     avoided = state.maybe_damaged if state.maybe_damaged and _can_skip(context, client, listing) else set()

@@ -43,9 +43,9 @@ def dump(
     if server.in_recovery:
         unlogged = unlogged_tables(context, login, databases.names, databases.excludes)
         _report_staleness(context, server)
+    options.announce(databases.names)
     if not context.approve(_plan(cluster, server, databases)):
         return DumpProof(str(login), server.release.text, (), planned_only=True)
-    options.announce(databases.names)
     if databases.incomplete:
         options.flag_incomplete(databases.incomplete)
     source = source_of(context, server)
