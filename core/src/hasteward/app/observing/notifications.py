@@ -7,12 +7,15 @@ import zlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from typing import TYPE_CHECKING
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, RunFailed
 from hasteward.domain.run import RunPart
 from hasteward.plugins import Plugins
-from hasteward.scheduling.attention import GAP, Reason
+
+if TYPE_CHECKING:
+    from hasteward.scheduling.attention import Reason
 
 #: the error of a message that some recipients have got; a retry would reach them again and again
 SENT_IN_PART = "notify.partial"
@@ -53,6 +56,8 @@ def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
     It has a title, the cause, hints, the time of the last success, and one command to run next. Only lost
     data can need several commands: a restore for each table.
     """
+    from hasteward.scheduling.attention import GAP  # slow to import, and most runs have no reason to report
+
     # To the recipient, a gap in a backup and a failed native backup are both problems of the "backup".
     about = "backup" if reason.about in {GAP, "native"} else reason.about
     title = titled(subject, reason.summary)

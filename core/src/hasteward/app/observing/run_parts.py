@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
+from typing import TYPE_CHECKING
 
 from hasteward.app import traits
 from hasteward.app.observing.notifications import notice_part, reason_part, titled, with_completed_commands
@@ -13,8 +14,11 @@ from hasteward.app.output.results import Envelope
 from hasteward.domain.run import RunPart
 from hasteward.domain.snapshots.gaps import MORE_GAPS, NOT_COMPARED, BackupGap
 from hasteward.ports.optional import provides
-from hasteward.scheduling.attention import DAMAGED, FULL, GAP, SPACE, Reason, attention_reasons
-from hasteward.scheduling.evidence import Damaged, Fact, FailedRun, Gaps, NearlyFull
+
+# The modules of `scheduling` are slow to import, and a run without problems needs none of them.
+if TYPE_CHECKING:
+    from hasteward.scheduling.attention import Reason
+    from hasteward.scheduling.evidence import Fact, FailedRun
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,9 +90,14 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
     own, so that it is notified and resolved separately. Its `scope` and `job` say which later check can
     resolve it.
     """
-    job = work.key if work.is_job else ""
     topic = titled(work.subject, answer.command)
-    outcome = RunPart(work.key, topic)
+    covers = _checked_scopes(work, answer)
+    outcome = RunPart(work.key, topic, covers=covers)
+    if answer.success and not answer.warnings and not gaps_of(answer):
+        return [outcome]  # every finding comes from a warning or a gap
+    from hasteward.scheduling.attention import DAMAGED, GAP, SPACE, attention_reasons
+
+    job = work.key if work.is_job else ""
     facts = list(_findings(work, answer))
     if not answer.success:
         failure = _failure(work, answer)
@@ -111,7 +120,7 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
             part = reason_part(work.subject, reason)
             outcome = replace(part, key=work.key, job=failure_job_key(job) if job else "")
     findings.extend(_dropped_database_notices(work, answer))
-    return [replace(outcome, topic=topic, covers=_checked_scopes(work, answer)), *findings]
+    return [replace(outcome, topic=topic, covers=covers), *findings]
 
 
 def _series_scope(work: Assignment) -> str:
@@ -161,6 +170,8 @@ def _lists_all_gaps(answer: Envelope) -> bool:
 
 def _failure(work: Assignment, answer: Envelope) -> FailedRun:
     """Describe a failed run for a notification, with its cause, a hint and exactly one command to run."""
+    from hasteward.scheduling.evidence import FailedRun
+
     code = "job.failed" if work.is_job else "run.failed"
     cause = f"it exited with status {answer.exit_code}"
     lines: list[str] = []
@@ -182,6 +193,9 @@ def _failure(work: Assignment, answer: Envelope) -> FailedRun:
 
 def _findings(work: Assignment, answer: Envelope) -> Iterator[Fact]:
     """Yield the problems that the answer reveals: open gaps, and a damaged or nearly full repository."""
+    from hasteward.scheduling.attention import FULL
+    from hasteward.scheduling.evidence import Damaged, Gaps, NearlyFull
+
     gaps = gaps_of(answer)
     if answer.command == "backup" and any(not gap.accepted for gap in gaps):
         yield Gaps(work.repository, gaps, "")

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from hasteward import PODS, ClusterRef, EngineContext, FoundCluster, Json, Reading, list_clusters
-from hasteward_galera.facts.objects import is_galera, is_replicated, mapping
 from hasteward_galera.resources import MARIADBS, SUSPENDED_BY
 
 SINGLE_SERVER = "it has neither Galera nor replication, so it is backed up and restored, but not triaged"
@@ -19,6 +18,9 @@ def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundClust
 
 def _to_found_cluster(body: Json) -> FoundCluster:
     """Convert a MariaDB object to a list entry, noting whether it can be triaged and has failover off."""
+    # slow to import, and the search for a cluster of another engine often finds no MariaDB
+    from hasteward_galera.facts.objects import is_galera, is_replicated, mapping
+
     can_be_triaged = is_galera(body) or is_replicated(body)
     is_suspended = bool(mapping(body.get("spec")).get("suspend"))
     return replace(
