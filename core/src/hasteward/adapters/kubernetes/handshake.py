@@ -201,7 +201,7 @@ def _proxy_options(configuration: ApiConnection) -> dict[str, Any]:
     parts = urlsplit(configuration.proxy)
     if parts.scheme not in {"http", *SOCKS_SCHEMES}:
         raise ApiUnavailable(f"proxies of the kind {parts.scheme} are not supported for exec")
-    options = {
+    options: dict[str, Any] = {
         "http_proxy_host": parts.hostname,
         "http_proxy_port": parts.port or (80 if parts.scheme == "http" else 1080),
         "proxy_type": parts.scheme,
