@@ -15,8 +15,10 @@ from hasteward.adapters.system import SystemClock
 from hasteward.domain.errors import RunFailed, Unproven
 from hasteward.kit.processes.questions import capture
 from hasteward.kit.processes.shells import ResidentShells
+from hasteward.kit.processes.streaming import upload
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import PodRef
+from hasteward.streams.proof import Algorithm
 from hasteward.testing import Approval, RecordingReporter
 from hasteward_lab.lab import Lab
 
@@ -68,6 +70,21 @@ def test_a_damaged_answer_is_unproven_and_the_next_is_whole(
         capture(context, POD, zeros)
 
     assert capture(context, POD, zeros).stdout == bytes(10_000)
+
+
+@pytest.mark.parametrize("stream", ["stdin", "stdout"])
+def test_an_upload_that_is_cut_is_unproven_and_runs_whole_or_not_at_all(
+    lab: Lab, context: EngineContext, stream: str
+) -> None:
+    file = f"/controller/tmp/{stream}"
+    argv = ["sh", "-c", f"cat >>{file}"]
+    lab.add_fault("cut", command="hasteward-stream", stream=stream, after=5000)
+
+    with pytest.raises(Unproven):
+        upload(context, POD, argv, [b"x" * 10_000], what="x", algorithm=Algorithm.SHA256, short=True)
+
+    lab.wait(lambda: not [line for line in lab.processes(POD.name) if context.run.id in line])
+    assert lab.exec(POD.name, ["cat", file]).stdout == (b"" if stream == "stdin" else b"x" * 10_000)
 
 
 def test_a_command_that_is_given_up_ends_without_a_crash_of_the_server(

@@ -52,6 +52,23 @@ def jump(clock: dict[str, Any]) -> None:
     SystemClock.monotonic = lambda self: real_monotonic(self) + jumped["asleep"]  # type: ignore[method-assign]
 
 
+def keep_apart() -> None:
+    """Give each load and swap an exec of its own, because the lab finds them by their command line."""
+    from contextlib import nullcontext
+
+    from hasteward.kit.processes.shells import ResidentShells
+
+    real_start = ResidentShells.start
+
+    def start(self: Any, context: Any, place: Any, command: Any, **options: Any) -> Any:
+        line = " ".join(command.argv)
+        if "-swap " in line or "synchronous_commit=off" in line:
+            return nullcontext()
+        return real_start(self, context, place, command, **options)
+
+    ResidentShells.start = start  # type: ignore[method-assign]
+
+
 def child(request: dict[str, Any]) -> int:
     """Run the requested command in this forked process, and return its exit status."""
     from hasteward.cli.main import main
@@ -66,6 +83,7 @@ def child(request: dict[str, Any]) -> int:
     os.close(devnull)
     os.environ.clear()
     os.environ.update(request["environment"])
+    keep_apart()
     if request.get("clock"):
         jump(request["clock"])
     try:
