@@ -143,4 +143,4 @@ def test_help_needs_nothing_heavy() -> None:
         "print(specs[0].name, specs[0].target, sorted(heavy))"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert done.stdout == "lab hasteward_lab.cli:main []\n"
+    assert done.stdout == "lab hasteward_lab.plugin:main []\n"

@@ -5,6 +5,13 @@ from __future__ import annotations
 from hasteward import CommandSpec, PluginSpec, hookimpl
 
 
+def main(argv: list[str]) -> int:
+    """Run `hasteward lab`. The lab is imported only here, because `hasteward run` imports every command."""
+    from hasteward_lab import cli
+
+    return cli.main(argv)
+
+
 class LabPlugin(PluginSpec):
     """Adds `hasteward lab`."""
 
@@ -12,7 +19,7 @@ class LabPlugin(PluginSpec):
     def commands(self) -> tuple[CommandSpec, ...]:
         """Declare the command without importing it."""
         text = "A cluster in a box: the Kubernetes API emulated, the databases real."
-        return (CommandSpec("lab", text, "hasteward_lab.cli:main"),)
+        return (CommandSpec("lab", text, "hasteward_lab.plugin:main"),)
 
 
 plugin = LabPlugin()
