@@ -10,7 +10,7 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -78,12 +78,23 @@ class Forks:
         answer: dict[str, int] = json.loads(self._server.stdout.readline())
         return answer
 
-    def start(self, argv: list[str], environment: dict[str, str], folder: Path, clock: Any) -> int:
-        """Start a run in `folder`, and return its PID. Its output goes to the files ``out`` and ``err``."""
+    def start(
+        self,
+        argv: list[str],
+        environment: dict[str, str],
+        folder: Path,
+        clock: Any,
+        apart: Sequence[str] = (),
+    ) -> int:
+        """Start a run in `folder`, and return its PID. Its output goes to the files ``out`` and ``err``.
+
+        Short commands that contain a text of `apart` get an exec of their own.
+        """
         request = {
             "argv": argv,
             "environment": environment,
             "clock": clock,
+            "apart": list(apart),
             "folder": str(folder),
             "out": str(folder / "out"),
             "err": str(folder / "err"),
@@ -146,7 +157,9 @@ class LabWorld:
             state = default_state_file(self.environment)
             assert state is not None
             shutil.rmtree(state.with_name("witnesses"), ignore_errors=True)
-        pid = self.forks.start(argv, self.environment | self.changed, self.folder, self.clock)
+        pid = self.forks.start(
+            argv, self.environment | self.changed, self.folder, self.clock, list(MATCH.values())
+        )
         try:
             if self.gate is not None and self.act is not None:
                 self.gate.reached()

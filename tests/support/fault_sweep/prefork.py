@@ -52,8 +52,8 @@ def jump(clock: dict[str, Any]) -> None:
     SystemClock.monotonic = lambda self: real_monotonic(self) + jumped["asleep"]  # type: ignore[method-assign]
 
 
-def keep_apart() -> None:
-    """Give each load and swap an exec of its own, because the lab finds them by their command line."""
+def keep_apart(texts: list[str]) -> None:
+    """Give short commands with one of `texts` their own exec, which the lab finds by its command line."""
     from contextlib import nullcontext
 
     from hasteward.kit.processes.shells import ResidentShells
@@ -62,7 +62,7 @@ def keep_apart() -> None:
 
     def start(self: Any, context: Any, place: Any, command: Any, **options: Any) -> Any:
         line = " ".join(command.argv)
-        if "-swap " in line or "synchronous_commit=off" in line:
+        if any(text in line for text in texts):
             return nullcontext()
         return real_start(self, context, place, command, **options)
 
@@ -83,7 +83,7 @@ def child(request: dict[str, Any]) -> int:
     os.close(devnull)
     os.environ.clear()
     os.environ.update(request["environment"])
-    keep_apart()
+    keep_apart(request.get("apart", []))
     if request.get("clock"):
         jump(request["clock"])
     try:
