@@ -44,7 +44,7 @@ def verify(server: Server, data: str, options: argparse.Namespace) -> Iterator[R
 
 
 def copy(stored: Repositories, data: str, options: argparse.Namespace) -> Iterator[Row]:
-    source, target, empty = (stored.folder / name for name in ("source", "target", "empty"))
+    source, target, empty = (stored.folder / name for name in ("source", "target", "empty-target"))
     create(empty)
 
     def empty_target() -> None:

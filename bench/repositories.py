@@ -19,8 +19,8 @@ from cryptography.hazmat.primitives.poly1305 import Poly1305
 from measure import hasteward
 
 PASSWORD = "correct horse"  # noqa: S105 (of repositories that last minutes)
-#: what `restic init` chooses on an idle machine of today; on a busy one it can be 16 times cheaper
-USUAL_KEY_COST = {"N": 2**15, "r": 8, "p": 5}
+#: What `restic init` chooses on an idle 2 GHz core, for half a second. Under load it can be 16 times cheaper.
+USUAL_KEY_COST = {"N": 2**15, "r": 8, "p": 3}
 
 
 class Sealed:
@@ -93,30 +93,38 @@ class Repositories:
         }
 
     def fresh(self, name: str) -> dict[str, str]:
-        """Make the repository anew, with empty caches, and return its environment.
+        """Put the repository back to its beginning, and return its environment.
 
-        All are copies of one repository, so they have the same key and the same chunker.
+        All are copies of one repository, so they have the same key and the same chunker. As for a nightly
+        backup, each has been used from this machine before: it has the backup of one small file.
         """
-        model = self.folder / "model"
-        if not model.exists():
-            self._create_model(model)
+        beginning = self.folder / f"{name}-beginning"
+        if not beginning.exists():
+            self._begin(name)
+            for folder in self._folders(name):
+                shutil.copytree(folder, beginning / folder.name)
         self.forget(name)
-        shutil.copytree(model, self.folder / name)
+        for folder in self._folders(name):
+            shutil.copytree(beginning / folder.name, folder)
         return self.at(name)
 
     def forget(self, name: str) -> None:
         """Remove the repository and its caches."""
-        for suffix in ("", "-cache", "-state"):
-            shutil.rmtree(self.folder / f"{name}{suffix}", ignore_errors=True)
+        for folder in self._folders(name):
+            shutil.rmtree(folder, ignore_errors=True)
 
-    def _create_model(self, model: Path) -> None:
-        """A repository in use has earlier backups, so this one gets the backup of a small file."""
-        create(model)
-        small = self.folder / "small"
-        small.mkdir()
-        (small / "file").write_text("small")
+    def _folders(self, name: str) -> list[Path]:
+        return [self.folder / f"{name}{suffix}" for suffix in ("", "-cache", "-state")]
+
+    def _begin(self, name: str) -> None:
+        empty, small = self.folder / "empty", self.folder / "small"
+        if not empty.exists():
+            create(empty)
+            small.mkdir()
+            (small / "file").write_text("small")
+        shutil.copytree(empty, self.folder / name)
         where = ("-e", "standalone", "-c", "small", "--db-type", "files", "--via", "env")
-        hasteward("backup", *where, f"--path={small}", **self.at(model.name))
+        hasteward("backup", *where, f"--path={small}", **self.at(name))
 
 
 @contextmanager
