@@ -10,8 +10,9 @@ import contextlib
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from hasteward.app.storage.error_order import repository_errors_first
 from hasteward.domain.capability import Capability, EngineInfo, Right
-from hasteward.domain.errors import HastewardError, PermissionDenied
+from hasteward.domain.errors import PermissionDenied
 from hasteward.ports.kubernetes import (
     CONFIG_MAPS,
     LEASES,
@@ -119,14 +120,10 @@ def require(
 
     `leased` is False for a run that takes no Lease.
     """
-    try:
+    with repository_errors_first(repository):
         if missing := _describe_missing(run, request, engine, *capabilities, leased=leased):
             hint = f"{GRANT}, then: hasteward doctor -n {request.cluster.namespace}"
             raise PermissionDenied(missing, hint=hint, code="permission.missing")
-    except HastewardError:
-        if repository is not None:
-            repository.open()  # if this fails too, report its error instead
-        raise
     if repository is not None:
         # import the engine's code while the repository opens in the background
         for capability in capabilities:

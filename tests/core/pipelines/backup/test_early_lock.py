@@ -1,4 +1,4 @@
-"""The repository is locked while the server is asked, and no dump starts before that."""
+"""The repository opens and is locked while the server is asked, and no dump starts before that."""
 
 from __future__ import annotations
 
@@ -10,8 +10,10 @@ from typing import Any
 
 import pytest
 
-from hasteward import DumpProof, Refused, RestoreOptions, hookimpl
+from hasteward import BranchPosition, DumpProof, Identity, Known, Refused, RestoreOptions, RunFailed, hookimpl
+from hasteward.domain.snapshots.identity import has_changed
 from hasteward.pipelines.backup.run import BackupOptions, backup
+from hasteward.pipelines.snapshots.ownership import identify_while_opening
 from hasteward.testing import FakeRepository, ToyWorld
 from hasteward.testing.toy.engine import ToyEngine
 
@@ -47,6 +49,11 @@ class Noting(ToyEngine):
     loading: tuple[str, ...] = ()
     is_restarted = False
     announced_late: tuple[str, ...] = ()
+    number = "1"
+
+    @hookimpl
+    def identify(self, context: Any, cluster: Any) -> Identity:
+        return replace(super().identify(context, cluster), identifiers={"toy-id": self.number})
 
     @hookimpl
     def dump(self, context: Any, cluster: Any, sink: Any, options: Any) -> DumpProof:
@@ -130,6 +137,95 @@ def test_a_dump_that_begins_again_waits_for_the_lock_again(world: Any) -> None:
     world.toy.is_restarted = True
 
     assert back_up(world, early=True) == ["start", "plan", "lock", "end", "start", "lock", "dump", "end"]
+
+
+def test_restic_starts_while_the_repository_opens_and_the_plan_waits_for_both(world: Any) -> None:
+    world.repository.on_call = lambda call: call == "open" and world.repository.steps.append(call)
+
+    assert back_up(world, early=True) == ["start", "open", "plan", "lock", "dump", "end"]
+
+
+def test_a_repository_that_does_not_open_gets_no_plan_and_no_data(world: Any) -> None:
+    def refuse(call: str) -> None:
+        if call == "open":
+            raise Refused("another repository")
+
+    world.repository.on_call = refuse
+    with pytest.raises(Refused, match="another repository"):
+        back_up(world, early=True)
+
+    assert (world.repository.steps, world.repository.listed) == (["start", "end"], [])
+
+
+def wait_in(world: Any, slow_call: str, meanwhile: str) -> None:
+    """Let the opening or the lock take a minute, after which the cluster has the number `meanwhile`."""
+
+    def wait(call: str = "lock") -> None:
+        if call == slow_call:
+            world.clock.sleep(60)
+            world.toy.number = meanwhile
+
+    world.repository.on_call = wait
+    world.repository._lock = wait
+
+
+@pytest.mark.parametrize("slow_call", ["open", "lock"])
+def test_a_cluster_that_is_replaced_during_a_long_wait_is_not_saved_under_the_old_identity(
+    world: Any, slow_call: str
+) -> None:
+    wait_in(world, slow_call, meanwhile="2")
+
+    with pytest.raises(RunFailed, match="while the backup waited to start"):
+        back_up(world, early=True)
+
+    assert "dump" not in world.repository.steps
+    assert world.repository.listed == []
+
+
+def test_a_long_wait_alone_does_not_fail_the_backup(world: Any) -> None:
+    wait_in(world, "open", meanwhile=world.toy.number)
+
+    assert back_up(world, early=True) == ["start", "plan", "dump", "end"]
+
+
+EMPTY = Identity(data=Known(value=False, source="a query"))
+FILLED = Identity(data=Known(value=True, source="a query"))
+TIMELINE_1 = BranchPosition("pg", {"timeline 1": 50})
+PROMOTED = BranchPosition("pg", {"timeline 2": 60}, {"timeline 1": 50})
+PROMOTED_BEHIND = BranchPosition("pg", {"timeline 2": 60}, {"timeline 1": 40})
+
+
+@pytest.mark.parametrize(
+    ("earlier", "later", "changed"),
+    [
+        (Identity({"id": "1"}), Identity({"id": "2"}), True),
+        (Identity({"id": "1"}), Identity(), False),
+        (EMPTY, FILLED, True),
+        (EMPTY, Identity(), False),
+        (Identity(branch=TIMELINE_1), Identity(branch=PROMOTED), False),
+        (Identity(branch=TIMELINE_1), Identity(branch=PROMOTED_BEHIND), True),
+    ],
+)
+def test_only_a_contradiction_counts_as_a_change(earlier: Identity, later: Identity, changed: bool) -> None:
+    assert has_changed(earlier, later) is changed
+
+
+@pytest.mark.parametrize(("seconds", "is_asked_again"), [(1, False), (60, True)])
+def test_a_restore_reads_the_identity_again_after_a_long_wait_for_the_repository(
+    world: Any, seconds: int, is_asked_again: bool
+) -> None:
+    back_up(world)
+
+    def open_slowly(call: str) -> None:
+        if call == "open":
+            world.clock.sleep(seconds)
+            world.toy.number = "2"
+
+    world.repository.on_call = open_slowly
+
+    identity = identify_while_opening(world.engine, world.context(), world.cluster, world.repository)
+
+    assert identity.identifiers == {"toy-id": "2" if is_asked_again else "1"}
 
 
 def test_a_restore_of_a_database_that_the_tags_name_reads_manifest_and_data_together(world: Any) -> None:

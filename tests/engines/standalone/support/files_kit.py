@@ -20,8 +20,8 @@ from hasteward.pipelines.export.run import export
 
 from tests.engines.standalone.support import standalone_kit
 
-#: for hasteward, whatever is behind a prefix is another machine
-ELSEWHERE = standalone_kit.HostRef(("env",))
+#: for hasteward, whatever is behind an unknown prefix is another machine
+ELSEWHERE = standalone_kit.HostRef(("nice", "-n", "0"))
 
 
 @pytest.fixture

@@ -152,6 +152,13 @@ def test_a_refused_backup_leaves_no_lock(machine: Machine, location: Path) -> No
     assert [*location.glob("locks/*"), *location.glob("snapshots/*")] == []
 
 
+def test_a_missing_repository_is_reported_before_an_option_that_the_engine_lacks(machine: Machine) -> None:
+    machine.run("backup", "-c", "site", "--database=shop", status=3)
+    machine.repository = str(machine.folder / "nowhere")
+
+    machine.run("backup", "-c", "site", "--database=shop", status=10)
+
+
 def test_a_backup_waits_before_its_hook_and_is_saved_afterwards(
     machine: Machine, exclusive_lock: Path, location: Path
 ) -> None:

@@ -13,7 +13,7 @@ from enum import StrEnum
 from urllib.parse import parse_qsl, urlencode
 
 from hasteward.domain.reading import Known, Reading, Unread
-from hasteward.domain.snapshots.branch import BranchPosition
+from hasteward.domain.snapshots.branch import BranchMatch, BranchPosition, match_branch
 
 _NOT_REPORTED: Reading[bool] = Unread("the engine does not report it")
 
@@ -58,6 +58,17 @@ def match_identity(cluster: Mapping[str, str], snapshot: Mapping[str, str]) -> I
     if all(matches):
         return IdentityMatch.SAME
     return IdentityMatch.CHANGED if any(matches) else IdentityMatch.OTHER
+
+
+def has_changed(earlier: Identity, later: Identity) -> bool:
+    """Return whether two readings of a cluster contradict each other. The unknown contradicts nothing."""
+    if match_identity(later.identifiers, earlier.identifiers) in {IdentityMatch.CHANGED, IdentityMatch.OTHER}:
+        return True
+    if earlier.empty and isinstance(later.data, Known) and not later.empty:
+        return True
+    if earlier.branch and later.branch:
+        return match_branch(earlier.branch, later.branch) is BranchMatch.OTHER
+    return False
 
 
 def to_tag(identifiers: Mapping[str, str]) -> str:

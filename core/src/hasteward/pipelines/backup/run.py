@@ -11,6 +11,7 @@ import contextlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 from hasteward import __version__
@@ -23,7 +24,7 @@ from hasteward.domain.reading import Unread, why_not
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.gaps import BackupGap
-from hasteward.domain.snapshots.identity import Identity, to_tag
+from hasteward.domain.snapshots.identity import to_tag
 from hasteward.domain.snapshots.listing import (
     PROOF,
     Snapshot,
@@ -39,11 +40,12 @@ from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import NO_DATA, text_tag
 from hasteward.pipelines.backup.gaps import Baseline
 from hasteward.pipelines.backup.sink import SnapshotSink, SnapshotTreeSink
+from hasteward.pipelines.backup.start import BackupStart, RepositoryBusy
 from hasteward.pipelines.common.approval import guarded, with_shared_host
 from hasteward.pipelines.snapshots.catalog import describe_incomplete
 from hasteward.pipelines.snapshots.hold import must_wait, shared_lock
 from hasteward.pipelines.snapshots.manifests import ManifestCache, read_manifest
-from hasteward.pipelines.snapshots.ownership import read_identifiers, read_identity
+from hasteward.pipelines.snapshots.ownership import read_identifiers
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
 from hasteward.ports.optional import provides
@@ -144,25 +146,22 @@ def backup(
     if options.instance is not None:
         engine.require_options(Capability.DUMP, "-i")
     context = replace(context, databases=options.selection.databases)
-    identity = read_identity(engine, context, cluster)
-    info = repository.open()
-    context.reporter.emit(
-        StepDone("repository", f"repository {info.id[:10]} at {info.location} is open", routine=True)
-    )
-    if not must_wait(repository):
-        try:
-            return _dump_under_lease(engine, context, cluster, repository, options, identity=identity)
-        except RepositoryLocked:
-            if not provides(repository, SharedRepository):
-                raise
-            text = "another command has just locked the repository; the dump begins again after it"
-            context.reporter.emit(StepDone("lock", text))
+    start = BackupStart(engine, context, cluster, repository)
+    try:
+        return _dump_under_lease(engine, context, cluster, repository, options, start=start)
+    except RepositoryBusy:
+        pass
+    except RepositoryLocked:
+        if not provides(repository, SharedRepository):
+            raise
+        text = "another command has just locked the repository; the dump begins again after it"
+        context.reporter.emit(StepDone("lock", text))
     with shared_lock(repository):
         # The server may have changed during the wait, so the backup must not be dated before it either.
         now = context.clock.now().replace(microsecond=0)
         context = replace(context, run=replace(context.run, started=now))
-        identity = read_identity(engine, context, cluster)
-        return _dump_under_lease(engine, context, cluster, repository, options, identity=identity)
+        start = BackupStart(engine, context, cluster, repository, is_open=True)
+        return _dump_under_lease(engine, context, cluster, repository, options, start=start)
 
 
 def _dump_under_lease(
@@ -172,16 +171,25 @@ def _dump_under_lease(
     repository: Repository,
     options: BackupOptions,
     *,
-    identity: Identity | None,
+    start: BackupStart,
 ) -> BackupResult:
-    """Save a dump of the cluster with this `identity`, taking the Lease once its plan is approved."""
+    """Save a dump of the cluster, taking the Lease once its plan is approved."""
+    identity = start.identity
     context = with_shared_host(engine, context, cluster, reading=True)
     with guarded(context, lock=cluster) as leased:
         cluster_ids = identity.identifiers if identity else {}
         is_empty = identity is not None and identity.empty
         branch = identity.branch if identity else None
         result = save_dump(
-            engine, leased, cluster, repository, options, identity=cluster_ids, empty=is_empty, branch=branch
+            engine,
+            leased,
+            cluster,
+            repository,
+            options,
+            identity=cluster_ids,
+            empty=is_empty,
+            branch=branch,
+            start=start,
         )
     if identity and isinstance(identity.data, Unread) and not cluster_ids and not result.dry_run:
         text = f"the snapshot does not identify its cluster: {why_not(identity.data)}"
@@ -212,13 +220,14 @@ def save_dump(
     identity: Mapping[str, str] | None = None,
     empty: bool = False,
     branch: BranchPosition | None = None,
+    start: BackupStart | None = None,
 ) -> BackupResult:
     """Let the engine dump the cluster, and save the dump as a proven snapshot.
 
     The caller is responsible for the Lease and for the approval of the plan. `identity` are the cluster's
     identifiers, if the caller has read them already. `empty` means that the server holds no user data, and
     `branch` is where it stands in its history. If the engine has chosen the member to dump, and that member
-    leaves the cluster, the dump begins again.
+    leaves the cluster, the dump begins again. Without a `start`, the caller has opened the repository.
     """
     layout = engine.layout(context.options)
     selection = options.selection
@@ -262,16 +271,11 @@ def save_dump(
         )
         # Local directories need no stream: restic reads them itself, once it has its lock.
         is_stream = trees is None or context.via is None or bool(context.via.prefix)
-
-        def approve(plan: Plan) -> bool:
-            """Have the plan approved, and then hold the dump back until the repository is locked."""
-            is_approved = context.approve(plan)
-            if is_approved and is_stream:
-                sink.lock_repository()
-            return is_approved
-
-        if options.early and is_stream:
+        if options.early and is_stream and not must_wait(repository):
             sink.prepare()
+        if start:
+            start.before_plan()
+        approve = partial(_approve_and_wait, context, sink if is_stream else None, start)
         dump_context = replace(context, reporter=sink.comparison, approve=approve)
         return spec.dump(context=dump_context, cluster=cluster, sink=sink, options=dump_options)
 
@@ -289,6 +293,19 @@ def save_dump(
         except SourceLost as error:
             context.reporter.emit(Warned(error.code, f"{error.message}; the dump begins again"))
     return save_proven(context, repository, path, tags, produce, known=known)
+
+
+def _approve_and_wait(
+    context: EngineContext, sink: SnapshotSink | None, start: BackupStart | None, plan: Plan
+) -> bool:
+    """Have the plan approved, and then hold the dump back until the `sink` has locked the repository."""
+    if not context.approve(plan):
+        return False
+    if sink:
+        sink.lock_repository()
+    if start:
+        start.before_dump()
+    return True
 
 
 def base_tags(

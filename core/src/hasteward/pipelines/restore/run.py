@@ -43,8 +43,8 @@ from hasteward.pipelines.snapshots.missing_rows import MissingTable, missing_tab
 from hasteward.pipelines.snapshots.ownership import (
     SnapshotOwner,
     describe_succession,
+    identify_while_opening,
     if_identifying,
-    read_identity,
 )
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
@@ -105,14 +105,13 @@ def restore(
         text = f"--no-keep-old has no effect on engine {engine.info.name}, which may keep the replaced data"
         context.reporter.emit(Warned("option.unused", text))
     request = replace(request, command=request.command or f"hasteward restore {cluster.flags}")
-    repository.open()
     context = with_shared_host(engine, context, cluster)
     named = (*request.options.databases, request.options.rename)
     copies_database = bool(request.options.rename) and not request.options.table
     # On a shared server, a copy made with --as belongs to this cluster, whatever the cluster selects.
     share = replace(context.share, claims=copies_database)
     context = replace(context, databases=tuple(name for name in named if name), share=share)
-    identity = read_identity(engine, context, cluster)
+    identity = identify_while_opening(engine, context, cluster, repository)
     branch = identity.branch if identity else None
     run = _RestoreRun(engine, context, cluster, repository, request, if_identifying(identity), branch)
 

@@ -19,6 +19,10 @@ from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.lineage import Lineage
+from hasteward.ports.repository import Repository
+
+#: A repository that takes longer to open has kept the run waiting, and the server may have changed meanwhile.
+LONG_WAIT_SECONDS = 5.0
 
 
 def identify(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Identity | None:
@@ -47,6 +51,18 @@ def read_identity(engine: Engine, context: EngineContext, cluster: ClusterRef) -
         f"the identity of {cluster}", lambda: engine.hooks.identify(context=context, cluster=cluster)
     )
     return Identity(data=answer) if isinstance(answer, Unread) else answer.value
+
+
+def identify_while_opening(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, repository: Repository
+) -> Identity | None:
+    """Ask for the cluster's identity while restic opens the repository. Raise if that does not open."""
+    identity = read_identity(engine, context, cluster)
+    answered = context.clock.monotonic()
+    repository.open()
+    if context.clock.monotonic() - answered > LONG_WAIT_SECONDS:
+        return read_identity(engine, context, cluster)
+    return identity
 
 
 def describe_succession(successor: Snapshot, predecessor: Snapshot) -> str:

@@ -14,10 +14,11 @@ from hasteward.app.output.gaps import GapData, LossData, gap_facts, gaps_data, l
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.app.state import StateFile
+from hasteward.app.storage.error_order import repository_errors_first
 from hasteward.app.storage.space import after_writing
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import DependencyError, ExitCode, RunFailed
+from hasteward.domain.errors import DependencyError, ExitCode, InvalidInput, RunFailed
 from hasteward.domain.snapshots.gaps import INCOMPLETE, SHRUNK, truncate_text
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, describe_losses
@@ -203,7 +204,9 @@ class BackupRequest:
         repository = run.repository(self.repository, for_backup=not run.dry_run)
         if self.usual_size is None:
             repository.prefetch("snapshots")
-        permissions.require(run, self.cluster, engine, Capability.DUMP, repository=repository)
+        with repository_errors_first(repository):
+            permissions.require(run, self.cluster, engine, Capability.DUMP)
+            engine.load(Capability.DUMP)  # while restic opens the repository
         snapshot_type = SnapshotType.BACKUP if self.instance is None else SnapshotType.DIVERGED
         selection = self.selection if self.instance is None else WHOLE
         options = BackupOptions(
@@ -226,7 +229,8 @@ class BackupRequest:
             remove_abandoned_folders(context)
         run.recorder.show_activity(f"waiting for {cluster.name} to answer")
         pipeline = backup if self.instance is None else save_member
-        result = pipeline(engine, context, cluster, repository, options)
+        with repository_errors_first(repository, InvalidInput):
+            result = pipeline(engine, context, cluster, repository, options)
         if not result.dry_run:
             after_writing(run, self.repository, repository, result.added)
         return BackupData(

@@ -11,8 +11,9 @@ from hasteward.app import permissions
 from hasteward.app.output.document import Result, stamp
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, PlanData
+from hasteward.app.storage.error_order import repository_errors_first
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import ExitCode, RunFailed
+from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
 from hasteward.domain.restore.skipped_objects import OBJECTS_SKIPPED
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.units import some_of
@@ -156,10 +157,15 @@ class RestoreRequest:
         cluster = self.cluster.cluster
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
-        permissions.require(run, self.cluster, engine, Capability.RESTORE, repository=repository)
+        with repository_errors_first(repository):
+            permissions.require(run, self.cluster, engine, Capability.RESTORE)
+            engine.load(Capability.RESTORE)  # while restic opens the repository
         if engine.info.capture and self.options.instance is not None and not self.options.from_cluster:
             self._require_extract_privileges(run, engine, repository)
-        with guarded_context(self.owner, run, self.cluster) as context:
+        with (
+            repository_errors_first(repository, InvalidInput),
+            guarded_context(self.owner, run, self.cluster) as context,
+        ):
             result = restore(engine, context, cluster, repository, self._parameters(run))
             return self._data(run, engine, result)
 
@@ -211,6 +217,7 @@ class RestoreRequest:
 
     def _require_extract_privileges(self, run: Execution, engine: Engine, repository: Repository) -> None:
         """Check the extra privileges for converting captured files to a dump, if the snapshot needs that."""
+        repository.open()
         layout = engine.layout(self.cluster.options)
         instance = self.options.instance
         cluster = self.cluster.cluster
