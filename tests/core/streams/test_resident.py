@@ -30,7 +30,7 @@ def test_only_a_shell_that_is_not_local_copies_to_a_digest(is_local: bool) -> No
 
 @pytest.mark.parametrize("data", [None, b"\xff\x01\n\n"])
 def test_a_request_is_one_line_of_ascii_after_its_length(data: bytes | None) -> None:
-    request = encode_request(ShortCommand(["a\nb", "é"], b"it's\n", data), NONCE)
+    request = encode_request(ShortCommand(["a\nb", "é"], b"it's\n", data), NONCE, is_local=False)
 
     assert request is not None
     empty, length, line, rest = request.decode("ascii").split("\n")
@@ -39,7 +39,14 @@ def test_a_request_is_one_line_of_ascii_after_its_length(data: bytes | None) -> 
 
 @pytest.mark.parametrize("data", [b"a\0b", b"x" * 2_000_000], ids=["nul", "large"])
 def test_what_a_shell_cannot_hold_makes_no_request(data: bytes) -> None:
-    assert encode_request(ShortCommand(["cat"], data=data), NONCE) is None
+    assert encode_request(ShortCommand(["cat"], data=data), NONCE, is_local=False) is None
+
+
+@pytest.mark.parametrize("is_local", [True, False])
+def test_a_long_script_is_worth_a_process_of_its_own_only_behind_local_pipes(is_local: bool) -> None:
+    request = encode_request(ShortCommand(["cat"], data=b"x" * 500_000), NONCE, is_local=is_local)
+
+    assert (request is None) == is_local
 
 
 def test_only_the_whole_last_line_with_our_nonce_ends_an_answer() -> None:

@@ -30,6 +30,8 @@ from hasteward.streams.wrapper import CHOOSE_SHORT_PROGRAMS
 PING = b"\n"
 #: The shell holds a request in its memory, several times. A larger command gets a process of its own.
 _MAX_REQUEST_BYTES = 1024 * 1024
+#: Behind local pipes a new process costs little: as much as the shell spends on parsing so many bytes.
+_MAX_LOCAL_REQUEST_BYTES = 64 * 1024
 #: more than the lines that follow the output of a command
 ANSWER_OVERHEAD = 256
 _PRINTABLE = re.compile(rb"[ -~\t\n]*")
@@ -159,12 +161,13 @@ def resident_argv(*, mark: str, run: str, name: str, is_local: bool) -> list[str
     return ["sh", "-c", CHOOSE_SHORT_PROGRAMS + _START + _RUN + loop, f"{mark}:{run}:{name}", "auto", "0"]
 
 
-def encode_request(command: ShortCommand, nonce: str) -> bytes | None:
+def encode_request(command: ShortCommand, nonce: str, *, is_local: bool) -> bytes | None:
     """Return the bytes that make a shell run `command`; None if it is too large, or has a NUL byte."""
     words = [word.encode("utf-8", "surrogateescape") for word in command.argv]
     data = command.data or b""
     texts = [*words, command.feed, data]
-    if sum(map(len, texts)) > _MAX_REQUEST_BYTES or any(b"\0" in text for text in texts):
+    limit = _MAX_LOCAL_REQUEST_BYTES if is_local else _MAX_REQUEST_BYTES
+    if sum(map(len, texts)) > limit or any(b"\0" in text for text in texts):
         return None
     upload = b"" if command.data is None else b"1"
     variables = (nonce.encode(), upload, _quoted(command.feed), _quoted(data))

@@ -167,9 +167,14 @@ _LOCAL_RUNS = {
 }
 #: stands in the trailer of a local stream where others have their digest
 NO_DIGEST = "none"
-_LOCAL_TRAILER = rf"""
+#: stands there instead if the command of a short upload has succeeded without reading all of its input
+UNREAD = "unread"
+#: A short upload may fit into the pipe, so its sender cannot tell whether the command has read it.
+_CHECK_ALL_READ = f"""
+if [ "$r$t" = 0 ] && {{ IFS= read -r w <&8 || [ -n "$w" ]; }}; then h={UNREAD}; fi"""
+_LOCAL_TRAILER = r"""
 [ -z "$t" ] || exit 143
-printf '%s %-11s %3s %64s\n' "${{0##*:}}" "$a" "$r" {NO_DIGEST} >&3"""
+printf '%s %-11s %3s %64s\n' "${0##*:}" "$a" "$r" "$h" >&3"""
 
 
 def _preamble(*, short: bool) -> str:
@@ -316,18 +321,21 @@ def local_argv(
     memory_limit: int = 0,
     fed: bool = False,
     feed_bytes: int = 0,
+    short: bool = False,
 ) -> list[str]:
     """Wrap a command behind local pipes in a script that ends with a trailer: `nonce` and exit status.
 
     Local pipes lose nothing, so the trailer has no digest, and the process need not wait for its reader.
     `algorithm` names the digest that we compute ourselves. The other arguments are as in `download_argv`.
+    The trailer of a `short` upload says whether its command has left input `UNREAD`.
     """
-    command = f"{_LOCAL_RUNS[direction, fed]}\nr=$?"
+    command = f"{_LOCAL_RUNS[direction, fed]}\nr=$? h={NO_DIGEST}"
     if direction == "download":
         feed = _read_feed(feed_bytes)
         command = _LIFELINE + command + _END_LIFELINE
     else:
         feed = _FEED
+        command += _CHECK_ALL_READ if short else ""
     script = _START + _LIMITS + "exec 3>&1 8<&0\n" + (feed if fed else "") + command + _LOCAL_TRAILER + _END
     return ["sh", "-c", script, f"{mark}:{run}:{nonce}", algorithm, str(memory_limit // 1024), *argv]
 

@@ -106,7 +106,7 @@ class FakeExec:
         self._fault = fault
         self._on_call = on_call
         self._is_wrapped = len(argv) > _COMMAND and argv[_NAME].startswith((STREAM_MARK, f"{READ_MARK}:"))
-        is_local = self._is_wrapped and f"{NO_DIGEST} >&3" in argv[_SCRIPT]
+        is_local = self._is_wrapped and f"r=$? h={NO_DIGEST}" in argv[_SCRIPT]
         if is_local and fault is not None and fault.loss in {Loss.FLIP, Loss.DUPLICATE}:
             self._fault = replace(fault, loss=Loss.FALSE_SUCCESS)
         upload = _TAKES_DATA.search(argv[_SCRIPT]) if self._is_wrapped else None

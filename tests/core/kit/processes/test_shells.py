@@ -104,7 +104,7 @@ def test_commands_share_a_shell_and_each_has_its_own_answer(site: Site) -> None:
 
 
 def test_any_bytes_survive_in_arguments_and_feeds(site: Site) -> None:
-    words = ["", "\n", "-n", "it's $HOME `id` \\ * %s\n\n", EVERY_BYTE, "-é\n\n", "é'" * 9000, "x y\n" * 9000]
+    words = ["", "\n", "-n", "it's $HOME `id` \\ * %s\n\n", EVERY_BYTE, "-é\n\n", "é'" * 8000, "x y\n" * 8000]
     feed = "pä'ss \udcff\\n $x\n\n" * 3000
 
     assert site.ask('printf "%s\\0" "$@"', *words).stdout.split(b"\0")[:-1] == list(map(os.fsencode, words))

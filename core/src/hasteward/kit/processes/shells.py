@@ -225,7 +225,7 @@ class ResidentShells:
         """Start `command` in a shell, and yield the function that waits for its reply; None if none can."""
         generation = self._generation
         nonce = secrets.token_hex(NONCE_BYTES)
-        request = encode_request(command, nonce)
+        request = encode_request(command, nonce, is_local=is_local(place))
         shell = self._ready_shell(context, place, what, mark) if request else None
         if request is None or shell is None:
             yield None

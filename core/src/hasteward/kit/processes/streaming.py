@@ -44,7 +44,7 @@ from hasteward.streams.proof import (
     parse_trailer,
 )
 from hasteward.streams.resident import ShellReply, ShortCommand
-from hasteward.streams.wrapper import READ_MARK, STREAM_MARK, download_argv, local_argv, upload_argv
+from hasteward.streams.wrapper import READ_MARK, STREAM_MARK, UNREAD, download_argv, local_argv, upload_argv
 
 _Write = Callable[[bytes | memoryview], None]
 _STDERR_KEPT = 4096
@@ -437,7 +437,7 @@ class _Sender:
             message = f"{what} in {pod} exited with {trailer.exit_status}{self.ending.stderr_suffix()}"
             raise RunFailed(message, code="load.failed")
         trailer = require_trailer(what, pod, length=self.length, tail=tail, nonce=nonce, ending=self.ending)
-        if not self.has_sent_all:
+        if not self.has_sent_all or trailer.digest == UNREAD:
             raise Unproven(f"{what} in {pod} ended before it had read all data", code="proof.digest")
         return trailer
 
@@ -514,7 +514,7 @@ def upload(
     if is_local(pod):
         # What we write to a local pipe is what arrives, so our own digest is compared with `known`.
         needs_digest = bool(known) or with_digest
-        wrapped = local_argv(argv, "upload", **arguments, mark=mark)
+        wrapped = local_argv(argv, "upload", **arguments, mark=mark, short=short)
     else:
         needs_digest = not known
         if short:
