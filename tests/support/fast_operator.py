@@ -103,6 +103,8 @@ class _FailingApi:
         self._errors = errors
 
     def __getattr__(self, name: str) -> Any:
+        method = getattr(self._api, name)
+
         def call(resource: Resource, *args: Any, **kwargs: Any) -> Any:
             if name == "create" and resource == JOBS:
                 job = args[1]
@@ -111,7 +113,7 @@ class _FailingApi:
                 subject = getattr(resource, "plural", "")
             if error := self._errors.get(f"{name} {subject}"):
                 raise error
-            return getattr(self._api, name)(resource, *args, **kwargs)
+            return method(resource, *args, **kwargs)
 
         return call
 

@@ -193,6 +193,10 @@ class RoutingApi:
         #: the names of ConfigMaps that were created
         self.created: list[str] = []
 
+    def pod_uid(self, pod: Any) -> str:
+        """The in-memory server has no uids, so its pods get no resident shell."""
+        return "" if self._belongs_to_other(pod) else self._lab.pod_uid(pod)
+
     def __getattr__(self, name: str) -> Any:
         def call(*args: Any, **kwargs: Any) -> Any:
             if not any(map(self._belongs_to_other, args)):
