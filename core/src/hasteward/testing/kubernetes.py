@@ -258,7 +258,7 @@ class FakeKubernetes:
 
         A test that has added no pods at all may exec anywhere.
         """
-        if not any(kind == PODS.title for kind, _, _ in self.objects):
+        if not any(kind == PODS.title for kind, _, _ in self.objects.copy()):
             return
         body = self.objects.get((PODS.title, pod.namespace, pod.name))
         if body is None:
@@ -280,7 +280,7 @@ class FakeKubernetes:
         matches = parse(labels)
         return sorted(
             key
-            for key, body in self.objects.items()
+            for key, body in self.objects.copy().items()
             if _is_in_scope(key, resource, namespace) and matches(_labels(body))
         )
 
