@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from measure import run
+from postgresql_server import DATABASE_COUNTS
 from repositories import Repositories, repositories
 
 from hasteward_lab.lab import Lab
@@ -97,7 +98,7 @@ class Server:
     def fill(self, shape: str, megabytes: int) -> str:
         """Create the databases, and return their name in a table. `megabytes` is the size of a large dump."""
         self.drop()
-        self.databases = [f"shop{number}" for number in range(50 if shape == "50 databases" else 1)]
+        self.databases = [f"shop{number}" for number in range(DATABASE_COUNTS.get(shape, 1))]
         sql = {
             "large": shop(megabytes),
             "one table": one_table(megabytes),

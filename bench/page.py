@@ -24,8 +24,10 @@ def table(heads: Row, rows: Iterable[Row]) -> Iterator[str]:
         yield f"| {' | '.join(cells)} |"
 
 
-def parser_for(description: str | None, *, megabytes: int | None = None) -> argparse.ArgumentParser:
-    """A parser with the options of every script that compares several runs."""
+def parser_for(
+    description: str | None, *, megabytes: int | None = None, has_table: bool = True
+) -> argparse.ArgumentParser:
+    """A parser with the options of every script that compares runs. `has_table` means on the page."""
     parser = argparse.ArgumentParser(
         description=description, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -33,7 +35,9 @@ def parser_for(description: str | None, *, megabytes: int | None = None) -> argp
         parser.add_argument("--megabytes", type=int, default=megabytes, help="size of the data (%(default)s)")
     parser.add_argument("--rounds", type=int, default=PAGE_ROUNDS, help="runs of each tool (%(default)s)")
     parser.add_argument("--busy", action="store_true", help="do not wait until the machine is quiet")
-    parser.add_argument("--write", action="store_true", help=f"update this script's table in {PAGE.name}")
+    parser.set_defaults(write=False)
+    if has_table:
+        parser.add_argument("--write", action="store_true", help=f"update this script's table in {PAGE.name}")
     return parser
 
 

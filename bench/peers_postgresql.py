@@ -11,7 +11,7 @@ from round_trip import Tool, files_of, main, round_trip, shell_tool
 
 SHAPES_BY_PLACE = {
     "host": ("large", "50 databases", "2,000 tables", "1 MB"),
-    "ssh": ("50 databases", "1 MB"),
+    "ssh": ("10 databases",),
     "lab": ("one table",),
 }
 

@@ -17,6 +17,7 @@ from hasteward_lab.programs import postgres_bin
 
 WHERE = ("-e", "standalone", "-n", "bench", "-c", "pg", "--db-type", "postgres")
 ROUND_TRIP_SECONDS = 0.03
+DATABASE_COUNTS = {"10 databases": 10, "50 databases": 50}
 SHOP = """
 CREATE TABLE customers AS SELECT n AS id, md5(n::text) AS name, md5((-n)::text) || '@example.org' AS mail
   FROM generate_series(1, {rows} / 10) n;
@@ -87,7 +88,7 @@ class Server:
     def fill(self, shape: str, megabytes: int) -> str:
         """Create the databases, and return their name in a table. `megabytes` is the size of a large dump."""
         self.drop()
-        self.databases = [f"shop{number}" for number in range(50 if shape == "50 databases" else 1)]
+        self.databases = [f"shop{number}" for number in range(DATABASE_COUNTS.get(shape, 1))]
         sql = {
             "large": SHOP.format(rows=megabytes * 1_000_000 // ORDER_BYTES),
             "one table": ONE_TABLE.format(rows=megabytes * 1_000_000 // ROW_BYTES),

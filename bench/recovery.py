@@ -180,5 +180,5 @@ def rows(options: argparse.Namespace) -> Iterator[Row]:
 
 
 if __name__ == "__main__":
-    options = parsed(parser_for(__doc__, megabytes=40))
+    options = parsed(parser_for(__doc__, megabytes=100, has_table=False))
     report(table(HEADS, rows(options)), options)

@@ -91,7 +91,7 @@ def main(
     """Print a table for each place. `rows` gets the place, the shapes of data, and the options."""
     parser = parser_for(description, megabytes=megabytes)
     parser.add_argument("--place", action="append", choices=shapes_by_place, help="only there")
-    all_shapes = ("large", "one table", "50 databases", "2,000 tables", "1 MB")
+    all_shapes = ("large", "one table", "10 databases", "50 databases", "2,000 tables", "1 MB")
     parser.add_argument("--shape", action="append", choices=all_shapes, help="this data instead of the usual")
     parser.add_argument("--also", metavar="PYTHON", help="also compare with this interpreter's hasteward")
     options = parsed(parser)

@@ -87,5 +87,5 @@ def measured(options: argparse.Namespace) -> Iterator[Row]:
 
 
 if __name__ == "__main__":
-    options = parsed(parser_for(__doc__, megabytes=23))
+    options = parsed(parser_for(__doc__, megabytes=114, has_table=False))
     report(table(HEADS, measured(options)), options)
