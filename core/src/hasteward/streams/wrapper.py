@@ -165,6 +165,20 @@ _LOCAL_RUNS = {
     ("upload", False): '$n "$@" <&8 >&2 3>&- 8<&-',
     ("upload", True): f'{FED} 3>&- 8<&- | $n "$@" 7<&0 <&8 >&2 3>&- 8<&-',
 }
+#: A command may open its pipe by name, as /dev/stdin or /dev/stdout. A sudo that logs input or output puts
+#: pipes in between that only root may open; then cat relays the data through a pipe of the user's own.
+_CAN_OPEN = {"download": "[ -w /dev/fd/3 ]", "upload": "[ -r /dev/fd/8 ]"}
+_RELAYS = {
+    "download": """{ trap : TERM; { COMMAND
+} 4>&-; echo "rc=$r h=$h" >&4; } | { trap : TERM; cat >&3 4>&- 8<&- || echo relay >&4; }""",
+    "upload": """{ trap : TERM; cat <&8 3>&- 4>&- 8<&- || echo relay >&4; } |
+{ trap : TERM; exec 8<&0; { COMMAND
+} 4>&-; echo "rc=$r h=$h" >&4; }""",
+}
+#: If the relay has failed, data is missing, so the command has not succeeded.
+_RELAYED_STATUS = """r=255 h=none b=
+for w in $o; do case $w in rc=*) r=${w#rc=} ;; h=*) h=${w#h=} ;; *) b=1 ;; esac; done
+[ -z "$b" ] || [ "$r" != 0 ] || r=255"""
 #: stands in the trailer of a local stream where others have their digest
 NO_DIGEST = "none"
 #: stands there instead if the command of a short upload has succeeded without reading all of its input
@@ -258,6 +272,13 @@ def _upload_script(*, fed: bool, short: bool, length: int | None = None) -> str:
     )
 
 
+def _relayed_if_needed(command: str, direction: str) -> str:
+    """Return lines that run a local `command`, which sets $r and $h, with a pipe that it can open by name."""
+    relay = _RELAYS[direction].replace("COMMAND", command)
+    relayed = f"o=$( trap : TERM; {{ {relay}; }} 4>&1 )\n{_RELAYED_STATUS}"
+    return f"if {_CAN_OPEN[direction]}; then\n{command}\nelse\n{relayed}\nfi"
+
+
 def download_argv(
     argv: Sequence[str],
     *,
@@ -332,10 +353,11 @@ def local_argv(
     command = f"{_LOCAL_RUNS[direction, fed]}\nr=$? h={NO_DIGEST}"
     if direction == "download":
         feed = _read_feed(feed_bytes)
-        command = _LIFELINE + command + _END_LIFELINE
+        command = _LIFELINE + _relayed_if_needed(command, direction) + _END_LIFELINE
     else:
         feed = _FEED
         command += _CHECK_ALL_READ if short else ""
+        command = _relayed_if_needed(command, direction)
     script = _START + _LIMITS + "exec 3>&1 8<&0\n" + (feed if fed else "") + command + _LOCAL_TRAILER + _END
     return ["sh", "-c", script, f"{mark}:{run}:{nonce}", algorithm, str(memory_limit // 1024), *argv]
 

@@ -167,6 +167,30 @@ def test_another_user_can_open_the_pipes_by_name(context: EngineContext) -> None
     assert (nobody.is_local, bytes(came), went.said) == (True, b"nobody\n", "abc")
 
 
+@pytest.mark.skipif(os.getuid() != 0, reason="only root can become another user")
+def test_another_user_can_open_the_pipes_by_name_if_sudo_logs_them(
+    context: EngineContext, tmp_path: Path
+) -> None:
+    # Like a sudo with log_input and log_output, it gives the command pipes that only root may open.
+    sudo = tmp_path / "sudo"
+    runuser = shutil.which("runuser") or "/usr/sbin/runuser"
+    sudo.write_text(f'#!/bin/sh\nchmod 600 /dev/fd/0 /dev/fd/1\nexec {runuser} -u nobody -- "$@"\n')
+    sudo.chmod(0o755)
+    nobody = HostRef((str(sudo),))
+    came = bytearray()
+
+    download(
+        context, nobody, ["sh", "-c", "cat >/dev/stdout"], came.extend, what="x", algorithm=SHA, feed="a"
+    )
+    went = upload(context, nobody, ["cat", "/dev/stdin"], [b"abc"], what="x", algorithm=SHA)
+
+    assert (nobody.is_local, bytes(came), went.said) == (True, b"a\n", "abc")
+    with pytest.raises(RunFailed, match="exited with 3"):
+        download(context, nobody, ["sh", "-c", "exit 3"], came.extend, what="x", algorithm=SHA)
+    with pytest.raises(RunFailed, match="exited with 3"):
+        upload(context, nobody, ["sh", "-c", "cat; exit 3"], [b"abc"], what="x", algorithm=SHA)
+
+
 def test_a_stalled_process_is_killed(context: EngineContext, tmp_path: Path) -> None:
     mark = tmp_path / "mark"
     hurried = replace(context, tuning=Tuning(stall_seconds=0.5))
