@@ -43,13 +43,14 @@ _DIGEST_LINE = re.compile(rb"([0-9a-f]{64}) [ *](?:-|stdin)\n\Z")
 #:
 #: The clock uses URG, which harms no process that may have got the number of a killed shell. It can
 #: interrupt only the reading of an empty line, because busybox would drop the part of a line that it has
-#: read. The clock starts before TERM is trapped, so that it cannot miss the signal.
+#: read. The clock starts before TERM is trapped, so that it cannot miss the signal. A `sleep` that has just
+#: been forked could miss a TERM, and would keep the shell for three more seconds.
 _START = r"""trap - TERM
 _name=${0##*:} _folder= _job= _upload= _lf='
 '
 if cd "$PWD" 2>/dev/null; then _folder=$PWD; cd /; fi
 {
-  trap 'kill $!; wait; exit' TERM
+  trap 'kill -KILL $!; wait; exit' TERM
   while sleep 3 & wait $!; do kill -URG $$ || exit; done
 } </dev/null >/dev/null 2>&1 &
 _clock=$!
