@@ -28,6 +28,8 @@ AuthenticationMethods publickey
 StrictModes no
 UsePAM no
 PidFile none
+# an empty home, so that no start-up file of the user runs at each login
+SetEnv HOME={folder}
 Subsystem sftp internal-sftp
 """
 
