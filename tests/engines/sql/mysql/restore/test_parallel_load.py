@@ -201,7 +201,9 @@ def test_a_piece_that_fails_ends_the_others_and_nothing_goes_live(many: Any, ste
             if builds_an_index and not blockers:
                 option = next(word for word in argv if word.startswith("--database="))
                 schema = option.removeprefix("--database=")
-                blockers.append(many.session("SELECT SLEEP(600) FROM (SELECT COUNT(*) FROM parent) n", schema))
+                blockers.append(
+                    many.session("SELECT SLEEP(600) FROM (SELECT COUNT(*) FROM parent) n", schema)
+                )
                 many.sql("SET foreign_key_checks = 0; DROP TABLE a", schema)
 
     steward.host = standalone_kit.Watched(steward.host, before)
