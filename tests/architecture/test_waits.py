@@ -21,6 +21,7 @@ OWN_SLEEPS = {
     "hasteward/cli/watch.py": "the interval that the user has asked for",
     "hasteward_hosts/jobs/request.py": "a fraction of a second, once",
     "hasteward_hosts/serve/local.py": "the scheduler is idle",
+    "hasteward_standalone/mongo/restore/kept_use.py": "a fraction of a second, once",
 }
 
 
