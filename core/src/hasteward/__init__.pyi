@@ -300,6 +300,14 @@ from .ports.recovery import KeptServer as KeptServer
 from .ports.recovery import RecoveryWindow as RecoveryWindow
 from .ports.recovery import LoggedChange as LoggedChange
 
+# Saving logs
+from .ports.logs import LogSource as LogSource
+from .domain.snapshots.log_pieces import LogPosition as LogPosition
+from .domain.snapshots.log_pieces import LogRange as LogRange
+from .ports.logs import LogBreak as LogBreak
+from .ports.logs import SavedChain as SavedChain
+from .ports.logs import SavedRange as SavedRange
+
 # Comparing rows
 from .ports.comparison import CompareOptions as CompareOptions
 from .ports.comparison import RowComparison as RowComparison

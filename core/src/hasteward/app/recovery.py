@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable
 from datetime import UTC, datetime
+from functools import cache
 from typing import TYPE_CHECKING
 
 from hasteward.app.output.report import as_hasteward_error
@@ -12,35 +13,52 @@ from hasteward.app.world import is_out_of_reach
 from hasteward.domain.check import Check, CheckStatus
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.moment import format_moment
-from hasteward.ports.recovery import RecoveryOptions
+from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.pipelines.recover.history import ClusterHistory
     from hasteward.ports.context import RestoreSource
+    from hasteward.ports.logs import SavedChain
     from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 
 def untargeted_options(
-    run: Execution, request: ClusterRequest, repository: RepositoryRequest | None
+    run: Execution, request: ClusterRequest, repository: RepositoryRequest | None, *, only_saved: bool = False
 ) -> RecoveryOptions:
     """Return recovery options that name no point in time, for example to ask for the recovery window.
 
-    They give access to the cluster's backups. The repository is opened only if the engine asks for them.
+    They give access to the cluster's backups and saved logs. The repository is opened only if the engine asks
+    for them. With `only_saved`, the saved logs take the place of the server's, as long as they go on.
     """
+    is_readable = repository is not None and not is_out_of_reach(repository)
 
-    def backups() -> Iterable[RestoreSource]:
+    @cache
+    def history() -> ClusterHistory:
         from hasteward.pipelines.recover.history import ClusterHistory
 
-        if repository is None or is_out_of_reach(repository):
+        if repository is None or not is_readable:
             raise InvalidInput(
                 "the logs are replayed onto a backup, but no repository can be read here",
                 hint="give --backups-path",
                 code="setting.missing",
             )
         opened = run.repository(repository)
-        return ClusterHistory(run.engine(request), run.context(request), request.cluster, opened).bases()
+        return ClusterHistory(run.engine(request), run.context(request), request.cluster, opened)
 
-    return RecoveryOptions(backups=backups)
+    @cache
+    def chains() -> Iterable[SavedChain]:
+        from hasteward.adapters.lineage import default_lineage
+        from hasteward.pipelines.recover.saved_logs import ChainChoice
+
+        if not is_readable:
+            return ()
+        return ChainChoice(history(), RecoveryTarget(), default_lineage(), is_test=only_saved).saved_chains
+
+    def backups() -> Iterable[RestoreSource]:
+        return history().bases()
+
+    return RecoveryOptions(backups=backups, chains=chains, only_saved=only_saved)
 
 
 def check_window(

@@ -95,6 +95,7 @@ class DumpLayout:
 
     `recovers` are the fields of `RecoveryTarget` that the console offers for this data, provided that the
     engine has the recovery hooks. For data in a pod they are offered only if `recovers_in_pods` is set.
+    `saves_logs` means that the hook `logs` serves this data.
     """
 
     file: str
@@ -105,6 +106,7 @@ class DumpLayout:
     features: frozenset[Feature] = frozenset()
     recovers: tuple[str, ...] = ("time", "before")
     recovers_in_pods: bool = True
+    saves_logs: bool = False
 
     def tag(self, selected: Selection) -> str:
         """Return the `selection` tag of a backup: this layout's selection combined with `selected`."""

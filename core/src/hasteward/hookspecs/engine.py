@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     )
     from hasteward.ports.discovery import FoundCluster, LocalCluster
     from hasteward.ports.drill import DrillOptions, ScratchServer
+    from hasteward.ports.logs import LogSource
     from hasteward.ports.recovery import LoggedChange, PlannedRecovery, RecoveryOptions, RecoveryWindow
 
 
@@ -300,12 +301,31 @@ class EngineSpec(PluginSpec):
 
     @hookspec
     def changes(
-        self, context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
+        self,
+        context: EngineContext,
+        cluster: ClusterRef,
+        since: datetime,
+        rows: int,
+        *,
+        options: RecoveryOptions | None = None,
     ) -> tuple[LoggedChange, ...]:
         """List the transactions `since` then that dropped or truncated something, or updated or deleted at
-        least so many `rows` of a table, oldest first. `recover` MUST take their ids.
+        least so many `rows` of a table, oldest first. `recover` MUST take their ids. `options` give access
+        to the saved logs.
 
         MUST NOT change anything, and MUST NOT give out the content of a row. Optional.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def logs(self, context: EngineContext, cluster: ClusterRef, member: str) -> LogSource:
+        """List the log files of one server, so that ``hasteward backup --method logs`` can save what is new.
+
+        This is for logs that `recover` can replay onto a dump. `member` is the member whose log was saved or
+        dumped last, or "". If it is gone for good, return the log of another one; if it may be back soon,
+        raise. MUST NOT change anything, take a lock or need more privileges than `dump` and reading the log.
+        Raises Refused with the code ``recovery.off`` or ``recovery.log_filtered`` if the server does not log
+        every change. An engine with the hook `layout` also sets `DumpLayout.saves_logs`. Optional.
         """
         raise NotImplementedError
 

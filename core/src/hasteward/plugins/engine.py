@@ -42,6 +42,7 @@ OptionalHook = (
         "discard",
         "recovery_window",
         "changes",
+        "logs",
         "compare_rows",
     ]
     | Capability
@@ -112,7 +113,10 @@ class Engine:
         """Return the file name and the format that the engine's dumps have with `options`."""
         if self.supports("layout"):
             return self.hooks.layout(options=options)
-        return DumpLayout(self.info.dump_file, self.info.dump_format, features=self.info.features)
+        info = self.info
+        return DumpLayout(
+            info.dump_file, info.dump_format, features=info.features, saves_logs=self.supports("logs")
+        )
 
     def require_features(self, wanted: Mapping[Feature, str], options: Mapping[str, Value]) -> None:
         """Raise InvalidInput if the engine does not offer a wanted feature.

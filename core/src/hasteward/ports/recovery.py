@@ -12,6 +12,7 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, RestoreOptions, RestoreSource
 from hasteward.ports.drill import DrillOptions
+from hasteward.ports.logs import SavedChain
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,11 +20,12 @@ class RecoveryTarget:
     """The point at which a recovery stops.
 
     It stops after the last commit up to `time`, which has a time zone, or just `before` the `LoggedChange`
-    with this id. With neither, it goes to the end of the logs.
+    with this id. With neither, it goes to the end of the logs; `latest` says that the user asks for that.
     """
 
     time: datetime | None = None
     before: str = ""
+    latest: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +47,9 @@ class RecoveryOptions:
 
     `monitoring` means that ``get status`` or the operator asks `recovery_window`, and does so often. The
     engine then SHOULD judge only the newest backup, and leave out a problem that its triage reports.
+
+    `chains` returns the logs in the repository that may lead to the target, newest first. If there are any,
+    `only_saved` means that the server's own logs are not used.
     """
 
     target: RecoveryTarget = field(default_factory=RecoveryTarget)
@@ -59,6 +64,8 @@ class RecoveryOptions:
     flag_later: Callable[[str], None] = field(default=lambda _: None, compare=False)
     compares: bool = False
     monitoring: bool = False
+    chains: Callable[[], Iterable[SavedChain]] = field(default=tuple, compare=False)
+    only_saved: bool = False
 
     @property
     def saves(self) -> bool:
@@ -108,10 +115,15 @@ class PlannedRecovery:
 
     The plan's steps end with the recovered server. If a restore follows, `gives_up` and `after` are those
     that the hook `restore` would plan now: the confirmation covers a restore that replaces no more than this.
+
+    `base` is the id of the backup onto which logs are replayed, if any. `saved_until` is where the logs end
+    if they are those in the repository.
     """
 
     plan: Plan
     start: Callable[[], AbstractContextManager[RecoveredServer]]
+    base: str = ""
+    saved_until: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)

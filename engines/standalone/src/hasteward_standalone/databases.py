@@ -43,7 +43,7 @@ class Database:
 
 
 _MYSQL_LAYOUT = DumpLayout(
-    "mysqldump.sql", "mysql-sections-1", features=frozenset(Feature), recovers_in_pods=False
+    "mysqldump.sql", "mysql-sections-1", features=frozenset(Feature), recovers_in_pods=False, saves_logs=True
 )
 _MYSQL_LOGINS = (
     ("", "MARIADB_ROOT_PASSWORD"),

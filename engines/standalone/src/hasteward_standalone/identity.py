@@ -13,7 +13,7 @@ from hasteward import (
     PodRef,
     short,
 )
-from hasteward_standalone.facts import parse_settings
+from hasteward_standalone.facts import StandaloneSettings, parse_settings
 from hasteward_standalone.operations import operations_on
 
 #: the StatefulSet's UID is stable; that of a pod or of a Deployment's ReplicaSet changes
@@ -32,11 +32,18 @@ def identify(context: EngineContext, cluster: ClusterRef) -> Identity | None:
     if identified is None:
         return None
     identity, where = identified
+    return replace(
+        identity, identifiers={**identity.identifiers, **owner_identifiers(context, wanted, where)}
+    )
+
+
+def owner_identifiers(context: EngineContext, wanted: StandaloneSettings, where: Place) -> dict[str, str]:
+    """Return the UID of the server's StatefulSet as an identifier, if that stands for this server alone."""
     if wanted.db_host:
-        return identity  # one pod with client programs may serve many servers
+        return {}  # one pod with client programs may serve many servers
     if wanted.selector:
-        return identity  # some operators give each member a StatefulSet of its own
-    return replace(identity, identifiers={**identity.identifiers, **_stateful_set_identifier(context, where)})
+        return {}  # some operators give each member a StatefulSet of its own
+    return _stateful_set_identifier(context, where)
 
 
 def _stateful_set_identifier(context: EngineContext, where: Place) -> dict[str, str]:

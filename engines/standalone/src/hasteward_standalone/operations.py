@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import importlib
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, NamedTuple
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
         Identity,
         KeptData,
         LoggedChange,
+        LogSource,
         Place,
         PlannedRecovery,
         PutBack,
@@ -122,9 +123,16 @@ class DatabaseOperations(ABC):
         del options
         return None
 
-    def changes(self, since: datetime, rows: int) -> tuple[LoggedChange, ...]:
+    def changes(
+        self, since: datetime, rows: int, options: RecoveryOptions | None = None
+    ) -> tuple[LoggedChange, ...]:
         """List the logged drops `since` then, and the changes of `rows` rows or more."""
-        del since, rows
+        del since, rows, options
+        raise self._no_recovery()
+
+    def logs(self, where: Place, identifiers: Mapping[str, str]) -> LogSource:
+        """Log in at `where`, and list the logs to save. The server has these `identifiers` beside its own."""
+        del where, identifiers
         raise self._no_recovery()
 
     def _no_recovery(self) -> InvalidInput:

@@ -53,6 +53,7 @@ if TYPE_CHECKING:
         KeptData,
         LocalCluster,
         LoggedChange,
+        LogSource,
         Manifest,
         OptionSpec,
         PlannedRecovery,
@@ -219,12 +220,26 @@ class StandaloneEngine(EngineSpec):
 
     @hookimpl
     def changes(
-        self, context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
+        self,
+        context: EngineContext,
+        cluster: ClusterRef,
+        since: datetime,
+        rows: int,
+        *,
+        options: RecoveryOptions | None = None,
     ) -> tuple[LoggedChange, ...]:
         """List the drops, and the changes of at least `rows` rows, in the binary logs from `since` on."""
         from hasteward_standalone.recover import changes
 
-        return changes(context, cluster, since, rows)
+        return changes(context, cluster, since, rows, options)
+
+    @hookimpl
+    def logs(self, context: EngineContext, cluster: ClusterRef, member: str) -> LogSource:
+        """List the binary logs of a MariaDB or MySQL server."""
+        del member
+        from hasteward_standalone.recover import logs
+
+        return logs(context, cluster)
 
     @hookimpl
     def contents(self, source: RestoreSource, place: tuple[str, ...], recursive: bool) -> Contents | None:

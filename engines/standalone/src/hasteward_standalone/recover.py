@@ -8,11 +8,13 @@ from hasteward import (
     ClusterRef,
     EngineContext,
     LoggedChange,
+    LogSource,
     PlannedRecovery,
     RecoveryOptions,
     RecoveryWindow,
 )
 from hasteward_standalone.facts import parse_settings
+from hasteward_standalone.identity import owner_identifiers
 from hasteward_standalone.operations import operations_on
 
 
@@ -27,7 +29,19 @@ def window(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
 
 
 def changes(
-    context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
+    context: EngineContext,
+    cluster: ClusterRef,
+    since: datetime,
+    rows: int,
+    options: RecoveryOptions | None = None,
 ) -> tuple[LoggedChange, ...]:
     """List possible accidents in the binary logs `since` then: drops, and changes of `rows` rows or more."""
-    return operations_on(context, cluster, parse_settings(context.options)).changes(since, rows)
+    return operations_on(context, cluster, parse_settings(context.options)).changes(since, rows, options)
+
+
+def logs(context: EngineContext, cluster: ClusterRef) -> LogSource:
+    """Log in, and list the binary logs for ``backup --method logs``."""
+    wanted = parse_settings(context.options)
+    operations = operations_on(context, cluster, wanted)
+    where = operations.place()
+    return operations.logs(where, owner_identifiers(context, wanted, where))

@@ -104,7 +104,7 @@ class SnapshotDocument(BaseModel):
     #: the id that a copy has in its source
     original: str = ""
 
-    #: tag prefixes of our snapshots: "engine=" for backups, the rest for records about the repository
+    #: tag prefixes of our snapshots: "engine=" for backups, the rest for logs and records
     OUR_TAGS: ClassVar[tuple[str, ...]] = (
         "engine=",
         "type=check",
@@ -112,6 +112,7 @@ class SnapshotDocument(BaseModel):
         "type=accepted",
         "type=pin",
         "type=removal",
+        "type=logs",
     )
 
     @property

@@ -325,6 +325,8 @@ def saving(
     """
     guard = guard or LockGuard(launcher)
     is_manifest = tags.type == SnapshotType.MANIFEST
+    # A piece of a log is its own manifest. Its run holds no lock in the database, so it waits like a record.
+    is_piece = tags.type == SnapshotType.LOGS
     # A check must be able to record the damage that holds backups back.
     is_backup = is_manifest or tags.type not in METADATA_TYPES
     with guard.writing(launcher, is_backup=is_backup) as watched:
@@ -334,9 +336,9 @@ def saving(
             path=path,
             stall_seconds=stall_seconds,
             guard=guard,
-            is_manifest=is_manifest,
+            is_manifest=is_manifest or is_piece,
             on_saved=on_saved,
-            is_record=not is_backup,
+            is_record=is_piece or not is_backup,
         )
         try:
             yield stream

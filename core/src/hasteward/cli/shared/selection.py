@@ -39,6 +39,13 @@ MAY_SHRINK = per_run(
     " paths, and top-level files or directories. They are still backed up. May be repeated.",
     metavar="PATTERN",
 )
+LOGS_MAY_CONTAIN = per_run(
+    "logs_may_contain",
+    Kind.LIST,
+    "With --method logs: save the logs although they contain this database or table pattern, which the"
+    " backups leave out. May be repeated.",
+    metavar="NAME",
+)
 POINT_IN_TIME = lasting(
     "point_in_time",
     Kind.BOOLEAN,

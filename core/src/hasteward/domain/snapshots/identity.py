@@ -60,9 +60,14 @@ def match_identity(cluster: Mapping[str, str], snapshot: Mapping[str, str]) -> I
     return IdentityMatch.CHANGED if any(matches) else IdentityMatch.OTHER
 
 
+def may_be_same(cluster: Mapping[str, str], snapshot: Mapping[str, str]) -> bool:
+    """Return whether no identifier differs between a cluster and a snapshot."""
+    return match_identity(cluster, snapshot) in {IdentityMatch.SAME, IdentityMatch.UNKNOWN}
+
+
 def has_changed(earlier: Identity, later: Identity) -> bool:
     """Return whether two readings of a cluster contradict each other. The unknown contradicts nothing."""
-    if match_identity(later.identifiers, earlier.identifiers) in {IdentityMatch.CHANGED, IdentityMatch.OTHER}:
+    if not may_be_same(later.identifiers, earlier.identifiers):
         return True
     if earlier.empty and isinstance(later.data, Known) and not later.empty:
         return True

@@ -69,7 +69,9 @@ RECORD_TYPES = frozenset(
     }
 )
 #: types of snapshots that hold no data
-METADATA_TYPES = frozenset({SnapshotType.MANIFEST, SnapshotType.VERDICT, *RECORD_TYPES})
+METADATA_TYPES = frozenset(
+    {SnapshotType.MANIFEST, SnapshotType.VERDICT, SnapshotType.LOGS_BROKEN, *RECORD_TYPES}
+)
 
 
 @dataclass(frozen=True, slots=True)

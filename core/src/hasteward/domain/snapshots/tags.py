@@ -46,6 +46,11 @@ class SnapshotType(StrEnum):
     #: a prune is removing the backups whose manifests are in `subject` (see `domain.snapshots.removals`);
     #: belongs to no cluster
     REMOVAL = "removal"
+    #: a piece of the log of the cluster in `subject` (see `domain.snapshots.log_pieces`); it has no tag
+    #: `engine`
+    LOGS = "logs"
+    #: the log of the cluster in `subject` does not continue its saved pieces; it has no tag `engine`
+    LOGS_BROKEN = "logs-broken"
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +72,8 @@ class SnapshotTags:
 
     A verdict has `subject`, `verdict` and `seconds`: the snapshot that was tested, the result, and how long
     the restore took. A tree has `path`, because restic records the directories as its paths. A recovered
-    snapshot has `expires`, in ISO 8601. The record of a pin has `pin`.
+    snapshot has `expires`, in ISO 8601. The record of a pin has `pin`. For `logs` and `details` see
+    `domain.snapshots.log_pieces`.
     """
 
     engine: str
@@ -100,6 +106,8 @@ class SnapshotTags:
     expires: str = ""
     pin: str = ""
     branch: str = ""
+    logs: str = ""
+    details: str = ""
 
     def pairs(self) -> list[str]:
         """Return the tags as ``key=value`` strings in a fixed order, leaving out empty values."""

@@ -93,7 +93,7 @@ def require_valid(engine: Engine, options: Mapping[str, Value], asked: ComparePa
         )
     if asked.moment:
         sources = {
-            "--at": asked.moment.time,
+            "--at": asked.moment.time or asked.moment.latest,
             "--before": asked.moment.before,
             "-i": asked.instance is not None,
         }

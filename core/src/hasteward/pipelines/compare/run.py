@@ -181,7 +181,7 @@ class ComparisonRun:
             # A recovery can take hours, and the last backup tells now whether --database is needed.
             command = f"{self.command} {target_flags(options)}"
             choose_databases(self._manifest(history.backups[0]), asked, command)
-        return recover_snapshot(history, options, asked.command_line(self.command))
+        return recover_snapshot(history, options, asked.command_line(self.command), self.lineage)
 
     def _approve(self, plan: Plan, *, is_live: bool) -> bool:
         """Append the comparison's own steps to a `plan` that gets the dumps, and ask for its approval.

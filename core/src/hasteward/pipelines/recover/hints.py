@@ -14,33 +14,37 @@ from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.restore.existing_table import existing_table_hint
+from hasteward.pipelines.snapshots.catalog import LATEST
 from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.ports.recovery import RecoveryOptions
 
 #: The codes of gates about the live server. The restore of a backup has to pass the same gates.
-_RESTORE_GATES = ("restore.", "lock.")
+_RESTORE_GATES = ("restore.", "lock.", "snapshot.")
 #: how many backups are searched for one to suggest; each costs a read of the repository
 _MAX_SEARCHED = 5
 
 
 @contextmanager
 def suggesting_alternatives(
-    history: ClusterHistory, options: RecoveryOptions, command: str
+    history: ClusterHistory, options: RecoveryOptions, command: str, named: str = ""
 ) -> Iterator[None]:
     """If the recovery in the block fails, add variants of the user's `command` to the error's hint.
 
     If the recovery itself is not possible, the error also suggests the nearest backup. It does not if the
     live server is the obstacle (`_RESTORE_GATES`), because restoring a backup would fail in the same way.
+    `named` is the `` --snapshot ID`` with which the user has selected saved logs, if any.
     """
     try:
         yield
     except HastewardError as error:
         if error.is_of_existing_table and options.restore:
-            moment = target_flags(replace(options, keep=False))
+            moment = target_flags(replace(options, keep=False)) + named
             error.hint = existing_table_hint(history.engine, options.restore, command, moment=moment)
         elif error.is_forcible:
-            error.add_hint(f"to continue anyway: {command} {target_flags(options)} {error.forcing_flag}")
+            error.add_hint(
+                f"to continue anyway: {command} {target_flags(options)}{named} {error.forcing_flag}"
+            )
         if not isinstance(error, Refused | Untried) or error.code.startswith(_RESTORE_GATES):
             raise
         with suppress(HastewardError):  # A failure here must not hide the original error.
@@ -51,7 +55,9 @@ def suggesting_alternatives(
 def target_flags(options: RecoveryOptions) -> str:
     """Return the flags that repeat this recovery, for a hint. "10 minutes ago" becomes an absolute time."""
     target = options.target
-    flags = ["--at", format_moment(target.time)] if target.time else ["--before", target.before]
+    flags = ["--before", target.before]
+    if target.time or target.latest:
+        flags = ["--at", format_moment(target.time) if target.time else LATEST]
     if options.keep:
         flags.append("--keep-server")
     if options.scratch.programs:
@@ -69,8 +75,10 @@ def _suggest_nearest_backup(
     time = options.target.time
     databases = options.selection.databases
     verb = "compare" if options.compares else "restore"
-    by_id = {entry.snapshot.id: entry for entry in history.backups}
-    snapshots = (entry.snapshot for entry in history.backups)
+    is_replacement = history.live is not None and history.live.empty and not history.backups
+    backups = history.intact_backups if is_replacement else history.backups
+    by_id = {entry.snapshot.id: entry for entry in backups}
+    snapshots = (entry.snapshot for entry in backups)
     with_databases = [
         backup for backup in snapshots if all(map(Selection.of(backup.selection).holds, databases))
     ]
@@ -78,7 +86,7 @@ def _suggest_nearest_backup(
         error.message += f"; this cluster has no backup to {verb} instead"
         error.add_hint("`get backups` also lists those from before it was upgraded or created again")
         return
-    earlier = [backup for backup in with_databases if history.precedes(backup, time)]
+    earlier = [backup for backup in with_databases if options.target.latest or history.precedes(backup, time)]
     if not (earlier or time):
         error.message += f"; the newest backup is {describe_snapshot(with_databases[0])}"
         error.add_hint(

@@ -9,12 +9,11 @@ from functools import cached_property, partial
 
 from hasteward.domain.backups.history import own_backups
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.snapshots.identity import to_tag
-from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
-from hasteward.pipelines.snapshots.catalog import list_backups
+from hasteward.domain.snapshots.identity import Identity, to_tag
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, entries
 from hasteward.pipelines.snapshots.dump_choice import dump_filter
 from hasteward.pipelines.snapshots.manifests import manifest_of
-from hasteward.pipelines.snapshots.ownership import read_identifiers
+from hasteward.pipelines.snapshots.ownership import identify
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
@@ -34,26 +33,52 @@ class ClusterHistory:
     later: set[str] = field(default_factory=set)
 
     @cached_property
+    def live(self) -> Identity | None:
+        """The identity of the live cluster; None if it has no identifiers."""
+        return identify(self.engine, self.context, self.cluster)
+
+    @property
     def identity(self) -> str:
         """The cluster's identifiers, as a tag."""
-        return to_tag(read_identifiers(self.engine, self.context, self.cluster))
+        return to_tag(self.live.identifiers if self.live else {})
+
+    @cached_property
+    def snapshots(self) -> list[Snapshot]:
+        """The repository's raw listing."""
+        return self.repository.snapshots()
+
+    @cached_property
+    def listing(self) -> list[SnapshotEntry]:
+        """The repository's data snapshots, newest first."""
+        return entries(self.snapshots)
+
+    @property
+    def wanted(self) -> SnapshotFilter:
+        """The filter for the backups under the cluster's name."""
+        # None: the cluster's backups, not the snapshots of one diverged member
+        return dump_filter(self.engine.layout(self.context.options), self.cluster, None)
+
+    @cached_property
+    def intact_backups(self) -> list[SnapshotEntry]:
+        """The proven and undamaged backups under the cluster's name, newest first."""
+        wanted = self.wanted
+        return [
+            entry
+            for entry in self.listing
+            if entry.proven and not entry.damaged and wanted.matches(entry.snapshot)
+        ]
 
     @cached_property
     def backups(self) -> list[SnapshotEntry]:
-        """The cluster's own proven and undamaged backups, newest first."""
-        # None: the cluster's backups, not the snapshots of one diverged member
-        wanted = dump_filter(self.engine.layout(self.context.options), self.cluster, None)
-        intact = [
-            entry for entry in list_backups(self.repository, wanted) if entry.proven and not entry.damaged
-        ]
-        return own_backups(intact, self.identity)
+        """The `intact_backups` that are the cluster's own."""
+        return own_backups(self.intact_backups, self.identity)
 
     def bases(self, until: datetime | None = None) -> Iterator[StoredSections]:
         """Yield the backups up to `until` from which a recovery can start, newest first.
 
         None means no limit. Implements `RecoveryOptions.backups`.
         """
-        yield from self._sources(
+        yield from self.sources(
             entry for entry in self.backups if until is None or entry.snapshot.time <= until
         )
 
@@ -62,7 +87,7 @@ class ClusterHistory:
 
         Implements `RecoveryOptions.later_backups`.
         """
-        yield from self._sources(
+        yield from self.sources(
             entry for entry in reversed(self.backups) if after and entry.snapshot.time > after
         )
 
@@ -75,9 +100,9 @@ class ClusterHistory:
         is_dated_before = time is not None and backup.time <= time
         return backup.id in self.earlier or (is_dated_before and backup.id not in self.later)
 
-    def _sources(self, entries: Iterable[SnapshotEntry]) -> Iterator[StoredSections]:
+    def sources(self, backups: Iterable[SnapshotEntry]) -> Iterator[StoredSections]:
         """Yield a reader for each backup, except for backups that are flagged as incomplete."""
-        for entry in entries:
+        for entry in backups:
             if not entry.snapshot.incomplete:
                 manifest = partial(manifest_of, self.repository, entry)
                 yield StoredSections(self.context, self.repository, entry.snapshot, manifest)

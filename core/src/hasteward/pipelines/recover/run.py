@@ -6,12 +6,13 @@ repairs go on meanwhile.
 
 from __future__ import annotations
 
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import HastewardError
+from hasteward.domain.errors import HastewardError, Refused, Untried
 from hasteward.domain.events import Planned, StepDone, Warned
 from hasteward.domain.moment import format_moment
 from hasteward.domain.plan import Plan, Reversal, Step, outdated
@@ -22,6 +23,7 @@ from hasteward.pipelines.backup.run import base_tags, save_proven
 from hasteward.pipelines.backup.sink import SnapshotSink
 from hasteward.pipelines.recover.hints import suggesting_alternatives, target_flags
 from hasteward.pipelines.recover.history import ClusterHistory
+from hasteward.pipelines.recover.saved_logs import ChainChoice
 from hasteward.pipelines.restore import destination
 from hasteward.pipelines.restore.run import (
     RestoreParameters,
@@ -30,10 +32,12 @@ from hasteward.pipelines.restore.run import (
     restore,
     with_alternatives,
 )
-from hasteward.pipelines.snapshots.catalog import snapshot_by_id
+from hasteward.pipelines.snapshots.catalog import LATEST, snapshot_by_id
+from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
 from hasteward.pipelines.snapshots.hold import shared_lock
 from hasteward.ports.context import DumpOptions, DumpProof, RestoreOptions, RestoreOutcome
-from hasteward.ports.recovery import KeptServer, LastCommit, RecoveredServer, RecoveryOptions
+from hasteward.ports.lineage import Lineage
+from hasteward.ports.recovery import KeptServer, LastCommit, PlannedRecovery, RecoveredServer, RecoveryOptions
 
 #: how long a prune keeps a recovered snapshot
 _LIFETIME = timedelta(days=7)
@@ -43,20 +47,22 @@ _LIFETIME = timedelta(days=7)
 class RecoveryResult:
     """The result of a point-in-time restore.
 
-    `last_commit` is None in a dry run, and `expires` is None if no snapshot was saved.
+    `last_commit` is None in a dry run, and `expires` is None if no snapshot was saved. `saved_until` is
+    where the logs end if they were read from the repository.
     """
 
     restore: RestoreResult
     last_commit: LastCommit | None = None
     expires: datetime | None = None
     server: KeptServer | None = None
+    saved_until: datetime | None = None
 
 
 def recover(history: ClusterHistory, request: RestoreParameters, asked: RecoveryOptions) -> RecoveryResult:
     """Recover a past moment in a scratch server, and restore its data into the cluster.
 
     `asked` names the moment, and `request` says how to restore. Nothing is restored if the scratch server is
-    to be kept and no database is named.
+    to be kept and no database is named. If `request` names a backup, the saved logs after it are used.
     """
     engine = history.engine
     context = history.context
@@ -64,7 +70,22 @@ def recover(history: ClusterHistory, request: RestoreParameters, asked: Recovery
     engine.require(Capability.RECOVER)
     destination.require_offered(engine, context, request.options)
     options = _with_restore(request, asked)
-    replayed = _replay(history, options, request.command)
+    choice = ChainChoice(
+        history,
+        options.target,
+        request.lineage,
+        snapshot=request.snapshot,
+        command=f"{request.command} {target_flags(options)}" if options.restore else "",
+        force=request.options.force,
+    )
+    recovery = _Recovery(history, options, choice, request.command)
+    try:
+        planned = recovery.plan()
+    except (Refused, Untried):
+        if options.keep or choice.newer_backup is None:
+            raise
+        return _restore_newer_backup(history, request, choice.newer_backup)
+    replayed = recovery.replay(planned)
     if replayed is None:
         return RecoveryResult(RestoreResult("", RestoreOutcome(planned_only=True), 0.0, dry_run=True))
 
@@ -73,15 +94,33 @@ def recover(history: ClusterHistory, request: RestoreParameters, asked: Recovery
         request = replace(request, snapshot=replayed.snapshot, options=options.restore)
         result = _restore_recovered(history, request, replayed.plan)
     result = replace(result, seconds=round(context.clock.monotonic() - begun, 3))
-    return RecoveryResult(result, replayed.last_commit, replayed.expires, replayed.server)
+    return RecoveryResult(
+        result, replayed.last_commit, replayed.expires, replayed.server, planned.saved_until
+    )
 
 
-def recover_snapshot(history: ClusterHistory, asked: RecoveryOptions, command: str) -> SnapshotEntry | None:
+def _restore_newer_backup(
+    history: ClusterHistory, request: RestoreParameters, backup: SnapshotEntry
+) -> RecoveryResult:
+    """Answer ``--at latest`` with a backup, for a server that was lost before the next logs were saved."""
+    text = f"backup {describe_snapshot(backup.snapshot)} is newer than the saved logs, and takes their place"
+    history.context.reporter.emit(Warned("recovery.newer_backup", text))
+    request = replace(request, snapshot=backup.snapshot.id)
+    return RecoveryResult(
+        restore(history.engine, history.context, history.cluster, history.repository, request)
+    )
+
+
+def recover_snapshot(
+    history: ClusterHistory, asked: RecoveryOptions, command: str, lineage: Lineage | None = None
+) -> SnapshotEntry | None:
     """Save a past moment as a recovered snapshot, so that ``diff --rows`` can compare it.
 
     Nothing is restored. `command` is the user's command, for hints. Return None in a dry run.
     """
-    replayed = _replay(history, replace(asked, compares=True), command)
+    choice = ChainChoice(history, asked.target, lineage)
+    recovery = _Recovery(history, replace(asked, compares=True), choice, command)
+    replayed = recovery.replay(recovery.plan())
     if replayed is None:
         return None
     return snapshot_by_id(entries(history.repository.snapshots()), replayed.snapshot)
@@ -101,44 +140,70 @@ class _ReplayResult:
     server: KeptServer | None
 
 
-def _replay(history: ClusterHistory, asked: RecoveryOptions, command: str) -> _ReplayResult | None:
-    """Plan a recovery and run it in a scratch server. Return None if the plan is not approved.
+class _Recovery:
+    """A recovery in a scratch server. `command` is the user's command, for hints."""
 
-    Depending on `asked`, the server is then dumped into a snapshot, left running, or both. `command` is the
-    user's command, for hints.
-    """
-    context = history.context
-    spec = history.engine.require(Capability.RECOVER)
-    options = _with_backups(history, asked)
-    expires = context.run.started + _LIFETIME
-    with suggesting_alternatives(history, options, command):
+    def __init__(
+        self, history: ClusterHistory, asked: RecoveryOptions, choice: ChainChoice, command: str
+    ) -> None:
+        self._history = history
+        self._asked = asked
+        self._options = _with_backups(history, asked, choice)
+        self._command = command
+        self._named = "" if choice.snapshot == LATEST else f" --snapshot {choice.snapshot}"
+
+    def _suggesting_alternatives(self) -> AbstractContextManager[None]:
+        return suggesting_alternatives(self._history, self._options, self._command, self._named)
+
+    def plan(self) -> PlannedRecovery:
+        """Let the engine plan the recovery."""
+        history = self._history
+        spec = history.engine.require(Capability.RECOVER)
         # A recovery changes no live data, so it gets an empty `check_lease`: the real one also triggers the
         # guards that run before the first such change.
-        planned = spec.recover(
-            context=replace(context, check_lease=lambda: None), cluster=history.cluster, options=options
+        context = replace(history.context, check_lease=lambda: None)
+        with self._suggesting_alternatives():
+            return spec.recover(context=context, cluster=history.cluster, options=self._options)
+
+    def replay(self, planned: PlannedRecovery) -> _ReplayResult | None:
+        """Run the recovery. Return None if its plan is not approved.
+
+        As asked, the server is then dumped into a snapshot, left running, or both.
+        """
+        history = self._history
+        context = history.context
+        asked = self._asked
+        expires = context.run.started + _LIFETIME
+        plan = _complete_plan(history, planned.plan, asked, expires)
+        if planned.saved_until and asked.target.latest:
+            note = f"the saved logs end at {format_moment(planned.saved_until)}; later commits are lost"
+            plan = replace(plan, notes=(note, *plan.notes), about=(*plan.about, planned.base))
+        if asked.restore:
+            plan = with_alternatives(
+                plan, f"{self._command} {target_flags(asked)}{self._named}", asked.restore
+            )
+        if not context.approve(plan):
+            return None
+
+        with self._suggesting_alternatives(), planned.start() as server:
+            last = server.last_commit
+            context.reporter.emit(
+                StepDone("recover", f"the last commit is {last.position}, at {format_moment(last.time)}")
+            )
+            snapshot = ""
+            if asked.saves:
+                identity = _identity_of_data(history, planned.base)
+                snapshot = _save_recovered(history, server, asked.selection, expires, identity)
+            kept = server.keep() if asked.keep else None
+            if kept:
+                context.reporter.emit(StepDone("recover", f"the server is kept as {kept.name}"))
+        return _ReplayResult(
+            plan=plan, last_commit=last, snapshot=snapshot, expires=expires if snapshot else None, server=kept
         )
-    plan = _complete_plan(history, planned.plan, asked, expires)
-    if asked.restore:
-        plan = with_alternatives(plan, f"{command} {target_flags(asked)}", asked.restore)
-    if not context.approve(plan):
-        return None
-
-    with suggesting_alternatives(history, options, command), planned.start() as server:
-        last = server.last_commit
-        context.reporter.emit(
-            StepDone("recover", f"the last commit is {last.position}, at {format_moment(last.time)}")
-        )
-        snapshot = _save_recovered(history, server, options.selection, expires) if options.saves else ""
-        kept = server.keep() if options.keep else None
-        if kept:
-            context.reporter.emit(StepDone("recover", f"the server is kept as {kept.name}"))
-    return _ReplayResult(
-        plan=plan, last_commit=last, snapshot=snapshot, expires=expires if snapshot else None, server=kept
-    )
 
 
-def _with_backups(history: ClusterHistory, asked: RecoveryOptions) -> RecoveryOptions:
-    """Return the options with the target time in UTC, and with callbacks that list the cluster's backups.
+def _with_backups(history: ClusterHistory, asked: RecoveryOptions, choice: ChainChoice) -> RecoveryOptions:
+    """Return the options with the target time in UTC, and with callbacks that list backups and saved logs.
 
     With the two ``flag_`` callbacks, the engine reports on which side of the target a backup really lies, so
     that a refusal can suggest the right backup.
@@ -151,6 +216,8 @@ def _with_backups(history: ClusterHistory, asked: RecoveryOptions) -> RecoveryOp
         flag_earlier=history.earlier.add,
         later_backups=partial(history.later_bases, time),
         flag_later=history.later.add,
+        chains=lambda: choice.saved_chains,
+        only_saved=choice.snapshot != LATEST,
     )
 
 
@@ -182,6 +249,8 @@ def _complete_plan(history: ClusterHistory, plan: Plan, options: RecoveryOptions
     if options.restore:
         plan = _add_restore_steps(plan, options.restore)
     moment = f"at {format_moment(time)}" if time else f"just before {before}"
+    if options.target.latest:
+        moment = "at the end of its logs"
     timestamp = time.timestamp() if time else None
     # `about` goes into the plan's token, which must not confirm any other recovery.
     work = (timestamp, before, options.restore, options.selection, options.keep)
@@ -214,8 +283,15 @@ def _add_restore_steps(plan: Plan, options: RestoreOptions) -> Plan:
     )
 
 
+def _identity_of_data(history: ClusterHistory, base: str) -> str:
+    """Return the identity tag of recovered data: the cluster's, or that of the server that it replaces."""
+    if not base or any(entry.snapshot.id == base for entry in history.backups):
+        return history.identity
+    return snapshot_by_id(history.listing, base).snapshot.tags.identity
+
+
 def _save_recovered(
-    history: ClusterHistory, server: RecoveredServer, selection: Selection, expires: datetime
+    history: ClusterHistory, server: RecoveredServer, selection: Selection, expires: datetime, identity: str
 ) -> str:
     """Dump the scratch server into a recovered snapshot, dated at its last commit, and return the id."""
     context = history.context
@@ -223,7 +299,7 @@ def _save_recovered(
     layout = history.engine.layout(context.options)
     tags = replace(
         base_tags(context, history.cluster, SnapshotType.RECOVERED, layout.format),
-        identity=history.identity,
+        identity=identity,
         selection=layout.tag(selection),
         expires=expires.isoformat(),
     )

@@ -16,6 +16,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Event, StepDone, Warned
+from hasteward.domain.moment import format_moment
 from hasteward.domain.plan import Plan
 from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
 from hasteward.domain.server_states import DataOperation, ServerState, reaction_to
@@ -23,6 +24,7 @@ from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.gaps import SHRUNK
 from hasteward.domain.snapshots.identity import Identity, describe
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, entries, manifest_path
+from hasteward.domain.snapshots.log_chains import newer_logs
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.units import duration, size
@@ -42,15 +44,17 @@ from hasteward.pipelines.snapshots.manifests import manifest_of, require_format,
 from hasteward.pipelines.snapshots.missing_rows import MissingTable, missing_tables
 from hasteward.pipelines.snapshots.ownership import (
     SnapshotOwner,
-    describe_succession,
     identify_while_opening,
     if_identifying,
+    succession_error,
 )
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions, RestoreOutcome
 from hasteward.ports.lineage import Lineage
 from hasteward.ports.repository import Repository
+
+NEWER_LOGS = "snapshot.newer_logs"
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,6 +155,13 @@ def restore(
     )
 
 
+def _newer_logs(snapshots: Sequence[Snapshot], entry: SnapshotEntry, command: str) -> Iterator[Warned]:
+    """Yield a warning if saved logs have changes from after this backup."""
+    if chain := newer_logs(snapshots, entry.snapshot):
+        text = f"the saved logs have newer data, up to {format_moment(chain.until)}; to get that"
+        yield Warned(NEWER_LOGS, f"{text}: {command} --at latest --snapshot {entry.snapshot.short_id}")
+
+
 class _Shrinkage(NamedTuple):
     """A sudden loss of size: the id of the last backup before it ("" if there is none), and a message."""
 
@@ -194,7 +205,8 @@ class _RestoreRun:
         command = request.command
         options = request.options
         chosen: LatestChooser | None = None
-        listed = entries(self.repository.snapshots(), context.clock.now())
+        snapshots = self.repository.snapshots()
+        listed = entries(snapshots, context.clock.now())
         if options.from_cluster:
             destination.require_backups(listed, options.from_cluster)
             chosen = partial(destination.newest_unambiguous, command)
@@ -207,7 +219,7 @@ class _RestoreRun:
 
         def report(event: Event) -> None:
             context.reporter.emit(event)
-            if isinstance(event, Warned) and event.code in {OLDER_SNAPSHOT, OTHER_BRANCH}:
+            if isinstance(event, Warned) and event.code in {OLDER_SNAPSHOT, OTHER_BRANCH, NEWER_LOGS}:
                 self.older += (event.text,)
 
         entry = choose_dump(
@@ -227,19 +239,16 @@ class _RestoreRun:
         )
         if entry.predecessor and not self.by_id:
             # --force does not override this, because it may have been given for another reason.
-            raise Refused(
-                describe_succession(entry.snapshot, entry.predecessor),
-                hint=f"for the data of the earlier cluster: {command} --snapshot"
-                f" {entry.predecessor.short_id}; for that of the new one: {command} --snapshot"
-                f" {entry.snapshot.short_id}",
-                code="snapshot.successor",
-            )
+            raise succession_error(entry.snapshot, entry.predecessor, command)
         if not self.by_id:
             self._check_size(entry)
         elif self.owner:
             self.owner.warn_unless_own(context, entry.snapshot)
         if not options.from_cluster:
-            for warning in warnings_about_branch(entry.snapshot, self.branch):
+            for warning in (
+                *warnings_about_branch(entry.snapshot, self.branch),
+                *_newer_logs(snapshots, entry, command),
+            ):
                 report(warning)
         return entry
 

@@ -87,6 +87,17 @@ def describe_succession(successor: Snapshot, predecessor: Snapshot) -> str:
     )
 
 
+def succession_error(successor: Snapshot, predecessor: Snapshot, command: str) -> Refused:
+    """Return the refusal to take the backup of an emptied or recreated cluster for ``latest``."""
+    return Refused(
+        describe_succession(successor, predecessor),
+        hint=f"for the data of the earlier cluster: {command} --snapshot"
+        f" {predecessor.short_id}; for that of the new one: {command} --snapshot"
+        f" {successor.short_id}",
+        code="snapshot.successor",
+    )
+
+
 def read_identifiers(engine: Engine, context: EngineContext, cluster: ClusterRef) -> dict[str, str]:
     """Return the cluster's identifiers, to be stored with a snapshot.
 
@@ -117,15 +128,26 @@ class SnapshotOwner:
 
         Return None if nothing matches. Raise Refused if there are only snapshots of other clusters.
         """
-        chosen = latest(listed, wanted, self.identity, force=self.force, origin=self.origin)
-        if chosen is None:
+        chosen = self._resolve(listed, wanted)
+        if chosen is None or chosen.entry is None:
             return None
-        if chosen.entry is None:
-            here = describe(self.identity.identifiers)
-            raise self._other_cluster_error(chosen.newest.snapshot, f"this one, with {here}, contains data")
         self.warn_unless_own(context, chosen.entry.snapshot)
         self._report_newer(context, chosen, chosen.entry)
         return chosen.entry
+
+    def latest(
+        self, listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
+    ) -> SnapshotEntry | None:
+        """Like `choose`, without the warnings."""
+        chosen = self._resolve(listed, wanted)
+        return chosen.entry if chosen else None
+
+    def _resolve(self, listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]) -> Latest | None:
+        chosen = latest(listed, wanted, self.identity, force=self.force, origin=self.origin)
+        if chosen and chosen.entry is None:
+            here = describe(self.identity.identifiers)
+            raise self._other_cluster_error(chosen.newest.snapshot, f"this one, with {here}, contains data")
+        return chosen
 
     def warn_unless_own(self, context: EngineContext, taken: Snapshot) -> None:
         """Warn if the snapshot is not clearly of this cluster."""

@@ -356,7 +356,13 @@ class ToyEngine(EngineSpec):
 
     @hookimpl
     def changes(
-        self, context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
+        self,
+        context: EngineContext,
+        cluster: ClusterRef,
+        since: datetime,
+        rows: int,
+        *,
+        options: RecoveryOptions | None = None,
     ) -> tuple[LoggedChange, ...]:
         """List the commits in `log` from `since` on.
 

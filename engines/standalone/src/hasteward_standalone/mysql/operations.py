@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hasteward import Check, InvalidInput
+from hasteward import Check, HastewardError, InvalidInput, Warned
 from hasteward_standalone.operations import DatabaseOperations, KeptDataOperations
 
 if TYPE_CHECKING:
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
         ExportOptions,
         Identity,
         LoggedChange,
+        LogSource,
         Place,
         PlannedRecovery,
         RecoveryOptions,
@@ -140,7 +141,20 @@ class Operations(DatabaseOperations):
             raise InvalidInput(
                 "--keep-server needs a host (--via)", hint="omit it", code="option.not_offered"
             )
-        return recovery.recover(self.context, self.cluster, self._server(self.place()), options)
+        server = self._server(self.place()) if options.restore else self._server_if_needed(options)
+        return recovery.recover(self.context, self.cluster, server, options)
+
+    def _server_if_needed(self, options: RecoveryOptions) -> Server | None:
+        """Log in. Return None if that fails, and the repository has logs that need no server."""
+        try:
+            return self._server(self.place())
+        except HastewardError as error:
+            if not any(True for _ in options.chains()):
+                raise
+            self.context.reporter.emit(
+                Warned("recovery.no_server", f"only the saved logs are used: {error.message}")
+            )
+            return None
 
     def window(self, options: RecoveryOptions) -> RecoveryWindow | None:
         """Return the period that the binary logs cover."""
@@ -148,8 +162,19 @@ class Operations(DatabaseOperations):
 
         return recovery.window(self.context, self.cluster, self._server(self.place()), options)
 
-    def changes(self, since: datetime, rows: int) -> tuple[LoggedChange, ...]:
+    def changes(
+        self, since: datetime, rows: int, options: RecoveryOptions | None = None
+    ) -> tuple[LoggedChange, ...]:
         """List possible accidents in the binary logs."""
         from hasteward_sql.mysql import recovery
 
-        return recovery.changes(self.context, self._server(self.place()), since, rows)
+        server = self._server_if_needed(options) if options else self._server(self.place())
+        return recovery.changes(self.context, server, since, rows, options)
+
+    def logs(self, where: Place, identifiers: Mapping[str, str]) -> LogSource:
+        """List the binary logs."""
+        from hasteward_sql.mysql.collect.identity import read_identifiers
+        from hasteward_sql.mysql.recovery.log_source import log_source
+
+        server = self._server(where)
+        return log_source(self.context, server, {**read_identifiers(self.context, server), **identifiers})

@@ -150,9 +150,11 @@ class Operations(DatabaseOperations):
         self._require_host()
         return pgbackrest.window(self.context, self._server())
 
-    def changes(self, since: datetime, rows: int) -> tuple[LoggedChange, ...]:
+    def changes(
+        self, since: datetime, rows: int, options: RecoveryOptions | None = None
+    ) -> tuple[LoggedChange, ...]:
         """Refuse: the WAL is not searched for changes."""
-        del since, rows
+        del since, rows, options
         raise _only_to_a_time()
 
     def _require_host(self) -> None:

@@ -11,7 +11,7 @@ from hasteward.cli.parsing.global_flags import GLOBAL_FLAGS
 from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION
 from hasteward.cli.shared.hooks import AROUND_BACKUP
 from hasteward.cli.shared.output import is_verbose
-from hasteward.cli.shared.selection import MAY_SHRINK, POINT_IN_TIME
+from hasteward.cli.shared.selection import LOGS_MAY_CONTAIN, MAY_SHRINK, POINT_IN_TIME
 from hasteward.config.setting import Kind, Setting, lasting, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 
@@ -25,12 +25,12 @@ if TYPE_CHECKING:
 METHOD = Setting(
     "method",
     Kind.CHOICE,
-    "`dump` saves a dump to the repository. `native` uses the backup tool and storage of the database or its"
-    " operator.",
+    "`dump` saves a dump to the repository, and `logs` the new part of the binlog. `native` uses the backup"
+    " tool and storage of the database or its operator.",
     short="-m",
     env=("HASTEWARD_BACKUP_METHOD",),
     default="dump",
-    choices=("dump", "native"),
+    choices=("dump", "logs", "native"),
 )
 SCHEDULE = per_run(
     "schedule",
@@ -67,6 +67,19 @@ ACCEPTED = per_run(
     " accept`. An id that matches no gap of the last backup is ignored.",
     metavar="ID",
 )
+RESTART_CHAIN = per_run(
+    "restart_chain",
+    Kind.BOOLEAN,
+    "With --method logs: after a break or a crash, also make the backup that the logs need, at most once an"
+    " hour and only if the server still has its data. Jobs and policies set it automatically.",
+)
+LAST_PIECE = per_run(
+    "last_piece",
+    Kind.TEXT,
+    "Set by the operator with --method logs: the `snapshot` from the result of the last run. hasteward then"
+    " does not list the other snapshots, and so does not notice a newer backup.",
+    metavar="ID",
+)
 SAVE_CONFIG = lasting(
     "save_config",
     Kind.CHOICE,
@@ -96,7 +109,13 @@ def _schedule(settings: Settings) -> str:
 
 
 def require_dump(settings: Settings) -> None:
-    """Refuse a restore with ``--method native``: only the database's operator can restore such backups."""
+    """Refuse a restore with another method than ``dump``."""
+    if settings.text("method") == "logs":
+        raise InvalidInput(
+            "--method logs only saves logs",
+            hint="omit --method, and give --at latest or another moment",
+            code="method.unavailable",
+        )
     if settings.text("method") != "dump":
         raise InvalidInput(
             f"--method {settings.text('method')}: only the database's operator can restore its backups, into"
@@ -143,8 +162,42 @@ def _dump_request(inputs: Inputs, cluster: ClusterRequest, instance: int | None)
     )
 
 
+def _logs_work(inputs: Inputs) -> Work:
+    """Build the request that saves the logs. It runs every few minutes, so it has no hooks and no ping."""
+    from hasteward_commands.backup.configuration import configuration
+    from hasteward_commands.backup.logs import LogsRequest
+    from hasteward_commands.backup.text import saved_logs
+
+    settings = inputs.settings
+    if settings.integer("instance") is not None:
+        raise InvalidInput(
+            "--method logs and -i exclude each other: the logs are those of the member that was backed up",
+            hint="omit -i",
+            code="setting.conflict",
+        )
+    cluster = inputs.cluster()
+    repository = inputs.repository()
+    restart_chain = settings.flag(RESTART_CHAIN.name)
+    request = LogsRequest(
+        cluster=cluster,
+        repository=repository,
+        selection=inputs.selection(),
+        may_contain=tuple(settings.items(LOGS_MAY_CONTAIN.name)),
+        schedule=_schedule(settings),
+        last_piece=settings.text(LAST_PIECE.name),
+        restart_chain=restart_chain,
+        configuration=configuration(settings, cluster, repository) if restart_chain else None,
+        may_shrink=tuple(settings.items("may_shrink")),
+    )
+    return Work(
+        request, saved_logs, verbosity=Verbosity.BRIEF, is_all_well=lambda data: not data.errors_within
+    )
+
+
 def _work(inputs: Inputs) -> Work:
-    """Build the request for a dump or a native backup. Raises InvalidInput for flags that conflict."""
+    """Build the request for the method. Raises InvalidInput for flags that conflict."""
+    if inputs.settings.text("method") == "logs":
+        return _logs_work(inputs)
     from hasteward_commands.backup.request import NativeBackupRequest
     from hasteward_commands.backup.text import backup, has_no_open_gap
 
@@ -191,6 +244,9 @@ COMMAND = Command(
         USUAL_SIZE,
         BASELINE,
         ACCEPTED,
+        LOGS_MAY_CONTAIN,
+        RESTART_CHAIN,
+        LAST_PIECE,
         SAVE_CONFIG,
         *SELECTION,
         MAY_SHRINK,
@@ -202,7 +258,7 @@ COMMAND = Command(
     exit_codes={
         **WORK_CODES,
         ExitCode.PARTIAL: "saved and proven, but the backup has shrunk a lot, lacks data that earlier"
-        " backups had, or contains an incomplete database",
+        " backups had, or contains an incomplete database; with --method logs, the saved logs have a break",
         ExitCode.REPOSITORY_LOCKED: "the repository is locked",
         ExitCode.UNPROVEN: "not proven, nothing saved",
     },
@@ -212,9 +268,13 @@ COMMAND = Command(
         "heal_timeout": "With --method native: seconds to wait until the operator starts the backup.",
         "force": "Accepted, but has no effect on a backup.",
     },
-    needs_repository=lambda settings: settings.text("method") == "dump",
+    needs_repository=lambda settings: settings.text("method") != "native",
     data="hasteward_commands.backup.request:BackupData",
-    examples=("hasteward backup -c shop -n db --backups-path /backups", "hasteward backup -c wiki --dry-run"),
+    examples=(
+        "hasteward backup -c shop -n db --backups-path /backups",
+        "hasteward backup -c wiki --dry-run",
+        "hasteward backup -c wiki --method logs",
+    ),
     job=True,
     ignores=GLOBAL_FLAGS,
     essential=(

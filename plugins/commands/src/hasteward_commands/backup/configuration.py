@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from hasteward.cli.catalog import installed
 from hasteward.cli.shared import ACCESS, SELECTION, VIA
-from hasteward.cli.shared.selection import MAY_SHRINK
+from hasteward.cli.shared.selection import LOGS_MAY_CONTAIN, MAY_SHRINK
 from hasteward.config.redaction import without_secrets
 from hasteward.config.resolve import Origin
 from hasteward.config.setting import KnownSettings, Setting, engine_settings
@@ -56,7 +56,7 @@ def _file_without_secrets(text: str, command_settings: tuple[Setting, ...], *, h
 
 def _cluster_table(settings: Settings, request: ClusterRequest) -> dict[str, Any]:
     """Return a ``[clusters.NAME]`` table, without secrets, for a cluster given by flags or variables."""
-    saved_settings = [*SELECTION, MAY_SHRINK]
+    saved_settings = [*SELECTION, MAY_SHRINK, LOGS_MAY_CONTAIN]
     if not request.via:
         saved_settings += ACCESS
     table: dict[str, Any] = {"engine": request.cluster.engine, "namespace": request.cluster.namespace}

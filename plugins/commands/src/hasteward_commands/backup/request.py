@@ -6,10 +6,11 @@ import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import permissions
-from hasteward.app.output.document import Result
+from hasteward.app.output.document import Result, stamp
 from hasteward.app.output.gaps import GapData, LossData, gap_facts, gaps_data, losses_data
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, PlanData
@@ -19,6 +20,7 @@ from hasteward.app.storage.space import after_writing
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, ExitCode, InvalidInput, RunFailed
+from hasteward.domain.moment import format_moment
 from hasteward.domain.snapshots.gaps import INCOMPLETE, SHRUNK, truncate_text
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, describe_losses
@@ -50,6 +52,39 @@ class NativeData(Result):
 
 
 @dataclass(frozen=True, slots=True)
+class BrokenLogsData(Result):
+    """Saved logs that the server's log does not continue, for this `reason`.
+
+    They can be recovered up to `until`, from the backup `base`; that is empty if no backup leads there.
+    `hasData` is whether the server is known to have their data. `obstacle` is what has to be done before a
+    backup can start a new chain, if anything.
+    """
+
+    reason: str
+    until: datetime
+    base: str
+    obstacle: str
+    has_data: bool
+
+
+@dataclass(frozen=True, slots=True)
+class LogsData(Result):
+    """The saved logs after ``--method logs``.
+
+    The repository has every commit before `until`, by the server's clock; it is null while no chain goes on.
+    The run has saved so many `pieces`. `broken` is null unless the run has found a break, or an earlier break
+    is still open (exit status 5). `hasCrashed` means that no backup has followed a crash of the server.
+    `backup` is the id of a backup that the run has made to start a new chain.
+    """
+
+    until: datetime | None
+    pieces: int
+    broken: BrokenLogsData | None
+    has_crashed: bool
+    backup: str
+
+
+@dataclass(frozen=True, slots=True)
 class BackupData(Result):
     """The new snapshot. In a dry run, the ids are empty.
 
@@ -67,6 +102,9 @@ class BackupData(Result):
 
     `losses` are the largest tables and collections that were lost since the last backup without raising an
     alert, and `moreLosses` counts the others. `recurringLosses` are those of which that happens regularly.
+
+    `logs` is null unless ``--method logs`` was given. `snapshot` is then the last piece, and `size` counts
+    the new bytes of the log.
     """
 
     cluster: ClusterData
@@ -93,6 +131,7 @@ class BackupData(Result):
     losses: tuple[LossData, ...] = ()
     more_losses: int = 0
     recurring_losses: tuple[LossData, ...] = ()
+    logs: LogsData | None = None
 
     @property
     def status(self) -> ExitCode:
@@ -101,8 +140,10 @@ class BackupData(Result):
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """The reasons for the status PARTIAL: incomplete databases, lost data, and a much smaller size."""
+        """The reasons for the status PARTIAL: incomplete or lost data, a much smaller size, broken logs."""
         errors = self.incomplete_errors()
+        if self.logs and self.logs.broken:
+            errors.append(self.break_error(self.logs.broken, is_over=self.logs.until is not None))
         for gap in self.gaps:
             if not gap.accepted and gap.lacks_data:
                 errors.append(self._gap_error(gap))
@@ -138,6 +179,22 @@ class BackupData(Result):
         text += "; the backup is saved, but does not count as `latest` for that database"
         return error_data(RunFailed(text, hint=hint, code="backup.incomplete"))
 
+    def break_error(self, broken: BrokenLogsData, *, is_over: bool) -> ErrorData:
+        """Return the error about a break in the saved logs. `is_over` means that a new chain has started."""
+        flags = ClusterRef(self.cluster.engine, self.cluster.namespace, self.cluster.name).flags
+        text = f"the saved logs end at {format_moment(broken.until)}: {broken.reason}"
+        if is_over:
+            text += "; new ones are saved from the newest backup on"
+            hint = "nothing needs to be done, but the time between the two cannot be recovered"
+            return error_data(RunFailed(text, hint=hint, code="logs.broken"))
+        error = RunFailed(text, hint=f"to save logs again: hasteward backup {flags}", code="logs.broken")
+        if broken.obstacle:
+            error.hint = f"to save logs again: {broken.obstacle}"
+        if broken.base and not broken.has_data:
+            restore = f"hasteward restore {flags} --at latest --snapshot {broken.base[:8]}"
+            error.hint = f"if the server has lost data, first run: {restore}\n{error.hint}"
+        return error_data(error)
+
     def _gap_error(self, gap: GapData) -> ErrorData:
         flags = ClusterRef(self.cluster.engine, self.cluster.namespace, self.cluster.name).flags
         text = f"snapshot {self.snapshot[:8]} is saved, but has a gap: {gap.text}"
@@ -162,6 +219,8 @@ class BackupData(Result):
             describe_losses(self.losses, self.more_losses), _MAX_SUMMARY_BYTES
         )
         optional["accepted"] = " ".join(gap.id for gap in self.gaps if gap.accepted)
+        if self.logs and self.logs.until:
+            optional["logsUntil"] = stamp(self.logs.until)
         return {key: value for key, value in optional.items() if value} | {
             "snapshot": self.snapshot,
             "native": self.native.name if self.native else "",
@@ -181,7 +240,7 @@ class BackupRequest:
     `schedule` is the cron expression by which the job `schedule_name` repeats the backup; it is only
     recorded. `usual_size` is the size of the earlier backups, if it is known. `baseline` is that of the last
     backup's result, `accepted` are the ids of accepted gaps, `configuration` is saved with the backup, and
-    the parts that match `may_shrink` raise no alert.
+    the parts that match `may_shrink` raise no alert. `reason` is recorded in the tag of that name.
     """
 
     command: ClassVar[str] = "backup"
@@ -196,6 +255,7 @@ class BackupRequest:
     accepted: tuple[str, ...] = ()
     configuration: Mapping[str, Any] | None = field(default=None, repr=False, compare=False)
     may_shrink: tuple[str, ...] = ()
+    reason: str = ""
 
     def perform(self, run: Execution) -> BackupData:
         """Take the backup. The snapshot is saved only after all its sections were proven."""
@@ -212,6 +272,7 @@ class BackupRequest:
         options = BackupOptions(
             snapshot_type,
             self.instance,
+            reason=self.reason,
             selection=selection,
             schedule=self.schedule,
             schedule_name=self.schedule_name,

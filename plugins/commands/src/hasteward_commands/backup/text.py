@@ -11,6 +11,7 @@ from hasteward.cli.paint import Paint
 from hasteward.cli.render.gaps import gap_advice
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import seconds
+from hasteward.domain.moment import format_moment
 from hasteward.domain.snapshots.gaps import INCOMPLETE
 from hasteward.domain.snapshots.lost_data import describe_losses, restore_command, restore_flags
 from hasteward.domain.units import counted, size
@@ -52,6 +53,23 @@ def backup(
         yield from gap_advice(gap, flags(data.cluster))
     yield from _lost_table_lines(data, paint)
     for error in data.incomplete_errors():
+        yield f"{paint.bad('error')}: {error.message}"
+        yield from indented_hint(error.hint)
+
+
+def saved_logs(data: BackupData, paint: Paint) -> Iterable[str]:
+    """Yield up to which time the repository has the logs, and their break."""
+    logs = data.logs
+    if data.dry_run or logs is None:
+        yield from dry_run(data.plan, paint)
+        return
+    if logs.backup:
+        yield f"{paint.good('Snapshot ' + logs.backup[:8])} is saved and proven"
+    if logs.until:
+        of_member = f" of {data.member}" if data.member else ""
+        new = f"{size(data.size)} new, {_growth(data)}" if data.size else "nothing new"
+        yield f"{paint.good('The logs' + of_member)} are saved up to {format_moment(logs.until)} ({new})"
+    for error in data.errors_within:
         yield f"{paint.bad('error')}: {error.message}"
         yield from indented_hint(error.hint)
 

@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import REPOSITORY
 from hasteward.config.setting import Kind, per_run
-from hasteward.domain.errors import ExitCode
+from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward_commands.kept.command import GET as GET_KEPT
 from hasteward_commands.kept.command import SERVER_SETTINGS
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.paint import Paint
+    from hasteward.ports.request import RepositoryRequest
     from hasteward_commands.changes.request import ChangesData
 
 _SINCE = per_run("since", Kind.TEXT, "List changes after this time.", default="24 hours ago", metavar="TIME")
@@ -45,11 +46,21 @@ def _text(data: ChangesData, _paint: Paint) -> Iterable[str]:
     yield f"next: hasteward restore {flags(data.cluster)} --before {last} --dry-run"
 
 
+def _repository(inputs: Inputs) -> RepositoryRequest | None:
+    """Return the repository, or None without one or its password: the server's own logs need neither."""
+    try:
+        return inputs.repository()
+    except InvalidInput:
+        return None
+
+
 def _work(inputs: Inputs) -> Work:
     from hasteward_commands.changes.request import ChangesRequest
 
     rows = inputs.settings.integer(_MIN_ROWS.name) or 1
-    return Work(ChangesRequest(inputs.cluster(), inputs.moment(_SINCE.name), rows), _text)
+    return Work(
+        ChangesRequest(inputs.cluster(), inputs.moment(_SINCE.name), rows, _repository(inputs)), _text
+    )
 
 
 COMMAND = Command(
@@ -63,7 +74,7 @@ COMMAND = Command(
         ExitCode.REFUSED: "the WAL or binlog is not available or cannot be read",
     },
     needs_repository=False,
-    notes={"backups_path": "Repository to name in the suggested restore command. It is not opened."},
+    notes={"backups_path": "Repository with saved logs, which are read if the server no longer has them."},
     data="hasteward_commands.changes.request:ChangesData",
     examples=("hasteward get changes -c wiki", "hasteward get changes -c wiki --since 14:00 --min-rows 50"),
     essential=("cluster", "namespace", "since", "min_rows"),

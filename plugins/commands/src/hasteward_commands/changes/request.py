@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData
-from hasteward.domain.errors import InvalidInput
-from hasteward.ports.request import ClusterRequest
+from hasteward.app.recovery import untargeted_options
+from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.ports.recovery import RecoveryOptions
+from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -40,12 +42,16 @@ class ChangesData(Result):
 
 @dataclass(frozen=True, slots=True)
 class ChangesRequest:
-    """List the transactions after `since` that dropped, truncated, or changed at least `rows` rows."""
+    """List the transactions after `since` that dropped, truncated, or changed at least `rows` rows.
+
+    `repository` may have logs that the server has purged, or those of a server that is gone.
+    """
 
     command: ClassVar[str] = "get changes"
     cluster: ClusterRequest
     since: datetime
     rows: int
+    repository: RepositoryRequest | None = None
 
     def perform(self, run: Execution) -> ChangesData:
         """Let the engine find the transactions in the database's logs."""
@@ -58,6 +64,19 @@ class ChangesRequest:
                 code="engine.unsupported",
             )
         context = run.context(self.cluster)
-        changes = engine.hooks.changes(context=context, cluster=cluster, since=self.since, rows=self.rows)
+        options = self._saved_logs(run) if engine.layout(self.cluster.options).saves_logs else None
+        changes = engine.hooks.changes(
+            context=context, cluster=cluster, since=self.since, rows=self.rows, options=options
+        )
         rows = tuple(LoggedChangeData(**asdict(change)) for change in changes)
         return ChangesData(ClusterData.of(cluster), self.since, rows)
+
+    def _saved_logs(self, run: Execution) -> RecoveryOptions | None:
+        """Return access to the saved logs. A repository that cannot be read must not hide the server's."""
+        options = untargeted_options(run, self.cluster, self.repository)
+        try:
+            options.chains()
+        except HastewardError as error:
+            run.warn("changes.repository", f"only the server's own logs are read: {error.message}")
+            return None
+        return options

@@ -11,7 +11,7 @@ from hasteward.cli.shared.repository import SELECTING
 from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward_commands.export.command import FILE, takes_stdout
-from hasteward_commands.restore.command import AT, BEFORE
+from hasteward_commands.restore.command import AT, BEFORE, recovery_target
 from hasteward_commands.restore.scratch import (
     PROGRAMS,
     SCRATCH_SETTING,
@@ -65,13 +65,11 @@ def _manifests_work(inputs: Inputs) -> Work:
 
 def _recovery_target(inputs: Inputs) -> RecoveryTarget | None:
     """Return the point in time that ``--at`` or ``--before`` names, or None if neither is given."""
-    from hasteward.ports.recovery import RecoveryTarget
-
-    time = inputs.moment(AT.name) if inputs.typed(AT.name) else None
+    at = "".join(inputs.typed(AT.name))
     before = "".join(inputs.typed(BEFORE.name))
     if before.isspace():
         raise InvalidInput("--before is empty", code="setting.invalid")
-    return RecoveryTarget(time, before.strip()) if time or before else None
+    return recovery_target(inputs, at, before) if inputs.typed(AT.name) or before else None
 
 
 def _rows_work(inputs: Inputs) -> Work:

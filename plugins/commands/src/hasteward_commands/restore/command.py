@@ -25,6 +25,7 @@ from hasteward_commands.restore.scratch import (
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.ports.context import RestoreOptions
+    from hasteward.ports.recovery import RecoveryTarget
     from hasteward_commands.restore.request import RestoreRequest
 
 _FULL_ID = "[0-9a-f]{64}"
@@ -33,7 +34,7 @@ AT = per_run(
     "at",
     Kind.TEXT,
     "Point in time to recover from the WAL or binlog, such as 14:31, '10 minutes ago' or '2026-12-29"
-    " 14:31:05 UTC'.",
+    " 14:31:05 UTC'. `latest` is the end of the logs.",
     metavar="TIME",
 )
 BEFORE = per_run(
@@ -142,6 +143,15 @@ def _flag_value(inputs: Inputs, setting: Setting) -> str:
     return "".join(inputs.typed(setting.name))
 
 
+def recovery_target(inputs: Inputs, at: str, before: str) -> RecoveryTarget:
+    """Return the target that the values of ``--at`` and ``--before`` name."""
+    from hasteward.ports.recovery import RecoveryTarget
+
+    is_latest = at.strip().lower() == "latest"
+    time = inputs.moment(AT.name) if at and not is_latest else None
+    return RecoveryTarget(time, before.strip(), is_latest)
+
+
 def _request_factory(inputs: Inputs) -> Callable[..., RestoreRequest]:
     """Return the request's constructor: for a point in time if a flag asks for that, else for a snapshot."""
     from hasteward_commands.restore.request import RestoreRequest
@@ -153,12 +163,11 @@ def _request_factory(inputs: Inputs) -> Callable[..., RestoreRequest]:
         require_dump(settings)
         return RestoreRequest
 
-    from hasteward.ports.recovery import RecoveryTarget
     from hasteward_commands.restore.point_in_time import PointInTimeRequest
 
     return partial(
         PointInTimeRequest,
-        target=RecoveryTarget(inputs.moment(AT.name) if at else None, before.strip()),
+        target=recovery_target(inputs, at, before),
         keep_server=settings.flag(KEEP_SERVER.name),
         scratch=scratch_options(settings),
     )

@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PointInTimeRequest(RestoreRequest):
     """Restore the moment `target` of the cluster itself. With `keep_server`, the recovered server stays, and
-    only the databases that `options` name are restored. `scratch` sets that server up.
+    only the databases that `options` name are restored. `scratch` sets that server up. A `snapshot`
+    selects the saved logs that continue it.
     """
 
     target: RecoveryTarget
@@ -33,14 +34,13 @@ class PointInTimeRequest(RestoreRequest):
 
     def __post_init__(self) -> None:
         """Raise InvalidInput unless either ``--at`` or ``--before`` alone says what to restore."""
-        if not (self.target.time or self.target.before):
+        if not (self.target.time or self.target.before or self.target.latest):
             raise InvalidInput(
                 "a recovery needs a moment", hint="give --at or --before", code="setting.missing"
             )
         sources = {
-            "--at": self.target.time,
+            "--at": self.target.time or self.target.latest,
             "--before": self.target.before,
-            "--snapshot": self.snapshot != LATEST,
             "--from-cluster": self.options.from_cluster,
             "--original-is-gone": self.options.original_is_gone,
             "-i": self.options.instance is not None,
@@ -56,6 +56,12 @@ class PointInTimeRequest(RestoreRequest):
     def perform(self, run: Execution) -> RestoreData:
         """Recover the point in time in a scratch server, and restore a dump of that server."""
         engine = run.engine(self.cluster, Capability.RECOVER, Capability.RESTORE)
+        if self.snapshot != LATEST and not engine.layout(self.cluster.options).saves_logs:
+            raise InvalidInput(
+                f"{'--before' if self.target.before else '--at'} and --snapshot exclude each other",
+                hint="omit one of them",
+                code="setting.conflict",
+            )
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         permissions.require(
@@ -77,6 +83,7 @@ class PointInTimeRequest(RestoreRequest):
             expires=result.expires,
             server=server.name if server else "",
             connect=server.connect if server else "",
+            saved_until=result.saved_until,
         )
         return replace(self._data(run, engine, result.restore), recovery=recovery)
 

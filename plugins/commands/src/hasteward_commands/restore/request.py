@@ -35,6 +35,7 @@ class PointInTimeData(Result):
     `expires`. `server` is the recovered server if it is kept, and `connect` the command that logs in to it.
 
     `at` and `lastCommit` are in RFC 3339, to the microsecond, because they may be given to ``--at``.
+    `savedUntil` is null unless the logs came from the repository, which has every commit before that time.
     """
 
     at: str | None
@@ -44,6 +45,7 @@ class PointInTimeData(Result):
     expires: datetime | None
     server: str
     connect: str
+    saved_until: datetime | None = None
 
     def summarize(self) -> dict[str, Any]:
         """Return the summary of this result that a Job reports to the operator."""

@@ -64,6 +64,8 @@ def _recovery(data: PointInTimeData, cluster: ClusterData, paint: Paint) -> Iter
     if data.last_commit:
         time = format_moment(datetime.fromisoformat(data.last_commit).astimezone())
         yield f"{paint.good('Recovered')} up to the last commit, of {time}: {data.last_commit_position}"
+    if data.saved_until and not (data.at or data.before):
+        yield f"  the saved logs end at {format_moment(data.saved_until.astimezone())}"
     if data.expires:
         yield f"  its snapshot expires at {moment(data.expires)}"
     if data.server:

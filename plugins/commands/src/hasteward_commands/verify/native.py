@@ -73,7 +73,9 @@ class NativeVerifyRequest:
         permissions.require(run, self.cluster, engine, Capability.RECOVER)
         context = run.context(self.cluster)
         started_at = run.clock.monotonic()
-        options = replace(untargeted_options(run, self.cluster, self.repository), scratch=self.options)
+        options = replace(
+            untargeted_options(run, self.cluster, self.repository, only_saved=True), scratch=self.options
+        )
         planned = engine.hooks.recover(context=context, cluster=cluster, options=options)
         steps = (*planned.plan.steps, Step("read all of its data"), Step("remove the scratch server"))
         last_commit = None

@@ -3,9 +3,13 @@
 A key that is not required is missing in the manifests of earlier versions, or where it has nothing to say.
 """
 
+from datetime import datetime
 from typing import NotRequired, TypedDict, cast
 
 from hasteward import Manifest
+
+#: A smaller difference between two clocks cannot be told from the time that a query takes.
+_SAME_CLOCK = 5
 
 
 class SpansEntry(TypedDict, total=False):
@@ -179,6 +183,21 @@ def position_of(catalog: Catalog) -> BinlogPosition:
     if "conditional_binlog" in catalog:
         return catalog["conditional_binlog"]["position"]
     return catalog["binlog"]
+
+
+def dump_time(manifest: Manifest, ahead: int) -> ServerTime:
+    """Return when the dump ran, by the server's clock; an estimate if only the client's time is recorded.
+
+    `ahead` is by how many seconds the server's clock is ahead of ours.
+    """
+    catalog = catalog_of(manifest)
+    if "server_time" in catalog:
+        return catalog["server_time"]
+    ahead = ahead if abs(ahead) > _SAME_CLOCK else 0
+    return {
+        "started": int(datetime.fromisoformat(manifest.started).timestamp()) + ahead,
+        "finished": int(datetime.fromisoformat(manifest.finished).timestamp()) + ahead,
+    }
 
 
 def catalog_of(manifest: Manifest) -> Catalog:

@@ -8,7 +8,7 @@ accounts and on the tables that are named as in doubt.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -35,20 +35,17 @@ from hasteward import (
     Untried,
     Warned,
     counted,
-    require_scratch_space,
     rounded_size,
-    scratch_folder,
     some_of,
 )
 from hasteward_sql.mysql.collect.binlog_status import OLDEST
 from hasteward_sql.mysql.collect.catalog import is_ours
-from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.mysql.collect.client import Flavour, Server, release
 from hasteward_sql.mysql.facts.doubtful_tables import check_doubts, describe_doubt, skipped_objects
-from hasteward_sql.mysql.facts.manifest import catalog_of, position_of
+from hasteward_sql.mysql.facts.manifest import catalog_of, dump_time, position_of
 from hasteward_sql.mysql.recovery.accidents import changes
 from hasteward_sql.mysql.recovery.base_backups import (
     describe_partial,
-    dump_time,
     earliest_recovery_time,
     usable_dumps,
 )
@@ -61,20 +58,22 @@ from hasteward_sql.mysql.recovery.base_choice import (
     revised_route,
     selected_doubts,
 )
-from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs, find_logs
 from hasteward_sql.mysql.recovery.binlog.mysql_events import is_transaction_id
+from hasteward_sql.mysql.recovery.binlog.reader import LogReader
 from hasteward_sql.mysql.recovery.initial_doubts import read_start
+from hasteward_sql.mysql.recovery.log_choice import LogChoice, log_choices
 from hasteward_sql.mysql.recovery.memory_tables import empty_after_restart
 from hasteward_sql.mysql.recovery.monitoring import newest_window
 from hasteward_sql.mysql.recovery.replay import replay, store_events
 from hasteward_sql.mysql.recovery.route import ReplayRoute, format_utc, no_such_change
+from hasteward_sql.mysql.recovery.saved_logs import SavedLogs
 from hasteward_sql.mysql.recovery.scratch_server import (
     RecoveredMariadb,
     check_no_restore_in_progress,
     load_base,
-    require_server_program,
     start_scratch_like,
 )
+from hasteward_sql.mysql.recovery.scratch_site import HostSite, ScratchSite, default_site
 from hasteward_sql.mysql.restore.preflight.plan import preview
 from hasteward_sql.mysql.scratch import MYSQL
 
@@ -85,17 +84,23 @@ _WINDOW_DUMPS = 14
 
 
 def window(
-    context: EngineContext, _cluster: ClusterRef, server: Server, options: RecoveryOptions
+    context: EngineContext,
+    _cluster: ClusterRef,
+    server: Server,
+    options: RecoveryOptions,
+    *,
+    member: str = "",
+    site: ScratchSite | None = None,
 ) -> RecoveryWindow | None:
     """Return the recoverable period: from the oldest dump that the binary logs continue, until now.
 
-    Return None for Galera and for releases that are too old for point-in-time recovery.
+    Return None for releases that are too old for it. For `member` and `site` see `recover`.
     """
-    if server.galera or server.release < OLDEST:
+    if server.release < OLDEST:
         return None
     if options.monitoring:
-        return newest_window(context, server, options)
-    logs = find_logs(context, server)
+        return newest_window(context, server, options, member)
+    logs, options = log_choices(context, server, options, member)[0]
     check_format(logs, force=False)
     bases = list(islice(usable_dumps(logs, options), _WINDOW_DUMPS))
     first = min(earliest_recovery_time(logs, base.manifest) for base in bases)
@@ -117,56 +122,62 @@ def window(
             " non-transactional table to other tables; binlog_format=ROW prevents that"
         )
     try:
-        require_server_program(context, server, _scratch_host(server), options.scratch.programs)
+        site = site or HostSite(context, context.via or HostRef(), options.scratch.programs)
+        site.require_programs(logs.flavour, _scratch_version(logs, server))
     except Untried as error:
         notes.append(f"a recovery cannot start without --programs DIR: {error.message}")
     return RecoveryWindow(
-        "the binary logs",
+        _describe(logs),
         datetime.fromtimestamp(first, UTC),
-        datetime.fromtimestamp(max(first, logs.now), UTC),
+        datetime.fromtimestamp(max(first, _end(logs)), UTC),
         tuple(notes),
     )
 
 
 def recover(
-    context: EngineContext, cluster: ClusterRef, server: Server, options: RecoveryOptions
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server | None,
+    options: RecoveryOptions,
+    *,
+    member: str = "",
+    site: ScratchSite | None = None,
 ) -> PlannedRecovery:
     """Plan a recovery: choose a backup and the transactions to replay onto it in a scratch server.
 
-    Nothing is started yet. The scratch server will run where the client programs do; for a pod, on this
-    machine.
+    Nothing is started yet. `server` is `member` of its cluster, and may be None if there are saved logs and
+    no restore follows. By default, the `site` of the scratch server is where the client programs run.
     """
-    logs = find_logs(context, server)
+    choices = log_choices(context, server, options, member)
+    site = site or default_site(context, options.scratch.programs)
     target = options.target
     restore = options.restore
-    _check_request(logs, options)
     if restore:
         force = restore.force
     else:
         # A recovery whose result is neither restored nor compared only warns of an unsafe log format.
         force = options.force or not options.saves
-    doubts = check_format(logs, force=force)
-    base, route = choose_base(logs, options)
-    route.doubts += doubts
+    (logs, options), base, route = _first_route(choices, force=force)
     route.doubts += check_left_out(route, force=restore.explicit_force if restore else force)
     plan = Plan("", ())
     if options.saves:
-        names = _schemas_at_target(server, route, options)
-    if restore:
+        names = _schemas_at_target(base, route, options)
+    if restore and server:
         names = [name for name in names if options.selection.holds(name)]
         check_doubts(selected_doubts(route, options), restore)
         plan = preview(context, cluster, server, base, restore, schemas=names)
     needed_bytes = _scratch_bytes(base, route)
-    require_server_program(context, server, _scratch_host(server), options.scratch.programs)
-    require_scratch_space(context, needed_bytes, beside=_scratch_host(server))
+    version = _scratch_version(logs, server)
+    site.require_programs(logs.flavour, version)
+    site.require_space(needed_bytes)
     last = f", up to {route.gtid} of {format_utc(route.time)}" if route.gtid else ""
     steps = (
         Step(
-            f"start a scratch {server.flavour} on {_scratch_host(server)} ({rounded_size(needed_bytes)})",
+            f"start a scratch {logs.flavour} {site.where} ({rounded_size(needed_bytes)})",
             Reversal.REVERSIBLE,
         ),
         Step(f"load backup {base.snapshot_id[:8]} of {base.manifest.started} into it"),
-        Step(f"replay {counted(route.transactions, 'transaction')} of the binary logs{last}"),
+        Step(f"replay {counted(route.transactions, 'transaction')} of {_describe(logs)}{last}"),
     )
     notes = [
         *map(describe_doubt, route.tables_in_doubt()),
@@ -174,7 +185,7 @@ def recover(
         *([] if options.saves else describe_partial(base.manifest)),
         "what a session has changed under sql_log_bin=0 is not in the binary log, and is missing",
     ]
-    if target.time and server.flavour is Flavour.MARIADB:
+    if target.time and logs.flavour is Flavour.MARIADB:
         notes.append(
             "the binary log records only whole seconds:"
             f" commits from {format_utc(int(target.time.timestamp()))} on are left out"
@@ -182,14 +193,56 @@ def recover(
     plan = replace(
         plan, title=f"recover {cluster} from its binary logs", steps=steps, notes=(*notes, *plan.notes)
     )
-    return PlannedRecovery(plan, partial(_run_recovery, cluster, logs, base, route, options))
+    start = partial(_run_recovery, cluster, logs, base, route, options, site=site, version=version)
+    saved_until = logs.saved.until if isinstance(logs, SavedLogs) else None
+    return PlannedRecovery(plan, start, base.snapshot_id, saved_until)
 
 
-def _schemas_at_target(server: Server, route: ReplayRoute, options: RecoveryOptions) -> list[str]:
+def _first_route(
+    choices: Sequence[LogChoice], *, force: bool
+) -> tuple[LogChoice, RestoreSource, ReplayRoute]:
+    """Return the first logs that lead to the target, with their base and route.
+
+    If none do, raise the refusal of the first. The end of the logs is only ever that of the first: any other
+    would be earlier, or of another server.
+    """
+    target = choices[0].options.target
+    refusals = []
+    for choice in choices if target.time or target.before else choices[:1]:
+        logs, options = choice
+        try:
+            _check_request(logs, options, later=choices[1:])
+            doubts = check_format(logs, force=force)
+            base, route = choose_base(logs, options)
+        except Refused as refusal:
+            refusals.append(refusal)
+            continue
+        route.doubts += doubts
+        return choice, base, route
+    raise refusals[0]
+
+
+def _describe(logs: LogReader) -> str:
+    return "the saved binary logs" if isinstance(logs, SavedLogs) else "the binary logs"
+
+
+def _end(logs: LogReader) -> int:
+    """Return the server's time before which the logs have every commit."""
+    return int(logs.saved.until.timestamp()) if isinstance(logs, SavedLogs) else logs.now
+
+
+def _scratch_version(logs: LogReader, server: Server | None) -> str:
+    """Return the version of the scratch server. After an upgrade, only the newer programs are installed."""
+    version = logs.replay_settings().version
+    is_newer = server is not None and server.flavour is logs.flavour and server.release >= release(version)
+    return server.version if server and is_newer else version
+
+
+def _schemas_at_target(base: RestoreSource, route: ReplayRoute, options: RecoveryOptions) -> list[str]:
     """Return the user's schemas at the end of the route. Raise InvalidInput if a requested one is missing."""
     wanted = options.restore.databases if options.restore else options.selection.databases
     names = [name for name in route.schemas if not is_ours(name)]
-    if server.lower_case == 1:
+    if catalog_of(base.manifest).get("lower_case_table_names") == 1:
         names = [name.lower() for name in names]
     names.sort()
     missing = [name for name in wanted if name not in names]
@@ -202,31 +255,27 @@ def _schemas_at_target(server: Server, route: ReplayRoute, options: RecoveryOpti
     return names
 
 
-def _check_request(logs: BinaryLogs, options: RecoveryOptions) -> None:
-    """Reject a malformed transaction id, a moment in the future, and a pod without ``--programs``."""
+def _check_request(logs: LogReader, options: RecoveryOptions, *, later: Sequence[LogChoice]) -> None:
+    """Reject a malformed transaction id, and a moment that the logs do not reach.
+
+    `later` are the choices to fall back on, which tell how far saved logs are complete before a hole.
+    """
     target = options.target
-    if logs.server.flavour is Flavour.MYSQL:
+    if logs.flavour is Flavour.MYSQL:
         is_id = is_transaction_id(target.before)
     else:
         is_id = bool(re.fullmatch(r"\d+-\d+-\d+", target.before))
     if target.before and not is_id:
         raise no_such_change(target.before)
-    if target.time and int(target.time.timestamp()) > logs.now:
+    if isinstance(logs, SavedLogs):
+        earlier = (choice.logs for choice in later if isinstance(choice.logs, SavedLogs))
+        logs.require_reaching(target.time, earlier)
+    elif target.time and int(target.time.timestamp()) > logs.now:
         raise Refused(
             f"by the clock of the server it is only {format_utc(logs.now)}",
             hint="give the moment by that clock",
             code="recovery.clock",
         )
-    if not isinstance(logs.server.place, HostRef) and not options.scratch.programs:
-        raise Untried(
-            f"a {logs.server.flavour} in a pod is recovered on this machine, which needs its programs",
-            hint="--programs /usr/sbin   # the folder with mariadbd or mysqld of the same version",
-        )
-
-
-def _scratch_host(server: Server) -> HostRef:
-    """Return the host for the scratch server: that of the client programs, or this machine for a pod."""
-    return server.place if isinstance(server.place, HostRef) else HostRef()
 
 
 def _scratch_bytes(base: RestoreSource, route: ReplayRoute) -> int:
@@ -237,7 +286,7 @@ def _scratch_bytes(base: RestoreSource, route: ReplayRoute) -> int:
     return MYSQL.room(base.manifest) + 3 * route.length
 
 
-def _store_logs(logs: BinaryLogs, base: RestoreSource, route: ReplayRoute, scratch: Server) -> None:
+def _store_logs(logs: LogReader, base: RestoreSource, route: ReplayRoute, scratch: Server) -> None:
     """Copy the log events to replay onto the backup `base` into the scratch server's folder, if any.
 
     They are not streamed, because the live server disconnects a reader that waits for a long statement.
@@ -249,25 +298,34 @@ def _store_logs(logs: BinaryLogs, base: RestoreSource, route: ReplayRoute, scrat
 
 @contextmanager
 def _run_recovery(
-    cluster: ClusterRef, logs: BinaryLogs, base: RestoreSource, route: ReplayRoute, options: RecoveryOptions
+    cluster: ClusterRef,
+    logs: LogReader,
+    base: RestoreSource,
+    route: ReplayRoute,
+    options: RecoveryOptions,
+    *,
+    site: ScratchSite,
+    version: str,
 ) -> Iterator[RecoveredMariadb]:
     """Start a scratch server, load the `base` backup, replay the route, and yield the recovered server."""
     context = logs.context
-    live = logs.server
     catalog = catalog_of(base.manifest)
     # the server may have been upgraded since the dump, and its programs with it
-    manifest = replace(base.manifest, server_version=live.version)
-    with scratch_folder(
-        context, options.scratch.programs, _scratch_bytes(base, route), beside=_scratch_host(live)
-    ) as location:
+    manifest = replace(base.manifest, server_version=version)
+    with site.open(_scratch_bytes(base, route)) as location:
         try:
             scratch = start_scratch_like(
-                context, cluster, live, manifest=manifest, options=options.scratch, location=location
+                context,
+                cluster,
+                logs.replay_settings(),
+                manifest=manifest,
+                options=options.scratch,
+                location=location,
             )
         except DependencyError as error:
             raise Untried(error.message, hint=error.hint.partition("   #")[0]) from error
         _store_logs(logs, base, route, scratch.server)
-        started = dump_time(logs, base.manifest)["started"]
+        started = dump_time(base.manifest, logs.ahead)["started"]
         if options.target.time:  # the time of the dump may be an estimate
             started = min(started, int(options.target.time.timestamp()))
         is_verification = not options.saves and not options.keep
@@ -294,4 +352,5 @@ def _run_recovery(
             context.reporter.emit(Warned("recovery.doubt", doubt))
         for lacking in skipped_objects(unreported, RestoreOptions()):
             context.reporter.emit(Warned("recovery.doubt", f"the recovered server lacks: {lacking.sql}"))
-        yield RecoveredMariadb(scratch, location, last, live, tables)
+        zone = logs.live.zone if logs.live else catalog.get("time_zone", "")
+        yield RecoveredMariadb(scratch, location, last, zone, tables)

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from hasteward import EngineContext, LoggedChange, Warned
+from hasteward import EngineContext, LoggedChange, RecoveryOptions, Warned
 from hasteward_sql.mysql.collect.catalog import is_ours
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.views import OUR_DROP
@@ -18,10 +18,12 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
     TABLE_MAP,
     LogEvent,
 )
-from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs, find_logs
+from hasteward_sql.mysql.recovery.binlog.reader import LogReader
 from hasteward_sql.mysql.recovery.binlog.row_counts import count_rows, mapped_table
+from hasteward_sql.mysql.recovery.log_choice import log_choices
 from hasteward_sql.mysql.recovery.parsing.statements import effects, outline
 from hasteward_sql.mysql.recovery.route import LogCursor, format_utc
+from hasteward_sql.mysql.recovery.saved_logs import SavedLogs
 
 #: A form is the hash of a statement without its values. One that occurs this often is application traffic.
 _ROUTINE_COUNT = 5
@@ -39,14 +41,27 @@ class _ChangeKey(NamedTuple):
     table: str
 
 
-def changes(context: EngineContext, server: Server, since: datetime, rows: int) -> tuple[LoggedChange, ...]:
+def changes(
+    context: EngineContext,
+    server: Server | None,
+    since: datetime,
+    rows: int,
+    options: RecoveryOptions | None = None,
+    *,
+    member: str = "",
+) -> tuple[LoggedChange, ...]:
     """Return the destructive DDL, and the updates and deletes of at least `rows` rows, logged after `since`.
 
     An UPDATE or DELETE that is logged as a statement has no row count. It is listed only if its form (its
     text without values) is rare, because a frequent form is application traffic. If `rows` is 1, all are
-    listed.
+    listed. For `server`, `options` and `member` see `log_choices`.
     """
-    logs = find_logs(context, server)
+    logs = log_choices(context, server, options or RecoveryOptions(), member)[0].logs
+    if isinstance(logs, SavedLogs):
+        text = (
+            f"these are the logs in the repository, which end at {format_utc(logs.saved.until.timestamp())}"
+        )
+        context.reporter.emit(Warned("changes.saved", text))
     start = int(since.timestamp())
     events = _events_since(logs, start)
     by_form: dict[int, list[tuple[int, LoggedChange]]] = {_ALWAYS_LISTED: []}
@@ -73,22 +88,22 @@ def changes(context: EngineContext, server: Server, since: datetime, rows: int) 
     return tuple(dict.fromkeys(in_log_order))
 
 
-def _events_since(logs: BinaryLogs, start: int) -> Iterator[LogEvent]:
+def _events_since(logs: LogReader, start: int) -> Iterator[LogEvent]:
     """Yield all events from the file that was current at time `start`. Warn if the logs begin later."""
     for first_file in reversed(list(logs.sizes)):
-        created_at = logs.created_at(first_file)
-        if created_at < start:
+        begin = logs.begins_at(first_file)
+        if begin < start:
             break
     else:
         logs.context.reporter.emit(
             Warned(
                 "changes.begin",
-                f"the binary logs begin at {format_utc(created_at)}"
+                f"the binary logs begin at {format_utc(begin)}"
                 "; for earlier changes, compare backups with `hasteward diff`",
             )
         )
     for file in logs.since(first_file):
-        yield from logs.read(file)
+        yield from logs.read(file, logs.first_offset(file))
 
 
 def _logged_changes(

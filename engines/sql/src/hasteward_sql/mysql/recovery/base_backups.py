@@ -5,50 +5,31 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass, field, replace
-from datetime import datetime
 
 from hasteward import Manifest, RecoveryOptions, RecoveryTarget, Refused, RestoreSource, Selection
 from hasteward_sql.mysql.collect.client import Flavour
-from hasteward_sql.mysql.collect.identity import read_identifiers
-from hasteward_sql.mysql.facts.manifest import ServerTime, catalog_of, has_position, position_of
+from hasteward_sql.mysql.facts.manifest import catalog_of, dump_time, has_position, position_of
 from hasteward_sql.mysql.recovery.binlog.log_events import gtids_by_domain
-from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs
 from hasteward_sql.mysql.recovery.binlog.mysql_events import precedes
+from hasteward_sql.mysql.recovery.binlog.reader import LogReader
 from hasteward_sql.mysql.recovery.route import LogCursor, format_utc
 
-#: A smaller difference between two clocks cannot be told from the time that a query takes.
-_SAME_CLOCK = 5
 
-
-def dump_time(logs: BinaryLogs, manifest: Manifest) -> ServerTime:
-    """Return when the dump ran, by the server's clock; an estimate if only the client's time is recorded."""
-    catalog = catalog_of(manifest)
-    if "server_time" in catalog:
-        return catalog["server_time"]
-    # The seconds that the server's clock is ahead of ours. A small difference is only a query's delay.
-    ahead = logs.ahead if abs(logs.ahead) > _SAME_CLOCK else 0
-    return {
-        "started": int(datetime.fromisoformat(manifest.started).timestamp()) + ahead,
-        "finished": int(datetime.fromisoformat(manifest.finished).timestamp()) + ahead,
-    }
-
-
-def earliest_recovery_time(logs: BinaryLogs, manifest: Manifest) -> int:
+def earliest_recovery_time(logs: LogReader, manifest: Manifest) -> int:
     """Return the earliest time that this dump can be recovered to: the first whole second after its end."""
-    return dump_time(logs, manifest)["finished"] + 1
+    return dump_time(manifest, logs.ahead)["finished"] + 1
 
 
-def usable_dumps(logs: BinaryLogs, options: RecoveryOptions) -> Iterator[RestoreSource]:
+def usable_dumps(logs: LogReader, options: RecoveryOptions) -> Iterator[RestoreSource]:
     """Yield the backups from which the binary logs lead to the target, newest first by the client's clock.
 
     Backups that leave out schemas serve only if no other does: a statement may need any schema. Raise
     Refused, with the reasons, if none is usable.
     """
-    identifiers = read_identifiers(logs.context, logs.server)
-    search = _BaseSearch(logs, options, identifiers)
+    search = _BaseSearch(logs, options)
     yield from _accepted_dumps(search)
     if not search.has_found and search.has_passed_partial:
-        search = _BaseSearch(logs, options, identifiers, takes_partial=True)
+        search = _BaseSearch(logs, options, takes_partial=True)
         yield from _accepted_dumps(search)
     if not search.has_found:
         first_and_last_two = search.first_reasons[:1] + search.first_reasons[1:][-2:]
@@ -88,9 +69,8 @@ def _accepted_dumps(search: _BaseSearch) -> Iterator[RestoreSource]:
 class _BaseSearch:
     """Judges backups, and tells core on which side of the target they are."""
 
-    logs: BinaryLogs
+    logs: LogReader
     options: RecoveryOptions
-    identifiers: dict[str, str]
     #: whether a backup that leaves out schemas may serve
     takes_partial: bool = False
     reasons: list[str] = field(default_factory=list)
@@ -111,7 +91,7 @@ class _BaseSearch:
         if is_partial(manifest) and not (self.takes_partial and _holds_wanted(manifest, self.options)):
             self.has_passed_partial = True
             unfit = "leaves out schemas"
-        reason = unfit or why_not_continued(self.logs, manifest, self.identifiers)
+        reason = unfit or self.logs.why_not_continued(manifest)
         if target.time and self._is_after(manifest, target.time.timestamp(), is_in_logs=not reason):
             self.too_late.add(source.snapshot_id)
             self.options.flag_later(source.snapshot_id)
@@ -138,7 +118,7 @@ class _BaseSearch:
             return moment < earliest_recovery_time(self.logs, manifest)
         position = position_of(catalog)
         cursor = LogCursor(self.logs.now)
-        with closing(self.logs.read(position["file"])) as events:
+        with closing(self.logs.read(position["file"], self.logs.first_offset(position["file"]))) as events:
             for event in events:
                 cursor.take(event)
                 if event.end >= position["offset"] or cursor.time >= int(moment):
@@ -190,30 +170,3 @@ def _contains_transaction(manifest: Manifest, transaction_id: str) -> bool:
     if last_gtid is None:
         return False
     return int(last_gtid.rpartition("-")[2]) >= int(transaction_id.rpartition("-")[2])
-
-
-def why_not_continued(
-    logs: BinaryLogs, manifest: Manifest, identifiers: dict[str, str], *, is_readable: bool = True
-) -> str:
-    """Return why this server's binary logs do not continue the backup, or "" if they do.
-
-    File names and GTIDs repeat after RESET MASTER and on other servers, so the server's identity and the
-    file's age are checked too. The host name is a last resort, because containers change it. The file's age
-    is known only if the log `is_readable`.
-    """
-    position = position_of(catalog_of(manifest))
-    file, offset = position["file"], int(position["offset"])
-    ((server_id, hostname),) = logs.server.table(logs.context, "SELECT @@server_id, @@hostname")
-    # Without UUIDs to compare, a GTID will do, because `has_position` checks it below.
-    is_same_server = bool(position["gtid"]) or hostname == position["hostname"]
-    if comparable := identifiers.keys() & manifest.identity.keys():
-        is_same_server = all(identifiers[kind] == manifest.identity[kind] for kind in comparable)
-    is_same_server = is_same_server and catalog_of(manifest)["flavour"] == logs.server.flavour
-    if not is_same_server or int(server_id) != position["server_id"]:
-        return f"is of another server ({position['hostname']}, server_id {position['server_id']})"
-    if not logs.sizes.get(file):
-        return f"needs {file}, which was purged or removed"
-    is_cut = not logs.has_position(file, offset, position["gtid"])
-    if is_cut or (is_readable and logs.created_at(file) >= earliest_recovery_time(logs, manifest)):
-        return f"does not fit {file}, which was truncated or reset (RESET MASTER)"
-    return ""

@@ -17,7 +17,7 @@ from hasteward import (
 from hasteward_sql.mysql.collect.catalog import SYSTEM
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.foreign_keys import read_parents
-from hasteward_sql.mysql.collect.server_setup import has_time_zones, needs_time_zones
+from hasteward_sql.mysql.collect.server_setup import needs_time_zones
 from hasteward_sql.mysql.facts.doubtful_tables import restored_doubts
 from hasteward_sql.mysql.facts.manifest import (
     DoubtEntry,
@@ -28,7 +28,7 @@ from hasteward_sql.mysql.facts.manifest import (
 )
 from hasteward_sql.mysql.recovery.base_backups import usable_dumps
 from hasteward_sql.mysql.recovery.binlog.log_events import LogEvent
-from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs
+from hasteward_sql.mysql.recovery.binlog.reader import LogReader
 from hasteward_sql.mysql.recovery.doubts import TableDoubt
 from hasteward_sql.mysql.recovery.initial_doubts import ReplayStart, read_cascades, read_start
 from hasteward_sql.mysql.recovery.missing_keys import doubt_owners
@@ -36,7 +36,6 @@ from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
 from hasteward_sql.mysql.recovery.relatives import doubted_relatives
 from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route
 from hasteward_sql.mysql.recovery.scope import TIME_ZONE_TABLES, ReplayScope
-from hasteward_sql.mysql.restore.server.checks import read_global_variables
 
 
 class _Flaws(NamedTuple):
@@ -60,7 +59,7 @@ class _Candidate:
     first_doubts: set[ObjectName]
 
 
-def choose_base(logs: BinaryLogs, options: RecoveryOptions) -> tuple[RestoreSource, ReplayRoute]:
+def choose_base(logs: LogReader, options: RecoveryOptions) -> tuple[RestoreSource, ReplayRoute]:
     """Return the newest backup with the fewest flaws, and the part of the logs to replay onto it."""
     bases = usable_dumps(logs, options)
     best = _assess_base(logs, next(bases), options)
@@ -77,7 +76,7 @@ def choose_base(logs: BinaryLogs, options: RecoveryOptions) -> tuple[RestoreSour
     return best.base, best.route
 
 
-def _has_same_doubts(logs: BinaryLogs, base: RestoreSource, best: _Candidate) -> bool:
+def _has_same_doubts(logs: LogReader, base: RestoreSource, best: _Candidate) -> bool:
     """Return whether the older backup `base` cannot beat `best`, because it starts with the same doubts.
 
     This avoids reading days of logs for a table that is written during every backup.
@@ -90,7 +89,7 @@ def _has_same_doubts(logs: BinaryLogs, base: RestoreSource, best: _Candidate) ->
     return best.first_doubts <= read_start(logs, base).tracker.doubts.keys() and bool(best.first_doubts)
 
 
-def _assess_base(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions) -> _Candidate:
+def _assess_base(logs: LogReader, base: RestoreSource, options: RecoveryOptions) -> _Candidate:
     """Read the logs from this backup to the target, and rate the backup as a base.
 
     The logs are read again with the dump's triggers, views and routines if logged statements may spread doubt
@@ -114,7 +113,7 @@ def _assess_base(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions
 
 
 def revised_route(
-    logs: BinaryLogs,
+    logs: LogReader,
     base: RestoreSource,
     options: RecoveryOptions,
     route: ReplayRoute,
@@ -175,7 +174,7 @@ def selected_doubts(
 
 
 def _read_route(
-    logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions, start: ReplayStart
+    logs: LogReader, base: RestoreSource, options: RecoveryOptions, start: ReplayStart
 ) -> ReplayRoute:
     """Read the events after the backup, and return the part of them that leads to the target."""
     with closing(events_after(logs, base)) as events:
@@ -186,15 +185,15 @@ def _read_route(
             logs.now,
             start.tracker,
             scope=_first_scope(logs, base),
-            exact=logs.server.flavour is Flavour.MYSQL,
+            exact=logs.flavour is Flavour.MYSQL,
         )
 
 
-def _first_scope(logs: BinaryLogs, base: RestoreSource) -> ReplayScope:
+def _first_scope(logs: LogReader, base: RestoreSource) -> ReplayScope:
     """Return what the scratch server holds when the backup is loaded."""
     catalog = catalog_of(base.manifest)
     # Time zones that it has loaded from its own files have other ids than those in the log.
-    has_own_zones = needs_time_zones(catalog) or has_time_zones(logs.context, logs.server)
+    has_own_zones = needs_time_zones(catalog) or logs.replay_settings().has_zones
     unread: set[ObjectName] = set()
     for schema, entry in catalog["schemas"].items():
         names = tables_without_rows(catalog, schema) - entry["tables"].keys()
@@ -232,12 +231,12 @@ def check_left_out(route: ReplayRoute, *, force: bool) -> list[str]:
     return warnings
 
 
-def log_format(logs: BinaryLogs) -> str:
+def log_format(logs: LogReader) -> str:
     """Return the global ``binlog_format``, in which new sessions log."""
-    return read_global_variables(logs.context, logs.server, "binlog_format")["binlog_format"]
+    return logs.replay_settings().log_format
 
 
-def check_format(logs: BinaryLogs, *, force: bool) -> list[str]:
+def check_format(logs: LogReader, *, force: bool) -> list[str]:
     """Raise Refused if the server logs only statements. With `force`, return that as a warning instead."""
     if log_format(logs) != "STATEMENT":
         return []
@@ -248,7 +247,7 @@ def check_format(logs: BinaryLogs, *, force: bool) -> list[str]:
     return [text]
 
 
-def events_after(logs: BinaryLogs, base: RestoreSource) -> Generator[LogEvent]:
+def events_after(logs: LogReader, base: RestoreSource) -> Generator[LogEvent]:
     """Yield all events that were logged after the position of the backup."""
     position = position_of(catalog_of(base.manifest))
     return logs.chain(position["file"], int(position["offset"]), position["gtid"])

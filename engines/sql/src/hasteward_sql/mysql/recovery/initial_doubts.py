@@ -24,7 +24,7 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
     TABLE_MAP,
     LogEvent,
 )
-from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs, incomplete_logs_error
+from hasteward_sql.mysql.recovery.binlog.reader import LogReader, incomplete_logs_error
 from hasteward_sql.mysql.recovery.binlog.row_counts import mapped_table
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
 from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName, TableAccess
@@ -54,7 +54,7 @@ class _Overlap:
     migrated: set[ObjectName] = field(default_factory=set)
 
 
-def read_start(logs: BinaryLogs, base: RestoreSource, *, with_programs: bool = False) -> ReplayStart:
+def read_start(logs: LogReader, base: RestoreSource, *, with_programs: bool = False) -> ReplayStart:
     """Find the tables that are in doubt before anything is replayed onto the backup `base`.
 
     They were dumped without rows, altered during the dump, or written during it without being transactional.
@@ -62,7 +62,7 @@ def read_start(logs: BinaryLogs, base: RestoreSource, *, with_programs: bool = F
     if the logs do not reach the dump's end.
     """
     catalog = catalog_of(base.manifest)
-    tracker = DoubtTracker(lower_case=bool(logs.server.lower_case))
+    tracker = DoubtTracker(lower_case=bool(catalog.get("lower_case_table_names")))
     engines = {}
     for schema, entry in catalog["schemas"].items():
         tracker.permanent.update(tracker.name(schema, table) for table in entry["tables"])
@@ -74,9 +74,7 @@ def read_start(logs: BinaryLogs, base: RestoreSource, *, with_programs: bool = F
                 reason = f"backup {base.snapshot_id[:8]} could not read it, so it does not come back"
             tracker.add(tracker.name(schema, name), TableDoubt(reason, is_of_base=True))
     if with_programs:
-        _read_programs(base, tracker)
-        # the live foreign keys stand in for those of the backup, which lie between all its rows
-        read_cascades(logs.context, logs.server, tracker)
+        _read_programs(logs, base, tracker)
     if "conditional_binlog" not in catalog:
         return ReplayStart(tracker)
 
@@ -98,8 +96,11 @@ def read_start(logs: BinaryLogs, base: RestoreSource, *, with_programs: bool = F
     )
 
 
-def _read_programs(base: RestoreSource, tracker: DoubtTracker) -> None:
+def _read_programs(logs: LogReader, base: RestoreSource, tracker: DoubtTracker) -> None:
     """Feed the backup's triggers, routines and views to the tracker, which learns what each one uses."""
+    if logs.live:
+        # Until the backup is loaded, the live foreign keys stand in for its own, which lie between its rows.
+        read_cascades(logs.context, logs.live, tracker)
     keys = []
     for schema, entry in catalog_of(base.manifest)["schemas"].items():
         counts = entry["counts"]
@@ -128,7 +129,7 @@ def read_cascades(context: EngineContext, server: Server, tracker: DoubtTracker)
                 cascade.writes.add((event, child))
 
 
-def _events_during(logs: BinaryLogs, conditional: ConditionalPosition) -> Iterator[LogEvent]:
+def _events_during(logs: LogReader, conditional: ConditionalPosition) -> Iterator[LogEvent]:
     """Yield the events that were logged while the dump ran. Raise Refused if the logs end too early."""
     start = conditional["position"]
     end_file, end_offset = conditional["end_file"], conditional["end_offset"]

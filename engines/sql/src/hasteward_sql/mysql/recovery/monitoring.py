@@ -6,30 +6,29 @@ from datetime import UTC, datetime
 
 from hasteward import EngineContext, RecoveryOptions, RecoveryWindow, Refused, RestoreSource, Untried
 from hasteward_sql.mysql.collect.client import Server
-from hasteward_sql.mysql.collect.identity import read_identifiers
 from hasteward_sql.mysql.recovery.base_backups import (
     earliest_recovery_time,
     is_partial,
-    why_not_continued,
     why_unfit,
 )
 from hasteward_sql.mysql.recovery.base_choice import check_format
 from hasteward_sql.mysql.recovery.binlog.logs import find_logs, list_logs
+from hasteward_sql.mysql.recovery.log_choice import with_saved
 
 _BACK_UP = "remove the cause, and back up the whole server; recovery is possible from then on"
 
 
-def newest_window(context: EngineContext, server: Server, options: RecoveryOptions) -> RecoveryWindow:
+def newest_window(
+    context: EngineContext, server: Server, options: RecoveryOptions, member: str = ""
+) -> RecoveryWindow:
     """Return the period from the newest backup until now, or raise Refused.
 
     An older backup with a position does not count: it serves only until its logs expire. The logs need not be
     readable here, because a recovery may use another login, and the programs of another machine.
     """
     try:
-        logs = find_logs(context, server)
-        is_readable = True
+        logs = with_saved(find_logs(context, server), list(options.chains()), member)
     except Untried:
-        is_readable = False
         try:
             logs = list_logs(context, server)
         except Untried:
@@ -37,8 +36,7 @@ def newest_window(context: EngineContext, server: Server, options: RecoveryOptio
             raise
     check_format(logs, force=False)
     base = _newest_base(options)
-    identifiers = read_identifiers(context, server)
-    if reason := why_not_continued(logs, base.manifest, identifiers, is_readable=is_readable):
+    if reason := logs.why_not_continued(base.manifest):
         raise _unusable(base, reason)
     first = earliest_recovery_time(logs, base.manifest)
     last = max(first, logs.now)

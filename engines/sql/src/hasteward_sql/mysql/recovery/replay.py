@@ -25,8 +25,9 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
     TABLE_MAP,
     LogEvent,
 )
-from hasteward_sql.mysql.recovery.binlog.logs import incomplete_logs_error, log_program
+from hasteward_sql.mysql.recovery.binlog.logs import log_program
 from hasteward_sql.mysql.recovery.binlog.mysql_replay import replayable
+from hasteward_sql.mysql.recovery.binlog.reader import incomplete_logs_error
 from hasteward_sql.mysql.recovery.route import ReplayRoute
 from hasteward_sql.mysql.recovery.scope import within_scope
 from hasteward_sql.mysql.recovery.tolerance import ReplayTolerance

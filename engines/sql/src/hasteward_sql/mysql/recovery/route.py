@@ -28,7 +28,7 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
     XID,
     LogEvent,
 )
-from hasteward_sql.mysql.recovery.binlog.logs import incomplete_logs_error
+from hasteward_sql.mysql.recovery.binlog.reader import incomplete_logs_error
 from hasteward_sql.mysql.recovery.binlog.row_counts import mapped_table
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
 from hasteward_sql.mysql.recovery.failures import restated

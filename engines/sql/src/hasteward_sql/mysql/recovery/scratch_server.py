@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import zoneinfo
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
 
 from hasteward import (
     ClusterRef,
-    DependencyError,
     DrillOptions,
     DumpOptions,
     DumpProof,
@@ -27,32 +24,19 @@ from hasteward import (
     SkippedObject,
     Untried,
     keep_scratch,
-    like_scratch,
     scratch_command,
 )
 from hasteward_sql.mysql.collect.accounts import drop_accounts_sql
 from hasteward_sql.mysql.collect.catalog import RECOVERING, account_name, read_account_names
-from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.mysql.collect.client import Flavour
 from hasteward_sql.mysql.collect.history import read_survey
 from hasteward_sql.mysql.collect.marks import create_marker_sql, incomplete_schemas, interrupted_run
-from hasteward_sql.mysql.collect.server_setup import has_time_zones
 from hasteward_sql.mysql.dump.run import dump
 from hasteward_sql.mysql.facts.manifest import DoubtEntry, catalog_of
 from hasteward_sql.mysql.facts.quoting import account, identifier
-from hasteward_sql.mysql.restore.server.checks import read_global_variables
+from hasteward_sql.mysql.recovery.replay_settings import ReplaySettings, has_zones_of
 from hasteward_sql.mysql.scratch import MysqlScratch, start
-from hasteward_sql.mysql.scratch_programs import find_server
 
-#: they change what a statement does, and neither the log nor the manifest has them
-_UNLOGGED = (
-    "block_encryption_mode",
-    "cte_max_recursion_depth",
-    "default_storage_engine",
-    "explicit_defaults_for_timestamp",
-    "group_concat_max_len",
-    "max_recursive_iterations",
-    "max_sp_recursion_depth",
-)
 #: our restores switch these checks off, which the log does not tell
 _LENIENT = {
     Flavour.MARIADB: {"innodb_strict_mode": "OFF", "system_versioning_alter_history": "KEEP"},
@@ -65,51 +49,31 @@ _LENIENT = {
         "enforce_gtid_consistency": "OFF",
     },
 }
-_OFFSETS = (
-    "SET time_zone = SYSTEM /*M! , max_recursive_iterations = 9999 */"
-    " /*!80000 , cte_max_recursion_depth = 9999 */; WITH RECURSIVE days (t) AS (SELECT 2145000000"
-    " UNION ALL SELECT t - 500000 FROM days WHERE t > 500000)"
-    " SELECT t, TIMESTAMPDIFF(SECOND, '1970-01-01', FROM_UNIXTIME(t)) - t FROM days"
-)
-
-
-def require_server_program(context: EngineContext, live: Server, host: HostRef, programs: str) -> None:
-    """Raise Untried unless a scratch server like `live` can run on `host`. `programs` is searched first.
-
-    This is for the plan, so that nobody confirms a recovery that cannot start.
-    """
-    try:
-        find_server(context, like_scratch(context, host, "", programs), live.flavour, live.version)
-    except DependencyError as error:
-        raise Untried(error.message, hint="--programs DIR") from error
 
 
 def start_scratch_like(
     context: EngineContext,
     cluster: ClusterRef,
-    live: Server,
+    settings: ReplaySettings,
     *,
     manifest: Manifest,
     options: DrillOptions,
     location: ScratchLocation,
 ) -> MysqlScratch:
-    """Start an empty scratch server with the settings and time zones of the `live` server.
+    """Start an empty scratch server with the `settings` and time zones of the server that wrote the logs.
 
     It has no account but hasteward's, so that all others, including root, come from the backup.
     """
-    # the log says only SYSTEM where NOW() or a TIMESTAMP depended on the zone of the host
-    offsets = live.table(context, _OFFSETS)
-    zone = _zone_with(offsets)
+    zone = settings.host_zone
     place = location.place
     if zone and isinstance(place, HostRef):
         location = replace(location, place=replace(place, prefix=(*place.prefix, "env", f"TZ={zone}")))
     files = f"{location.folder}/tmp"  # noqa: S108 - inside the scratch folder
-    live_settings = (read_global_variables(context, live, *_UNLOGGED) | _LENIENT[live.flavour]).items()
-    options = replace(options, settings=(*live_settings, *options.settings, ("secure_file_priv", files)))
-    needs_zones = has_time_zones(context, live)
-    scratch = start(context, cluster, manifest, options, location, time_zones=needs_zones)
+    variables = {**settings.variables, **_LENIENT[Flavour(catalog_of(manifest)["flavour"])]}
+    options = replace(options, settings=(*variables.items(), *options.settings, ("secure_file_priv", files)))
+    scratch = start(context, cluster, manifest, options, location, time_zones=settings.has_zones)
     server = scratch.server
-    if server.table(context, _OFFSETS) != offsets or (needs_zones and not has_time_zones(context, server)):
+    if not has_zones_of(context, server, settings):
         raise Untried(
             "the scratch server lacks the time zones of the live server, so it would replay other times",
             hint="install tzdata and mariadb-tzinfo-to-sql (mysql_tzinfo_to_sql) there,"
@@ -123,18 +87,6 @@ def start_scratch_like(
         what="removing the accounts",
     )
     return replace(scratch, server=replace(server, user=RECOVERING))
-
-
-def _zone_with(offsets: Sequence[Sequence[str]]) -> str:
-    """Return a value for TZ that matches all these pairs of Unix time and UTC offset, or "" if none does."""
-    if all(offset == "0" for _, offset in offsets):
-        return "UTC0"
-    for zone in map(zoneinfo.ZoneInfo, sorted(zoneinfo.available_timezones() - {"localtime"})):
-        if all(
-            datetime.fromtimestamp(int(at), zone).utcoffset() == timedelta(0, int(by)) for at, by in offsets
-        ):
-            return zone.key
-    return ""
 
 
 def load_base(
@@ -177,12 +129,13 @@ class RecoveredMariadb:
     scratch: MysqlScratch
     location: ScratchLocation
     last_commit: LastCommit
-    live: Server
+    #: the time zone of the server that wrote the logs
+    zone: str
     doubts: Sequence[DoubtEntry] = ()
 
     def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
-        """Dump the recovered server, recording the live server's time zone and the tables in doubt."""
-        scratch, server = self.scratch, replace(self.scratch.server, zone=self.live.zone)
+        """Dump the recovered server, recording its source's time zone and the tables in doubt."""
+        scratch, server = self.scratch, replace(self.scratch.server, zone=self.zone)
         proof = dump(
             scratch.context, scratch.cluster, server, sink, options.selection, announce=options.announce
         )

@@ -1,19 +1,15 @@
-"""Reads the binary logs as a replica would, so that the server decrypts them and no file is needed.
-
-``mariadb-binlog`` and ``mysqlbinlog`` exit with 0 for a file that is cut, so the chain is proven here.
-"""
+"""Reads the binary logs as a replica would, so that the server decrypts them and no file is needed."""
 
 from __future__ import annotations
 
 import contextlib
 import os
-import zlib
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from functools import cached_property
 from typing import BinaryIO
 
-from hasteward import EngineContext, Refused, RunFailed, Untried, capture, download
+from hasteward import EngineContext, Manifest, Refused, RunFailed, Untried, capture, download
 from hasteward_sql.mysql.collect.binlog_status import (
     IN_INNODB,
     OLDEST,
@@ -24,25 +20,23 @@ from hasteward_sql.mysql.collect.binlog_status import (
     status_sql,
 )
 from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.mysql.collect.identity import read_identifiers
+from hasteward_sql.mysql.facts.manifest import catalog_of, dump_time, position_of
 from hasteward_sql.mysql.facts.quoting import option_file, text_literal
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
-from hasteward_sql.mysql.recovery.binlog.log_events import (
-    ENCRYPTION,
-    FORMAT,
-    GTID,
-    GTID_LIST,
-    HEADER,
-    MAGIC,
-    ROTATE,
-    LogEvent,
-    gtids_by_domain,
-)
-from hasteward_sql.mysql.recovery.binlog.mariadb_events import BrokenFragmentsError, as_ordinary_events
-from hasteward_sql.mysql.recovery.binlog.mysql_events import as_mariadb_events, file_number
+from hasteward_sql.mysql.recovery.binlog.log_events import LogEvent, gtids_by_domain
+from hasteward_sql.mysql.recovery.binlog.reader import LogReader, incomplete_logs_error, parse_events
+from hasteward_sql.mysql.recovery.replay_settings import ReplaySettings, read_replay_settings
 
 #: Prints the log $1 with the program $2. With --raw that writes only to a file of that name, which is a link.
 #: It fails at options in [client] that it does not know, so it gets only those of the connection.
-_FETCH = r"""n=$1 p=$2 o= g=client; shift 2
+#: Unless $3 is 0, only so many bytes are printed. The program then fails if it has more, which is no error.
+_FETCH = r"""n=$1 p=$2 m=$3 o= g=client; shift 3
+rest() {
+  [ "$m" != 0 ] || { cat; return; }
+  head -c $((m - 1)) || return
+  [ -z "$(dd bs=1 count=1 2>/dev/null | od -An)" ] || echo more >&4
+}
 [ $p = mysqlbinlog ] || g="client client-server client-mariadb"
 case $(my_print_defaults --help </dev/null) in *--show*) o=--show ;; esac
 command -v $p >/dev/null || p=mysqlbinlog
@@ -57,13 +51,10 @@ s=$({ {
     sed -E 's/^--(loose.)?/loose-/; s/[\\"]/\\&/g; s/=(.*)/="\1"/'
   cat
 } | { $p --defaults-file=/dev/stdin "$@" --result-file="$d/" "$n"; echo $? >&4; } |
-  { dd bs=1 count=1 2>/dev/null; rm -rf "$d"; cat; } >&3; } 4>&1)
+  { dd bs=1 count=1 2>/dev/null; rm -rf "$d"; rest; } >&3; } 4>&1)
+case $s in *more*) exit 0 ;; esac
 exit "$s"
 """
-#: the CRC-32 of anything that ends with its own
-_CRC_RESIDUE = 0x2144DF1C
-#: the byte of a FORMAT event that is 1 if the file has checksums
-_CHECKSUM_KIND = -5
 #: MySQL counts this header in the size of an encrypted file, but not in positions
 _ENCRYPTION_HEADER = 512
 _SWITCH_ON = "in the server's option file, restart it, and make a backup"
@@ -74,30 +65,80 @@ def log_program(server: Server) -> str:
     return "mariadb-binlog" if server.flavour is Flavour.MARIADB else "mysqlbinlog"
 
 
-def incomplete_logs_error(what: str) -> Refused:
-    """Return the error for binary logs that are incomplete; `what` describes the damage."""
-    hint = "recover to an earlier moment; a new backup makes later ones possible"
-    return Refused(f"the binary logs are not complete: {what}", hint=hint, code="recovery.log_broken")
+class BinaryLogs(LogReader):
+    """The binary logs of a live server. Unless they are `is_readable`, they can only be listed."""
 
-
-@dataclass(frozen=True, slots=True)
-class BinaryLogs:
-    """The binary log files of a server.
-
-    `sizes` lists them oldest first. Up to these sizes, they hold all commits before the server's time `now`.
-    """
-
-    context: EngineContext
-    server: Server
-    now: int
-    sizes: Mapping[str, int]
-    #: by how many seconds the server's clock is ahead of ours
-    ahead: int = 0
+    def __init__(
+        self,
+        context: EngineContext,
+        server: Server,
+        now: int,
+        sizes: Mapping[str, int],
+        ahead: int = 0,
+        *,
+        is_readable: bool = True,
+    ) -> None:
+        self.context = context
+        self.server = self.live = server
+        self.flavour = server.flavour
+        self.now = now
+        self.sizes = sizes
+        self.ahead = ahead
+        self._is_readable = is_readable
 
     def created_at(self, file: str) -> int:
         """Return the Unix time at which the server created this file."""
         with contextlib.closing(self.read(file)) as events:
             return next(events).time
+
+    def replay_settings(self) -> ReplaySettings:
+        """Return the settings that the server has now."""
+        return self._settings
+
+    @cached_property
+    def _settings(self) -> ReplaySettings:
+        return read_replay_settings(self.context, self.server)
+
+    @cached_property
+    def _identifiers(self) -> dict[str, str]:
+        return read_identifiers(self.context, self.server)
+
+    def why_not_continued(self, manifest: Manifest) -> str:
+        """Return why this server's binary logs do not continue the backup, or "" if they do.
+
+        File names and GTIDs repeat after RESET MASTER and on other servers, so the server's identity and the
+        file's age are checked too.
+        """
+        position = position_of(catalog_of(manifest))
+        file = position["file"]
+        if not self._has_made(manifest):
+            return f"is of another server ({position['hostname']}, server_id {position['server_id']})"
+        if not self.sizes.get(file):
+            return f"needs {file}, which was purged or removed"
+        is_cut = not self.has_position(file, int(position["offset"]), position["gtid"])
+        if is_cut or (
+            self._is_readable and self.created_at(file) > dump_time(manifest, self.ahead)["finished"]
+        ):
+            return f"does not fit {file}, which was truncated or reset (RESET MASTER)"
+        return ""
+
+    def _has_made(self, manifest: Manifest) -> bool:
+        """Return whether the backup may be of this server.
+
+        The host name is a last resort, because containers change it.
+        """
+        catalog = catalog_of(manifest)
+        position = position_of(catalog)
+        ((server_id, hostname),) = self.server.table(self.context, "SELECT @@server_id, @@hostname")
+        if catalog["flavour"] != self.flavour or int(server_id) != position["server_id"]:
+            return False
+        if self.server.galera:
+            # The members share their server_id and, after a state transfer, Aria's UUID, but not their logs.
+            return hostname == position["hostname"]
+        if comparable := self._identifiers.keys() & manifest.identity.keys():
+            return all(self._identifiers[kind] == manifest.identity[kind] for kind in comparable)
+        # Without UUIDs to compare, a GTID will do, because `has_position` checks it.
+        return bool(position["gtid"]) or hostname == position["hostname"]
 
     def has_position(self, file: str, offset: int, gtids: str) -> bool:
         """Return whether a dump's position, `offset` in `file` with these `gtids`, still exists in the log.
@@ -110,102 +151,51 @@ class BinaryLogs:
         logged = self.server.plain(self.context, f"SELECT BINLOG_GTID_POS({text_literal(file)}, {offset})")
         return gtids_by_domain(logged.strip()) == gtids_by_domain(gtids)
 
-    def since(self, file: str) -> list[str]:
-        """Return the names of this log file and of all later ones."""
-        files = list(self.sizes)
-        return files[files.index(file) :]
-
-    def chain(self, first: str, offset: int, position: str) -> Generator[LogEvent]:
-        """Yield all events from `offset` in the file `first`, where the GTIDs are `position`.
-
-        Raise Refused unless each file begins where the previous one ended, or transactions would be lost
-        silently.
-        """
-        last_gtids = gtids_by_domain(position)
-        previous = None
-        for file in self.since(first):
-            with contextlib.closing(self.read(file, offset if file == first else len(MAGIC))) as events:
-                for event in events:
-                    if self.server.flavour is Flavour.MYSQL:
-                        if previous and event.kind == FORMAT:
-                            _check_succession(previous, event)
-                        previous = event
-                    elif event.kind == GTID:
-                        gtid = event.gtid
-                        last_gtids[gtid.partition("-")[0]] = gtid
-                    elif event.kind == GTID_LIST:
-                        _check_gtid_list(event, last_gtids)
-                    yield event
-
-    def read(self, file: str, at: int = len(MAGIC)) -> Generator[LogEvent]:
-        """Yield a file's FORMAT event and its events from offset `at`, verified and in MariaDB's shape."""
-        with contextlib.closing(self._read(file, at)) as events:
-            if self.server.flavour is Flavour.MYSQL:
-                yield from as_mariadb_events(events)
-                return
-            try:
-                yield from as_ordinary_events(events)
-            except BrokenFragmentsError as error:
-                raise incomplete_logs_error(f"{file} lacks a part of a row before position {error}") from None
-
-    def _read(self, file: str, at: int) -> Generator[LogEvent]:
-        """Parse a file's events from offset `at`. Raise Refused at a wrong position, checksum or size."""
-        size = self.sizes[file]
-        has_checksums = None  # unknown until the FORMAT event is read
+    def stored_events(self, file: str, at: int) -> Generator[LogEvent]:
+        """Yield a file's events from offset `at`, as the server sends them."""
         with self._open(file, at) as stream:
-            stream.read(len(MAGIC))
-            while at < size or has_checksums is None:
-                data = stream.read(HEADER.size)
-                if len(data) != HEADER.size:
-                    break
-                time, kind, _, length, end, _ = HEADER.unpack(data)
-                data += stream.read(max(0, length - HEADER.size))
-                if len(data) != length:
-                    break
-                if kind == FORMAT:
-                    has_checksums = data[_CHECKSUM_KIND] == 1
-                # the opening events are sent for any offset; newer servers may leave positions out
-                if end or kind not in {FORMAT, ENCRYPTION}:
-                    at += length
-                # An event's header has its end position in 32 bits, or 0.
-                is_misplaced = end and end != at % 2**32
-                if is_misplaced or (has_checksums and zlib.crc32(data) != _CRC_RESIDUE):
-                    raise incomplete_logs_error(f"{file} is damaged before position {at}")
-                body_end = -4 if has_checksums else None
-                yield LogEvent(kind, time, data, data[HEADER.size : body_end], file, at)
-        if at != size or has_checksums is None:
-            raise incomplete_logs_error(f"{file} is truncated at position {at}")
+            yield from parse_events(stream, file, at, self.sizes[file])
 
     @contextlib.contextmanager
     def _open(self, file: str, at: int) -> Iterator[BinaryIO]:
-        """Yield a stream of the log file from offset `at`, which a thread fetches from the server.
-
-        A failed fetch raises Refused if the server cannot send the file, and otherwise Untried.
-        """
-        server = self.server
+        """Yield a stream of the log file from offset `at`, which a thread fetches from the server."""
         reading, writing = os.pipe()
-        options = [*server.connection(), "--read-from-remote-server", "--raw", f"--start-position={at}"]
-        argv = ["sh", "-c", _FETCH, "sh", file, log_program(server), *options]
-        feed = server.password and option_file(server.password)
 
         def fetch() -> None:
             with contextlib.suppress(BrokenPipeError), os.fdopen(writing, "wb") as pipe:
-                place, what = server.place, f"reading {file}"
-                download(
-                    self.context,
-                    place,
-                    argv,
-                    lambda data: pipe.writelines([data]),
-                    what=what,
-                    algorithm=server.algorithm,
-                    feed=feed,
-                )
+                self.fetch(file, at, pipe.write)
 
         with ThreadPoolExecutor(1) as pool, os.fdopen(reading, "rb", 1 << 18) as stream:
             fetched = pool.submit(fetch)
             yield stream
+        fetched.result()
+
+    def fetch(
+        self, file: str, at: int, write: Callable[[bytes | memoryview], object], *, limit: int = 0
+    ) -> None:
+        """Pass the file's opening events and its events from offset `at` to `write`, as a proven stream.
+
+        With a `limit`, the stream ends after so many bytes. Raise Refused if the server cannot send
+        the file, and Untried for any other failure.
+        """
+        server = self.server
+        options = [*server.connection(), "--read-from-remote-server", "--raw", f"--start-position={at}"]
+        argv = ["sh", "-c", _FETCH, "sh", file, log_program(server), str(limit), *options]
+
+        def take(data: bytes | memoryview) -> None:
+            write(data)
+
         try:
-            fetched.result()
+            download(
+                self.context,
+                server.place,
+                argv,
+                take,
+                what=f"reading {file}",
+                algorithm=server.algorithm,
+                feed=server.password and option_file(server.password),
+                with_digest=False,
+            )
         except RunFailed as error:
             server_error = error.message.partition("reading packet from server: ")[2]
             if server_error.startswith("Cannot replicate anonymous transaction"):
@@ -219,27 +209,6 @@ class BinaryLogs:
                 raise incomplete_logs_error(f"the server cannot read {file}: {server_error}") from error
             hint = f"{log_program(server)} and my_print_defaults must be installed in {server.place}"
             raise Untried(error.message, hint=hint) from error
-
-
-def _check_gtid_list(event: LogEvent, last_gtids: Mapping[str, str]) -> None:
-    """Raise Refused if a MariaDB log file opens by listing an earlier transaction that was never read."""
-    lost = event.earlier_gtids.items() - last_gtids.items()
-    if lost:
-        _domain, gtid = min(lost)
-        raise incomplete_logs_error(
-            f"a file before {event.file} is missing or truncated, with transaction {gtid}"
-        )
-
-
-def _check_succession(last: LogEvent, first: LogEvent) -> None:
-    """Raise Refused if events are missing between the `last` of a MySQL log and the `first` of the next.
-
-    MySQL may have no GTIDs. But it numbers its files, and a running server ends each with a ROTATE.
-    """
-    if file_number(first.file) != file_number(last.file) + 1:
-        raise incomplete_logs_error(f"a file between {last.file} and {first.file} is missing")
-    if last.kind != ROTATE and not first.at_startup:
-        raise incomplete_logs_error(f"{last.file} is truncated at position {last.end}")
 
 
 def _require_mysqlbinlog(context: EngineContext, server: Server) -> None:
@@ -258,13 +227,13 @@ def _require_mysqlbinlog(context: EngineContext, server: Server) -> None:
 
 
 def _omits_replicated(context: EngineContext, server: Server) -> bool:
-    """Return whether the server is or was a replica that leaves replicated changes out of its binary log."""
+    """Return whether the server leaves replicated changes out of its binary log, and has or had some."""
     if server.flavour is Flavour.MYSQL:
         return omits_replicated(context, server)
     (forwards, applied), (_, replicating) = server.table(
         context, "SELECT @@log_slave_updates, @@gtid_slave_pos; SHOW STATUS LIKE 'Slaves_running'"
     )
-    return forwards in {"0", "OFF"} and (bool(applied) or replicating != "0")
+    return forwards in {"0", "OFF"} and (server.galera or bool(applied) or replicating != "0")
 
 
 def _size(row: list[str]) -> int:
@@ -278,14 +247,14 @@ def find_logs(context: EngineContext, server: Server) -> BinaryLogs:
     _require_logs(server, "REPLICATION SLAVE")
     if server.flavour is Flavour.MYSQL:
         _require_mysqlbinlog(context, server)
-    return list_logs(context, server)
+    return list_logs(context, server, is_readable=True)
 
 
 def _require_logs(server: Server, *more_privileges: str) -> None:
     """Raise unless the server writes binary logs that can be replayed, and our user may list them."""
-    if server.galera or server.release < OLDEST:
+    if server.release < OLDEST:
         raise Refused(
-            "point-in-time recovery is for MariaDB and for MySQL 8.0 or newer, both without Galera",
+            "point-in-time recovery is for MariaDB and for MySQL 8.0 or newer",
             hint="restore a backup instead",
             code="recovery.off",
         )
@@ -300,7 +269,7 @@ def _require_logs(server: Server, *more_privileges: str) -> None:
         raise Untried(f"{server.user} may not read the binary logs", hint=grant_sql(server, missing))
 
 
-def list_logs(context: EngineContext, server: Server) -> BinaryLogs:
+def list_logs(context: EngineContext, server: Server, *, is_readable: bool = False) -> BinaryLogs:
     """List the server's binary logs, which may not be readable here. Raise unless they record all changes."""
     _require_logs(server)
     is_mysql = server.flavour is Flavour.MYSQL
@@ -316,9 +285,11 @@ def list_logs(context: EngineContext, server: Server) -> BinaryLogs:
     if _omits_replicated(context, server):
         option = "log_replica_updates" if is_mysql else "log_slave_updates"
         raise Refused(
-            "the server is or was a replica, and its binary log lacks what it has replicated",
+            "the server replicates or has replicated, and its binary log lacks those changes",
             hint=f"set {option} {_SWITCH_ON}",
             code="recovery.log_filtered",
         )
     ahead = int(now) - int(context.clock.now().timestamp())
-    return BinaryLogs(context, server, int(now), {row[0]: _size(row) for row in files}, ahead)
+    return BinaryLogs(
+        context, server, int(now), {row[0]: _size(row) for row in files}, ahead, is_readable=is_readable
+    )

@@ -1,0 +1,196 @@
+"""Chains: the saved pieces of one server's log, which continue one another and a backup.
+
+The logs of two servers are never joined. After a break, a new chain starts from a newer backup.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from hasteward.domain.snapshots.damage import known_damage, shorten_id
+from hasteward.domain.snapshots.identity import may_be_same
+from hasteward.domain.snapshots.listing import SnapshotEntry
+from hasteward.domain.snapshots.log_pieces import BreakRecord, ChainBase, ChainId, LogPiece, LogPosition
+from hasteward.domain.snapshots.tags import Snapshot
+
+#: the `reason` tag of a backup that was made only to start a new chain
+NEW_CHAIN = "logs"
+#: An idle log is saved again after this time, so that the repository tells an idle server from a dead job.
+RENEWAL = timedelta(hours=1)
+
+
+class StoredPiece(NamedTuple):
+    """A piece and the snapshot that holds it."""
+
+    piece: LogPiece
+    snapshot: Snapshot
+
+
+class StoredBreak(NamedTuple):
+    """The record of a break and the snapshot that holds it."""
+
+    record: BreakRecord
+    snapshot: Snapshot
+
+
+@dataclass(frozen=True, slots=True)
+class LogChain:
+    """One chain of `cluster`, which is ``ENGINE/NAMESPACE/NAME``.
+
+    `pieces` are in the order of the log, and never empty. They may overlap, and have holes if some were
+    removed or damaged. `superseded` are the snapshots whose bytes one of the `pieces` has too. `breaks` are
+    oldest first.
+    """
+
+    cluster: str
+    id: ChainId
+    pieces: tuple[StoredPiece, ...]
+    superseded: tuple[Snapshot, ...] = ()
+    breaks: tuple[StoredBreak, ...] = ()
+
+    @property
+    def last(self) -> LogPiece:
+        """The piece with which the chain ends."""
+        return self.pieces[-1].piece
+
+    @property
+    def last_snapshot(self) -> Snapshot:
+        """The snapshot of the `last` piece. Its time is that of the last run that saved something."""
+        return self.pieces[-1].snapshot
+
+    @property
+    def until(self) -> datetime:
+        """The time before which the chain has every commit, by the server's clock."""
+        return self.last.until
+
+    def is_of(self, identifiers: Mapping[str, str]) -> bool:
+        """Return whether the chain may be of the server with these identifiers."""
+        return may_be_same(identifiers, self.last_snapshot.identifiers)
+
+    @property
+    def own_break(self) -> StoredBreak | None:
+        """The first break that was found on the chain's own server, or None. The chain never goes on then."""
+        return next((found for found in self.breaks if self.is_of(found.snapshot.identifiers)), None)
+
+    @property
+    def open_break(self) -> StoredBreak | None:
+        """The break that has ended the chain, or None.
+
+        A break that was found on another server of this name counts only until the chain goes on.
+        """
+        since_last = (found for found in self.breaks if made_at(found.snapshot) > made_at(self.last_snapshot))
+        return self.own_break or next(since_last, None)
+
+    @property
+    def named_bases(self) -> list[ChainBase]:
+        """The backups that the pieces name, newest first. They may have been pruned."""
+        return list(dict.fromkeys(stored.piece.base for stored in reversed(self.pieces)))
+
+    def offset_of(self, position: LogPosition) -> int | None:
+        """Return the chain's offset of a position in a log file, or None if no piece has that position."""
+        for piece, _ in self.pieces:
+            saved = piece.range
+            if saved.file == position.file and saved.start <= position.offset <= saved.end:
+                return piece.offset + position.offset - saved.start
+        return None
+
+    def is_whole_from(self, position: LogPosition) -> bool:
+        """Return whether the pieces have every byte from this position to the end of the chain."""
+        return self.parts()[0].offset_of(position) is not None
+
+    def parts(self) -> list[LogChain]:
+        """Split the chain at its holes, and return the parts, newest first."""
+        parts: list[list[StoredPiece]] = []
+        for stored in self.pieces:
+            if not parts or stored.piece.offset > parts[-1][-1].piece.end_offset:
+                parts.append([])
+            parts[-1].append(stored)
+        return [replace(self, pieces=tuple(pieces)) for pieces in reversed(parts)]
+
+    def precedes(self, backup: Snapshot) -> bool:
+        """Return whether the backup was begun after the last piece, and so has newer data than the chain."""
+        is_named = any(base.run == backup.tags.run for base in self.named_bases)
+        return not is_named and made_at(backup) > made_at(self.last_snapshot)
+
+    def bases(self, listing: Iterable[SnapshotEntry]) -> list[tuple[ChainBase, SnapshotEntry]]:
+        """Return the `named_bases` that can still be restored, newest first, each with its entry."""
+        usable = {
+            entry.snapshot.tags.run: entry
+            for entry in listing
+            if entry.proven and not entry.damaged and cluster_of(entry.snapshot) == self.cluster
+        }
+        return [(base, usable[base.run]) for base in self.named_bases if base.run in usable]
+
+    def base_of_end(self, listing: Iterable[SnapshotEntry]) -> SnapshotEntry | None:
+        """Return the newest backup from which the end of the chain can be recovered, or None."""
+        return next((entry for base, entry in self.bases(listing) if self.is_whole_from(base.position)), None)
+
+
+def cluster_of(backup: Snapshot) -> str:
+    """Return the cluster of a backup as `LogChain.cluster` names it."""
+    return f"{backup.tags.engine}/{backup.cluster}"
+
+
+def log_chains(snapshots: Sequence[Snapshot], cluster: str = "") -> list[LogChain]:
+    """Return the chains in a repository's raw listing, newest first; with `cluster`, only those of its name.
+
+    A piece that a check has found damaged counts as missing.
+    """
+    damage = known_damage(snapshots)
+    pieces: dict[tuple[str, ChainId], list[StoredPiece]] = defaultdict(list)
+    breaks: dict[tuple[str, ChainId], list[StoredBreak]] = defaultdict(list)
+    for snapshot in snapshots:
+        subject = snapshot.tags.subject
+        if not snapshot.tags.logs or cluster not in {"", subject}:
+            continue
+        if record := BreakRecord.of(snapshot):
+            breaks[subject, record.chain].append(StoredBreak(record, snapshot))
+        elif (piece := LogPiece.of(snapshot)) and not (damage and shorten_id(snapshot.id) in damage.hurt):
+            pieces[subject, piece.chain].append(StoredPiece(piece, snapshot))
+    chains = []
+    for (subject, chain_id), stored in pieces.items():
+        current, superseded = _without_superseded(stored)
+        in_order = sorted(breaks[subject, chain_id], key=lambda found: made_at(found.snapshot))
+        chains.append(LogChain(subject, chain_id, current, superseded, tuple(in_order)))
+    return sorted(chains, key=lambda chain: (chain.id.number, chain.until, chain.id.run), reverse=True)
+
+
+def newer_logs(snapshots: Sequence[Snapshot], backup: Snapshot) -> LogChain | None:
+    """Return the chain that has changes from after a backup, if one continues it."""
+    for chain in log_chains(snapshots, cluster_of(backup)):
+        for base in chain.named_bases:
+            if base.run == backup.tags.run:
+                saved = chain.last.range
+                return chain if base.position != (saved.file, saved.end) else None
+    return None
+
+
+def made_at(snapshot: Snapshot) -> datetime:
+    """Return when a snapshot was begun, to a fraction of a second if restic has recorded that."""
+    return snapshot.made or snapshot.time
+
+
+def _without_superseded(
+    stored: Iterable[StoredPiece],
+) -> tuple[tuple[StoredPiece, ...], tuple[Snapshot, ...]]:
+    """Split a chain's pieces into those that count, in order, and the snapshots of the superseded ones.
+
+    A run saves the last piece again, extended. So of the pieces with one start and one base, only the longest
+    counts, and of those the newest.
+    """
+
+    def progress(candidate: StoredPiece) -> tuple[int, datetime, datetime, str]:
+        piece, snapshot = candidate
+        return piece.end_offset, piece.until, made_at(snapshot), snapshot.id
+
+    longest: dict[tuple[int, str], StoredPiece] = {}
+    superseded = []
+    for candidate in sorted(stored, key=progress, reverse=True):
+        key = (candidate.piece.offset, candidate.piece.base.run)
+        if longest.setdefault(key, candidate) is not candidate:
+            superseded.append(candidate.snapshot)
+    return tuple(reversed(longest.values())), tuple(superseded)

@@ -1,0 +1,186 @@
+"""The stored form of a server's saved logs: pieces, and records of breaks.
+
+A piece is one snapshot with a range of one log file. It has no manifest: all that is known about it is in its
+tags, so that a listing shows whether the logs are complete. Neither kind of snapshot has the tag ``engine``,
+because earlier versions would take it for a backup.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import NamedTuple
+from urllib.parse import parse_qsl, urlencode
+
+from hasteward.domain.snapshots.tags import Snapshot, SnapshotType
+
+
+class LogPosition(NamedTuple):
+    """A byte offset in a log file."""
+
+    file: str
+    offset: int
+
+
+@dataclass(frozen=True, slots=True)
+class LogRange:
+    """The bytes from `start` up to `end` of the log file `file`.
+
+    `seam` lets the engine recognise the end of the range in the server's log. `details` are whatever else the
+    engine needs to replay it without the server. They are stored in a tag, so they must be short.
+    `follows_crash` means that the server did not close the previous file.
+    """
+
+    file: str
+    start: int
+    end: int
+    seam: str = ""
+    details: Mapping[str, str] = field(default_factory=dict, hash=False)
+    follows_crash: bool = field(default=False, compare=False)
+
+    @property
+    def length(self) -> int:
+        """The number of bytes of the log file. The stored piece may have a header too."""
+        return self.end - self.start
+
+
+class ChainId(NamedTuple):
+    """The name of a chain: its `number` under the cluster's name, and the `run` of its first backup."""
+
+    number: int
+    run: str
+
+    def __str__(self) -> str:
+        return f"{self.number}.{self.run}"
+
+    @classmethod
+    def parse(cls, text: str) -> ChainId:
+        """Reverse `str`. Raises ValueError for any other text."""
+        number, _, run = text.partition(".")
+        return cls(int(number), run)
+
+
+class ChainBase(NamedTuple):
+    """A backup that a chain continues. `run` and `time` identify it, also in a copy."""
+
+    run: str
+    time: datetime
+    position: LogPosition
+
+
+@dataclass(frozen=True, slots=True)
+class LogPiece:
+    """A saved range of the log of `member`, which is "" for a single server.
+
+    `offset` counts the chain's bytes before the range. With this piece, the chain has every commit before
+    `until`, by the server's clock. `base` is the newest backup that the chain continued when the piece was
+    begun, and `seen` is the run of the newest backup that was examined as a base.
+
+    `crash` is the file that the server has opened after a crash, if no base follows it: the log may lack
+    changes before that file. `digest` is the SHA-256 of the stored bytes.
+    """
+
+    chain: ChainId
+    member: str
+    range: LogRange
+    offset: int
+    until: datetime
+    base: ChainBase
+    seen: str
+    crash: str = ""
+    digest: str = ""
+
+    @property
+    def end_offset(self) -> int:
+        """The number of the chain's bytes up to the end of this piece."""
+        return self.offset + self.range.length
+
+    @property
+    def tag(self) -> str:
+        """The value of the snapshot's tag ``logs``."""
+        return urlencode(
+            {
+                "chain": self.chain,
+                "member": self.member,
+                "file": self.range.file,
+                "start": self.range.start,
+                "end": self.range.end,
+                "seam": self.range.seam,
+                "offset": self.offset,
+                "until": int(self.until.timestamp()),
+                "base": self.base.run,
+                "base_time": int(self.base.time.timestamp()),
+                "base_file": self.base.position.file,
+                "base_offset": self.base.position.offset,
+                "seen": self.seen,
+                "crash": self.crash,
+                "sha256": self.digest,
+            }
+        )
+
+    @property
+    def details_tag(self) -> str:
+        """The value of the snapshot's tag ``details``."""
+        return urlencode(sorted(self.range.details.items()))
+
+    @classmethod
+    def of(cls, snapshot: Snapshot) -> LogPiece | None:
+        """Decode the piece in a snapshot's tags. Return None if the snapshot is no valid piece."""
+        if snapshot.tags.type != SnapshotType.LOGS:
+            return None
+        values = _decoded(snapshot.tags.logs)
+        details = _decoded(snapshot.tags.details)
+        try:
+            base_position = LogPosition(values["base_file"], int(values["base_offset"]))
+            return cls(
+                chain=ChainId.parse(values["chain"]),
+                member=values["member"],
+                range=LogRange(
+                    values["file"], int(values["start"]), int(values["end"]), values["seam"], details
+                ),
+                offset=int(values["offset"]),
+                until=_time(values["until"]),
+                base=ChainBase(values["base"], _time(values["base_time"]), base_position),
+                seen=values["seen"],
+                crash=values["crash"],
+                digest=values["sha256"],
+            )
+        except (KeyError, ValueError, OverflowError, OSError):
+            return None
+
+
+@dataclass(frozen=True, slots=True)
+class BreakRecord:
+    """The record that a run has found that the server's log does not continue a chain.
+
+    With `tries_backup`, that run went on to make the backup for a new chain.
+    """
+
+    chain: ChainId
+    reason: str
+    tries_backup: bool = False
+
+    @property
+    def tag(self) -> str:
+        """The value of the snapshot's tag ``logs``."""
+        return urlencode({"chain": self.chain, "reason": self.reason, "backup": int(self.tries_backup)})
+
+    @classmethod
+    def of(cls, snapshot: Snapshot) -> BreakRecord | None:
+        """Decode the record in a snapshot's tags. Return None if the snapshot is no valid record."""
+        if snapshot.tags.type != SnapshotType.LOGS_BROKEN:
+            return None
+        values = _decoded(snapshot.tags.logs)
+        try:
+            return cls(ChainId.parse(values["chain"]), values["reason"], values["backup"] == "1")
+        except (KeyError, ValueError):
+            return None
+
+
+def _decoded(tag: str) -> dict[str, str]:
+    return dict(parse_qsl(tag, keep_blank_values=True))
+
+
+def _time(seconds: str) -> datetime:
+    return datetime.fromtimestamp(int(seconds), UTC)

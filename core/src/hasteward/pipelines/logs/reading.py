@@ -1,0 +1,65 @@
+"""Give an engine the pieces of a chain. They are streamed, so no copy of the logs lies on a disk."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, BinaryIO, cast
+
+from hasteward.domain.errors import Unproven
+from hasteward.domain.snapshots.log_chains import StoredPiece
+from hasteward.ports.repository import Repository
+
+if TYPE_CHECKING:
+    from _typeshed import WriteableBuffer
+
+_BUFFER_BYTES = 256 * 1024
+
+
+class _ChunkReader(io.RawIOBase):
+    """Makes a file of chunks, each of which is valid only until the next is requested."""
+
+    def __init__(self, chunks: Iterator[memoryview]) -> None:
+        self._chunks = chunks
+        self._rest = memoryview(b"")
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: WriteableBuffer) -> int:
+        while not self._rest:
+            chunk = next(self._chunks, None)
+            if chunk is None:
+                return 0
+            self._rest = chunk
+        target = memoryview(buffer)
+        count = min(len(target), len(self._rest))
+        target[:count] = self._rest[:count]
+        self._rest = self._rest[count:]
+        return count
+
+
+@contextmanager
+def open_piece(repository: Repository, stored: StoredPiece, stall_seconds: float) -> Iterator[BinaryIO]:
+    """Yield the bytes of a piece. Reading its last byte raises Unproven unless they match its digest."""
+    snapshot = stored.snapshot
+    with repository.read(snapshot.id, snapshot.path, stall_seconds=stall_seconds) as chunks:
+        yield cast("BinaryIO", io.BufferedReader(_ChunkReader(_checked(chunks, stored)), _BUFFER_BYTES))
+
+
+def _checked(chunks: Iterator[memoryview], stored: StoredPiece) -> Iterator[memoryview]:
+    """Yield the chunks. The last is checked before it is yielded, because no reader asks for more."""
+    digest = hashlib.sha256()
+    size = 0
+    for chunk in chunks:
+        digest.update(chunk)
+        size += len(chunk)
+        if size == stored.snapshot.size and digest.hexdigest() != stored.piece.digest:
+            raise Unproven(
+                f"piece {stored.snapshot.short_id} of the saved logs does not match its digest",
+                hint="check the repository: hasteward check",
+                code="proof.piece",
+            )
+        yield chunk

@@ -1,0 +1,207 @@
+"""The binary logs of a server, as ``backup --method logs`` saves them.
+
+A saved range is a binary log file of its own: the file's opening events, and then the events of the range. It
+is identified by the time at which the server created the file, and by its seam: the place and the digest of
+its last event. File names, offsets and GTIDs all repeat after RESET MASTER, and none shows a state transfer.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import io
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import BinaryIO, NamedTuple
+
+from hasteward import EngineContext, LogBreak, LogPosition, LogRange, RecoveryTarget, Refused, RestoreSource
+from hasteward_sql.mysql.collect.catalog import is_ours, read_schemas
+from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.facts.manifest import catalog_of, position_of
+from hasteward_sql.mysql.recovery.base_backups import why_unfit
+from hasteward_sql.mysql.recovery.binlog.log_events import (
+    FORMAT,
+    HEADER,
+    INCIDENT,
+    MAGIC,
+    ROTATE,
+    STOP,
+    LogEvent,
+)
+from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs, find_logs
+from hasteward_sql.mysql.recovery.binlog.mysql_events import file_number
+from hasteward_sql.mysql.recovery.binlog.reader import incomplete_logs_error, parse_events
+
+#: the keys of `LogRange.details` beside those of `ReplaySettings`: the file's creation and the server's time
+CREATED = "created"
+NOW = "now"
+#: more than the opening events of a file, and than most events
+_MARGIN = 1024 * 1024
+#: How much is fetched to see a seam. The server logs an aborted connection if it has more to send than that.
+_SEAM_BYTES = 8 * 1024 * 1024
+
+
+class _Seam(NamedTuple):
+    """The last event of a saved range: its offset, its type and its digest."""
+
+    offset: int
+    kind: int
+    digest: str
+
+    def __str__(self) -> str:
+        return f"{self.offset}.{self.kind}.{self.digest}"
+
+    @classmethod
+    def of(cls, event: LogEvent) -> _Seam:
+        return cls(event.end - len(event.data), event.kind, hashlib.sha256(event.data).hexdigest()[:16])
+
+    @classmethod
+    def of_range(cls, saved: LogRange) -> _Seam | None:
+        """Return the seam of a range; None if nothing was logged between its backup and its end."""
+        if not saved.seam:
+            return None
+        offset, kind, digest = saved.seam.split(".")
+        return cls(int(offset), int(kind), digest)
+
+
+class _Scan(NamedTuple):
+    """The whole events of a fetched range. They take `stored` bytes, and `needed` with the next event."""
+
+    created: int
+    end: int
+    seam: _Seam | None
+    stored: int
+    needed: int
+
+
+def log_source(
+    context: EngineContext, server: Server, identifiers: Mapping[str, str], member: str = ""
+) -> BinlogSource:
+    """List the server's binary logs. `identifiers` are those of its cluster, in which it is `member`."""
+    return BinlogSource(find_logs(context, server), identifiers, member)
+
+
+@dataclass(frozen=True, slots=True)
+class BinlogSource:
+    """Implements `hasteward.LogSource`."""
+
+    logs: BinaryLogs
+    identifiers: Mapping[str, str]
+    member: str
+
+    @property
+    def sizes(self) -> Mapping[str, int]:
+        """The size of each file, oldest first."""
+        return self.logs.sizes
+
+    @property
+    def until(self) -> datetime:
+        """The server's time when the files were listed."""
+        return datetime.fromtimestamp(self.logs.now, UTC)
+
+    def position_of(self, backup: RestoreSource) -> LogPosition:
+        """Return the backup's position in these logs. Raise Refused if they do not continue it."""
+        manifest = backup.manifest
+        if reason := why_unfit(manifest, RecoveryTarget()) or self.logs.why_not_continued(manifest):
+            raise Refused(reason, hint="back up the whole server", code="recovery.no_base")
+        position = position_of(catalog_of(manifest))
+        return LogPosition(position["file"], int(position["offset"]))
+
+    def check(self, saved: LogRange, until: datetime) -> LogBreak | None:
+        """Return None if the server's file still ends the saved range with the same event."""
+        return find_break(self.logs, saved, until)
+
+    def read(self, start: LogPosition, limit: int, last: LogRange | None, into: BinaryIO) -> LogRange:
+        """Write the file's events from `start` into `into`, up to its size or about `limit` bytes."""
+        file, offset = start
+        size = self.sizes[file]
+        at = max(offset, len(MAGIC))
+        count = min(size - at, limit) + _MARGIN
+        while True:
+            into.seek(0)
+            into.truncate()
+            self.logs.fetch(file, at, into.write, limit=count)
+            is_cut_by_us = into.tell() == count
+            scan = _scan(into, file, at, size)
+            if scan.end == size or scan.end - offset >= limit:
+                break
+            if not is_cut_by_us or scan.needed <= count:
+                raise incomplete_logs_error(f"{file} is truncated at position {scan.end}")
+            count = scan.needed + _MARGIN
+        into.truncate(scan.stored)
+
+        earlier_seam = _Seam.of_range(last) if last else None
+        is_next_file = last is not None and last.file != file
+        seam = scan.seam or earlier_seam
+        details = {CREATED: str(scan.created), NOW: str(self.logs.now), **self.logs.replay_settings().details}
+        # Without a seam, the previous file has ended right after a backup. A server closes it with an event.
+        was_closed = earlier_seam is not None and earlier_seam.kind in {ROTATE, STOP}
+        return LogRange(
+            file, offset, scan.end, str(seam or ""), details, follows_crash=is_next_file and not was_closed
+        )
+
+    def databases(self) -> Collection[str]:
+        """Return the user's schemas."""
+        return [name for name in read_schemas(self.logs.context, self.logs.server) if not is_ours(name)]
+
+    def restores(self) -> Collection[str]:
+        """Return the runs in the server's record of restores."""
+        from hasteward_sql.mysql.collect.history import recorded_runs
+
+        return recorded_runs(self.logs.context, self.logs.server)
+
+
+def _scan(stream: BinaryIO, file: str, at: int, size: int) -> _Scan:
+    """Check the events that were fetched from offset `at` of a file, and find the last whole one."""
+    stream.seek(0)
+    created = None
+    last = None
+    stored = 0
+    for event in parse_events(stream, file, at, size):
+        stored += len(event.data)
+        if event.kind == FORMAT and created is None:
+            created = event.time
+        elif event.kind == INCIDENT:
+            raise incomplete_logs_error(f"the server notes in {file} that it could not log a change")
+        # The opening events are sent for any offset, and then do not advance it.
+        if event.end > at:
+            last = event
+    if created is None:
+        raise incomplete_logs_error(f"{file} has no opening event")
+    stored += len(MAGIC)
+    stream.seek(stored)
+    header = stream.read(HEADER.size)
+    next_length = HEADER.unpack(header)[3] if len(header) == HEADER.size else HEADER.size
+    return _Scan(
+        created, last.end if last else at, _Seam.of(last) if last else None, stored, stored + next_length
+    )
+
+
+def find_break(logs: BinaryLogs, saved: LogRange, until: datetime) -> LogBreak | None:
+    """Return why the server's logs do not continue a range that was saved at `until`, or None if they do."""
+    file = saved.file
+    if logs.sizes.get(file, 0) >= saved.end and _has_seam(logs, saved):
+        return None
+    is_same_file = bool(logs.sizes.get(file)) and logs.created_at(file) == int(saved.details[CREATED])
+    oldest = next(name for name, size in logs.sizes.items() if size)
+    # A purge removes the oldest files first, and RESET MASTER and a state transfer remove all.
+    if is_same_file or logs.created_at(oldest) < int(until.timestamp()):
+        cause = "as after a crash without sync_binlog, or on another server or an older copy of its volume"
+        return LogBreak(f"the server's logs lack what was saved of {file}, {cause}", has_data=False)
+    if file in logs.sizes or file_number(oldest) < file_number(file):
+        return LogBreak(f"{file} was replaced, as by RESET MASTER, a state transfer or a new server")
+    # A new server begins with the first number, so these later files are of the same one.
+    return LogBreak(f"{file} was purged before its end was saved", has_data=True)
+
+
+def _has_seam(logs: BinaryLogs, saved: LogRange) -> bool:
+    """Return whether the server's file is the one that was saved, and has the same last event."""
+    seam = _Seam.of_range(saved)
+    at = seam.offset if seam else saved.end
+    fetched = io.BytesIO()
+    try:
+        logs.fetch(saved.file, at, fetched.write, limit=saved.end - at + _SEAM_BYTES)
+        scan = _scan(fetched, saved.file, at, saved.end)
+    except Refused:  # in another file, no event need begin at that offset
+        return False
+    return (scan.created, scan.seam) == (int(saved.details[CREATED]), seam)

@@ -1,0 +1,125 @@
+"""Save the new part of a cluster's logs: ``backup --method logs``."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, field, replace
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from hasteward.app import permissions
+from hasteward.app.output.results import ClusterData
+from hasteward.app.storage.error_order import repository_errors_first
+from hasteward.app.storage.space import after_writing
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.events import StepDone
+from hasteward.domain.snapshots.listing import SnapshotType, data_path
+from hasteward.domain.snapshots.log_chains import NEW_CHAIN
+from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.pipelines.logs.run import LogsOptions, LogsResult, save_logs
+from hasteward.pipelines.logs.survey import NeedsListing
+from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward_commands.backup.request import BackupData, BackupRequest, BrokenLogsData, LogsData
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+
+@dataclass(frozen=True, slots=True)
+class LogsRequest:
+    """Save the logs. For the fields see `LogsOptions`.
+
+    With `restart_chain`, the run also makes the backup that is needed after a break or a crash, and saves
+    `configuration` with it. The parts that match `may_shrink` raise no alert in that backup.
+    """
+
+    command: ClassVar[str] = "backup"
+    cluster: ClusterRequest
+    repository: RepositoryRequest
+    selection: Selection = WHOLE
+    may_contain: tuple[str, ...] = ()
+    schedule: str = ""
+    last_piece: str = ""
+    restart_chain: bool = False
+    configuration: Mapping[str, Any] | None = field(default=None, repr=False, compare=False)
+    may_shrink: tuple[str, ...] = ()
+
+    def perform(self, run: Execution) -> BackupData:
+        """Save what is new. Raises InvalidInput for data that has no such logs."""
+        started_at = run.clock.monotonic()
+        options = LogsOptions(self.selection, self.may_contain, self.schedule, self.restart_chain)
+        try:
+            result = self._save(run, replace(options, last_piece=self.last_piece))
+        except NeedsListing:
+            result = self._save(run, options)
+        backup = self._back_up(run, result.backup) if result.backup is not None else ""
+        if backup:
+            restarted = self._save(run, replace(options, may_back_up=False))
+            result = replace(restarted, broken=result.broken or restarted.broken)
+        cluster = self.cluster.cluster
+        if result.has_crashed:
+            text = (
+                "the server has crashed, which can truncate its log; the logs are saved, but may lack changes"
+                f" until the next backup: hasteward backup {cluster.flags}"
+            )
+            run.warn("logs.crashed", text)
+        broken = BrokenLogsData(**asdict(result.broken)) if result.broken else None
+        return BackupData(
+            cluster=ClusterData.of(cluster),
+            snapshot=result.snapshot,
+            manifest="",
+            path=data_path(cluster, "logs"),
+            type=SnapshotType.LOGS.value,
+            member=result.member,
+            size=result.size,
+            added=result.added,
+            stored=result.stored,
+            sections=0,
+            seconds=round(run.clock.monotonic() - started_at, 3),
+            dry_run=result.dry_run,
+            shrunk_from=None,
+            native=None,
+            plan=run.recorder.plan,
+            logs=LogsData(result.until, result.pieces, broken, result.has_crashed, backup),
+        )
+
+    def _save(self, run: Execution, options: LogsOptions) -> LogsResult:
+        engine = run.engine(self.cluster, Capability.DUMP)
+        if not (engine.supports("logs") and engine.layout(self.cluster.options).saves_logs):
+            raise InvalidInput(
+                f"--method logs: engine {engine.info.name} saves no logs of this kind of data",
+                hint="omit --method; `hasteward doctor` says whether it has point-in-time recovery",
+                code="method.unavailable",
+            )
+        needed = (options.last_piece,) if options.last_piece else ()
+        repository = run.repository(replace(self.repository, needed=needed))
+        repository.prefetch("snapshots")
+        with repository_errors_first(repository):
+            permissions.require(run, self.cluster, engine, Capability.DUMP, leased=False)
+        result = save_logs(engine, run.context(self.cluster), self.cluster.cluster, repository, options)
+        if result.pieces:
+            after_writing(run, self.repository, repository, result.added)
+        return result
+
+    def _back_up(self, run: Execution, selection: Selection) -> str:
+        """Make the backup that starts a new chain, and return its id; "" if it has failed.
+
+        Its failure is only a warning, because the result of the run is the break.
+        """
+        run.recorder.emit(StepDone("logs", "making a backup, from which the logs are complete again"))
+        request = BackupRequest(
+            self.cluster,
+            self.repository,
+            selection=selection,
+            configuration=self.configuration,
+            may_shrink=self.may_shrink,
+            reason=NEW_CHAIN,
+        )
+        try:
+            return request.perform(run).snapshot
+        except HastewardError as error:
+            run.warn(
+                "logs.backup_failed",
+                f"that backup has failed, and is tried again in an hour: {error.message}",
+            )
+            return ""
