@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import secrets
+import shlex
+import shutil
+import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
@@ -85,6 +88,38 @@ class LoggedSite:
         self.server.socket.unlink(missing_ok=True)
         _start(self.server, options)
 
+    def backups(self) -> list[dict[str, Any]]:
+        return self.tool.json("get", "backups", "-c", self.name)["backups"]
+
+    def save_logs(self, *argv: str, status: int = 0) -> str:
+        return self.said("backup", "--method", "logs", *argv, status=status)
+
+    def purge(self) -> None:
+        """Remove all log files but the current one. MariaDB keeps a file until InnoDB has flushed its commits."""
+        deadline = time.monotonic() + 60
+        while len(files := self.sql("SHOW BINARY LOGS").splitlines()) > 1:
+            assert time.monotonic() < deadline, files
+            self.sql(f"FLUSH LOCAL ENGINE LOGS; PURGE BINARY LOGS TO '{files[-1].split()[0]}'")
+
+    @staticmethod
+    def ask(connect: str, query: str) -> str:
+        """Run a query on a kept server, with the command that a recovery has printed."""
+        argv = [*shlex.split(connect), "-NB", "-e", query]
+        return subprocess.run(argv, capture_output=True, text=True, check=True, timeout=60).stdout.strip()
+
+    def replace_server(self, *options: str) -> None:
+        """Destroy the server with its data and its logs, and start an empty one in its place."""
+        self.server.stop()
+        self.server.socket.unlink(missing_ok=True)
+        shutil.rmtree(self.server.folder / "data")
+        _start(self.server, options)
+        _set_password(self.server)
+
+
+def _set_password(server: MariaDB | MySQL) -> None:
+    word = PASSWORD.replace("\\", "\\\\").replace("'", "''")
+    server.sql(f"ALTER USER root@localhost IDENTIFIED BY '{word}'", password="")
+
 
 def _start(server: MariaDB | MySQL, options: tuple[str, ...]) -> None:
     if isinstance(server, MySQL):
@@ -109,6 +144,6 @@ def logged_site(*options: str, zone: str = "UTC", mysql: bool = False) -> Iterat
         server = MySQL(folder / "db") if mysql else MariaDB(folder / "db", box=("env", f"TZ={zone}"))
         stack.callback(server.stop)
         _start(server, (*LOGGING, *options))
-        word = PASSWORD.replace("\\", "\\\\").replace("'", "''")
-        server.sql(f"ALTER USER root@localhost IDENTIFIED BY '{word}'; {CONTENT}", password="")
+        _set_password(server)
+        server.sql(CONTENT)
         yield LoggedSite(server, tool)

@@ -1,0 +1,101 @@
+# ruff: noqa: S608 - statements of the tests
+"""The binary logs in the repository bring a lost server back, and serve when the server has purged its own."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+import pytest
+
+from tests.engines.sql.mysql.support.binlog_kit import LOGGING, LoggedSite, logged_site, moment
+from tests.engines.sql.mysql.support.mysql_kit import needs_mysql
+
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
+
+BOTH = [pytest.param(False, id="mariadb"), pytest.param(True, id="mysql", marks=needs_mysql)]
+
+
+@pytest.fixture
+def site() -> Iterator[LoggedSite]:
+    with logged_site("--binlog-format=ROW") as made:
+        made.said("backup")
+        yield made
+
+
+def insert(site: LoggedSite, *numbers: int) -> None:
+    site.sql("".join(f"INSERT INTO a.t VALUES ({number}, 'canary');" for number in numbers))
+
+
+@pytest.mark.parametrize("mysql", BOTH)
+def test_an_empty_replacement_gets_the_last_saved_transaction(mysql: bool) -> None:
+    with logged_site(mysql=mysql) as site:
+        assert "this server has none" in site.save_logs(status=21)
+        site.said("backup")
+        insert(site, 2)
+        site.save_logs()
+        site.sql("FLUSH BINARY LOGS; CREATE DATABASE c; CREATE TABLE c.t SELECT * FROM a.t")
+        insert(site, 3)
+        logs_before = site.sql("SHOW BINARY LOGS")
+        site.save_logs()
+        assert "nothing new" in site.save_logs()
+        assert site.sql("SHOW BINARY LOGS") == logs_before
+        insert(site, 4)
+
+        site.replace_server(*LOGGING)
+        for _ in range(2):
+            text = site.save_logs("--restart-chain", status=5)
+            assert re.search("the saved logs end at .* another server.* --at latest", text)
+        assert len(site.backups()) == 1
+        assert "the saved logs have newer data" in site.said("restore", "--dry-run")
+        # The application creates its tables again, and the nightly job does not know of the loss.
+        site.sql("CREATE DATABASE a; CREATE TABLE a.t (n INT PRIMARY KEY, x TEXT)")
+        site.said("backup")
+        assert len(site.backups()) == 2
+        site.save_logs("--restart-chain", status=5)
+
+        assert "the saved logs end at" in site.said("restore", "--at", "latest", "--yes")
+        assert (site.numbers(), site.numbers("c.t")) == ("1,2,3", "1,2")
+
+        # The replacement has the data now, so a backup follows by itself and starts a chain.
+        assert "new ones are saved" in site.save_logs("--restart-chain", status=5)
+        insert(site, 4)
+        site.save_logs("--restart-chain")
+        site.replace_server()
+        site.said("restore", "--at", "latest", "--yes")
+        assert site.numbers() == "1,2,3,4"
+
+
+def test_moments_and_changes_come_from_the_repository_after_a_purge_and_without_a_server(
+    site: LoggedSite,
+) -> None:
+    insert(site, 2)
+    between = moment()
+    insert(site, 3)
+    site.sql("DELETE FROM a.t")
+    accident = site.gtid
+    site.sql("FLUSH BINARY LOGS")
+    site.save_logs()
+    site.purge()
+    site.sql("INSERT INTO a.t VALUES (9, ''); DROP TABLE b.t")
+    drop = site.gtid
+
+    # The first accident is only in the repository, and the second only on the server.
+    changes = site.said("get", "changes", "--min-rows", "1")
+    assert re.search(f"{accident} .* DELETE a.t 3 {drop} .* DROP TABLE b.t", changes)
+    site.said("restore", "--before", drop, "--database", "a", "--as", "joined", "--yes")
+    assert site.numbers("joined.t") == "9"
+    rows = site.json("diff", "--rows", "--database", "a", "--at", between)
+    assert rows["databases"][0]["tables"][0]["counts"]["missing"] == 2
+    assert "verified" in site.said("verify", "--method", "native")
+
+    site.server.stop()
+    changes = site.said("get", "changes", "--min-rows", "1")
+    assert accident in changes
+    assert "DROP" not in changes
+    assert "the saved logs end at" in site.said("restore", "--at", moment(), "--keep-server", status=21)
+    kept = site.json("restore", "--before", accident, "--keep-server", "--yes")["recovery"]
+    try:
+        assert site.ask(kept["connect"], "SELECT GROUP_CONCAT(n) FROM a.t") == "1,2,3"
+    finally:
+        site.said("discard", kept["server"], "--yes")
