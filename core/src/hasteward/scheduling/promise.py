@@ -36,6 +36,8 @@ class TaskKind(StrEnum):
     REPAIR = "repair"
     #: the dry run of a DatabaseRestore
     PLAN = "plan"
+    #: save the new part of a server's log; it takes seconds, and runs beside the other tasks
+    LOGS = "logs"
     BACKUP = "backup"
     #: a backup by the database's own operator
     NATIVE = "native"
@@ -67,7 +69,7 @@ class Promise:
         match self.kind:
             case TaskKind.NATIVE:
                 return "native backup"
-            case TaskKind.BACKUP | TaskKind.COPY:
+            case TaskKind.LOGS | TaskKind.BACKUP | TaskKind.COPY:
                 return f"{self.kind} to {self.target or self.repository}"
             case _:
                 return str(self.kind)
