@@ -39,6 +39,7 @@ READ = {
     "retention-keep-monthly": "Overrides `retention.keepMonthly`.",
     "retention-keep-yearly": "Overrides `retention.keepYearly`.",
     "retention-keep-after-loss": "Overrides `retention.keepAfterLoss`.",
+    "retention-keep-logs": "Overrides `retention.keepLogs`.",
     "databases": "Back up only these databases, separated by commas.",
     "exclude-databases": "Leave out these databases.",
     "exclude-table-data": "Leave out the rows of the tables that match these patterns.",

@@ -117,6 +117,7 @@ spec:
                     keepMonthly: 24
                     keepYearly: 0
                     keepAfterLoss: 30
+                    keepLogs: 7
                   properties:
                     keepLast:
                       description: Keep the last N backups.
@@ -158,6 +159,12 @@ spec:
                         the last backup before that for N days; 0 turns this off.
                       type: integer
                       default: 30
+                      maximum: 100000
+                      minimum: 0
+                    keepLogs:
+                      description: Keep the saved logs of N days before the newest, and the backups that they continue.
+                      type: integer
+                      default: 7
                       maximum: 100000
                       minimum: 0
                   x-kubernetes-validations:

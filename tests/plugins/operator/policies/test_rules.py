@@ -419,6 +419,7 @@ def test_an_annotation_accepts_gaps_also_after_the_policy_is_lost() -> None:
 
 def test_annotations_silence_parts_and_set_the_period_after_a_loss() -> None:
     assert read(may_shrink="test_*, my cache") == replace(PLAIN, may_shrink=("test_*", "my cache"))
+    assert read(retention_keep_logs="3").retention == replace(PLAIN.retention, logs=3)
     assert read(retention_keep_after_loss="0").retention == replace(PLAIN.retention, after_loss=0)
 
 

@@ -13,6 +13,8 @@ from hasteward.domain.snapshots.pins import DEFAULT_DAYS
 
 #: a duration as in restic: ``1y5m7d2h``
 SPAN = r"(\d+[ymdh])*"
+#: for how many days saved logs are kept, unless the retention says otherwise
+LOG_DAYS = 7
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,7 +22,8 @@ class Policy:
     """A retention policy: the `last` backups, and one for each of the last days, weeks, months and years.
 
     `within` keeps every backup that is at most that much older than the newest. At least `min_backups` proven
-    backups are kept in any case. The last backup before a loss of data is kept for `after_loss` days.
+    backups are kept in any case. The last backup before a loss of data is kept for `after_loss` days. Saved
+    `logs` are kept for that many days before the newest.
     """
 
     last: int = 7
@@ -31,6 +34,7 @@ class Policy:
     within: str = ""
     min_backups: int = 1
     after_loss: int = DEFAULT_DAYS
+    logs: int = LOG_DAYS
 
     def __post_init__(self) -> None:
         if not re.fullmatch(SPAN, self.within):

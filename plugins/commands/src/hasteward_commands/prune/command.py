@@ -53,6 +53,10 @@ KEEP = (
         "If a database, a table, a path, or a top-level file or directory disappears or halves in size, keep"
         " the last backup before the loss for N days.",
     ),
+    _count_setting(
+        "keep_logs",
+        "Keep the saved logs of N days before the newest, and the backups that they continue.",
+    ),
 )
 _KEEP_NAMES = tuple(setting.name for setting in KEEP)
 _COUNT_NAMES = tuple(setting.name for setting in KEEP if setting.kind is Kind.INTEGER)
@@ -110,8 +114,9 @@ def _retention_sources(inputs: Inputs) -> ByHand | None:
 
     settings = inputs.settings
     unset = [name for name in _KEEP_NAMES if settings.resolved(name).origin in _UNSET]
-    # `after_loss` is passed separately, because a PVC's Job of release 0.2.0 would fail on that rule.
-    rules = tuple(name.removeprefix("keep_") for name in unset if name != "keep_after_loss")
+    # These are passed separately, because a PVC's Job of an earlier release would fail on their rules.
+    newer = {"keep_after_loss", "keep_logs"}
+    rules = tuple(name.removeprefix("keep_") for name in unset if name not in newer)
     if not rules:
         return None
     plugins = inputs.execution.plugins
@@ -127,6 +132,7 @@ def _retention_sources(inputs: Inputs) -> ByHand | None:
         search=search,
         seconds=min(_POLICY_SECONDS, settings.seconds("stall_timeout")),
         after_loss_given="keep_after_loss" not in unset,
+        logs_given="keep_logs" not in unset,
     )
 
 

@@ -17,7 +17,7 @@ from hasteward.app.output.document import Result
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ErrorData
 from hasteward.app.storage.protection import store_protections
-from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.backups.retention_policy import LOG_DAYS, Policy
 from hasteward.domain.backups.space import expected_growth, shortage
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
@@ -95,6 +95,7 @@ class RetentionInEffectData(Result):
     min_backups: int
     taken_from: tuple[str, ...] = ()
     after_loss: int = 0
+    logs: int = LOG_DAYS
 
 
 @dataclass(frozen=True, slots=True)

@@ -36,8 +36,8 @@ class ByHand:
     """Where a manual prune finds values for the ``--keep`` options that were not given.
 
     `rules` are the fields of `Policy` that were not given, and `jobs` the answers to the hook
-    `configured_retention`. Kubernetes has `seconds` to answer. `after_loss` is never among the `rules`,
-    because a PVC's Job of release 0.2.0 would fail on that name.
+    `configured_retention`. Kubernetes has `seconds` to answer. `after_loss` and `logs` are never among the
+    `rules`, because a PVC's Job of an earlier release would fail on these names.
     """
 
     rules: tuple[str, ...]
@@ -45,6 +45,7 @@ class ByHand:
     search: Search
     seconds: float
     after_loss_given: bool = False
+    logs_given: bool = False
 
     def retentions(self, run: Execution, given: Policy, backups: Sequence[Snapshot]) -> Retentions:
         """Return the policy for each cluster of `backups`: `given`, raised to what is configured for it.
@@ -56,7 +57,11 @@ class ByHand:
         if missing and self._has_policy(run, backups):
             run.plugins.require(missing[0], "keeping what the BackupPolicy of these backups keeps")
         policies = dict.fromkeys(map(key_of, backups), given)
-        rules = self.rules if self.after_loss_given else (*self.rules, "after_loss")
+        rules = list(self.rules)
+        if not self.after_loss_given:
+            rules.append("after_loss")
+        if not self.logs_given:
+            rules.append("logs")
         return widened_by(policies, self.configured(run, backups), rules, run.begun)
 
     def configured(self, run: Execution, backups: Sequence[Snapshot]) -> Iterator[ConfiguredRetention]:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import moment, table
+from hasteward.domain.backups.retention_policy import LOG_DAYS
 from hasteward.domain.snapshots.pins import DEFAULT_DAYS
 from hasteward.domain.units import counted
 
@@ -63,12 +64,13 @@ def _policy_line(policy: RetentionInEffectData) -> str:
     whose = f" of {policy.cluster}" if policy.cluster else ""
     within = f" --keep-within {policy.within}" if policy.within else ""
     after_loss = "" if policy.after_loss == DEFAULT_DAYS else f" --keep-after-loss {policy.after_loss}"
+    logs = "" if policy.logs == LOG_DAYS else f" --keep-logs {policy.logs}"
     raised = f" (raised to the retention of {' and '.join(policy.taken_from)})" if policy.taken_from else ""
     return (
         f"Policy{whose}: --keep-last {policy.last} --keep-daily {policy.daily}"
         f" --keep-weekly {policy.weekly} --keep-monthly {policy.monthly}"
         f" --keep-yearly {policy.yearly}{within}"
-        f" --min-backups {policy.min_backups}{after_loss}{raised}"
+        f" --min-backups {policy.min_backups}{after_loss}{logs}{raised}"
     )
 
 

@@ -129,6 +129,10 @@ class Retention(Part):
         description="When a database, a path or a top-level file or folder has gone or halved, keep the last"
         " backup before that for N days; 0 turns this off.",
     )
+    keep_logs: Count = Field(
+        _DEFAULT_RETENTION.logs,
+        description="Keep the saved logs of N days before the newest, and the backups that they continue.",
+    )
 
 
 class BackupPolicySpec(Part):

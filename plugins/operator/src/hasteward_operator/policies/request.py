@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.clusters import Search, discovering_engines
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData
+from hasteward.domain.backups.retention_policy import LOG_DAYS
 from hasteward.domain.snapshots.pins import DEFAULT_DAYS
 from hasteward.ports.request import Access
 
@@ -44,6 +45,7 @@ class PolicyData(Result):
     clusters: tuple[ClusterData, ...]
     native_verify_schedule: str = ""
     keep_after_loss: int = DEFAULT_DAYS
+    keep_logs: int = LOG_DAYS
 
 
 @dataclass(frozen=True, slots=True)

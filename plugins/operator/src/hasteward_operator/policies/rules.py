@@ -44,6 +44,7 @@ SETTINGS = (
     "exclude-table-data",
     *(f"retention-keep-{count}" for count in _COUNTS),
     "retention-keep-after-loss",
+    "retention-keep-logs",
     "heal-timeout",
     "delete-timeout",
     "restore-to",
@@ -104,6 +105,7 @@ class PolicySpec:
     verify_pull_secrets: tuple[str, ...] = ()
     native_verify_schedule: str = ""
     keep_after_loss: int = _DEFAULT_RETENTION.after_loss
+    keep_logs: int = _DEFAULT_RETENTION.logs
 
 
 #: used if the BackupPolicy does not exist
@@ -497,6 +499,7 @@ def _retention(reader: _AnnotationReader, spec: PolicySpec) -> Retention | None:
         "monthly": spec.keep_monthly,
         "yearly": spec.keep_yearly,
         "after_loss": spec.keep_after_loss,
+        "logs": spec.keep_logs,
     }
     earlier_problems = len(reader.problems)
     wanted = {
