@@ -21,6 +21,7 @@ from hasteward.domain.reading import Known
 from hasteward.hookspecs import ENGINE_GROUP, PLUGIN_GROUP
 from hasteward.testing import FakeKubernetes, FakeRepository, ToyEngine, ToyWorld, VirtualClock
 from hasteward.testing.toy.engine import HEAD
+from hasteward.testing.toy.log_files import ToyLogs
 from hasteward.testing.toy.servers import END
 from hasteward_lab.conformance.printed_commands import check_printed_commands
 
@@ -104,6 +105,22 @@ class Cli:
         self.asked: list[RepositoryRequest] = []
         self.secrets: list[Secret] = []
         self.clock: Callable[[], VirtualClock] = VirtualClock
+
+    def with_logs(self, *, has_members: bool = False) -> ToyLogs:
+        """Switch the toy's log on, and return it. The runs then share its clock, and each takes a second."""
+        machine = self.machine.with_logs(has_members=has_members)
+        assert isinstance(machine.toy, ToyEngine)
+        machine.toy.clusters = self.toy.clusters
+        machine.toy.checked = self.toy.checked
+        self.toy = machine.toy
+        self.entries[0] = Entry("toy", ENGINE_GROUP, self.toy)
+
+        def clock() -> VirtualClock:
+            machine.clock.sleep(1)
+            return machine.clock
+
+        self.clock = clock
+        return machine.logs
 
     def _kubernetes(self, access: Access) -> FakeKubernetes:
         self.connected += 1

@@ -6,17 +6,21 @@ import contextlib
 import hashlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from hasteward.domain.errors import InvalidInput, RepositoryMissing, RunFailed
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
 from hasteward.ports.repository import Repository, RepositoryInfo, Saved, SaveStream
+from hasteward.testing.clock import VirtualClock
 from hasteward.testing.faults import no_fault
 
 
 @dataclass(slots=True)
 class FakeRepository:
-    """Implements `Repository`. `on_call` is called with the name of every call and may raise."""
+    """Implements `Repository`. `on_call` is called with the name of every call and may raise.
+
+    With a `clock`, each snapshot also records when it was really `made`, as restic does.
+    """
 
     exists: bool = True
     on_call: Callable[[str], None] = no_fault
@@ -24,6 +28,7 @@ class FakeRepository:
     files: dict[str, bytes] = field(default_factory=dict)
     listed: list[Snapshot] = field(default_factory=list)
     held: list[str] = field(default_factory=list)
+    clock: VirtualClock | None = None
 
     def prefetch(self, question: str, *arguments: str) -> None:
         """Do nothing: a repository in memory has no slow query to start early."""
@@ -125,9 +130,14 @@ class _FakeSave:
         self._repository.on_call("save.commit")
         data = bytes(self._data)
         seed = f"{len(self._repository.listed)} {self._path}".encode() + data
+        made = None
+        if self._repository.clock:
+            # The fraction keeps the snapshots of one virtual second in order.
+            made = self._repository.clock.now() + timedelta(microseconds=len(self._repository.files))
+            seed += made.isoformat().encode()
         snapshot_id = hashlib.sha256(seed).hexdigest()
         tree = hashlib.sha256(data).hexdigest()
         self._repository.files[snapshot_id] = data
-        snapshot = Snapshot(snapshot_id, self._time, self._path, self._tags, tree, len(data))
+        snapshot = Snapshot(snapshot_id, self._time, self._path, self._tags, tree, len(data), made=made)
         self._repository.listed.append(snapshot)
         return Saved(snapshot_id, len(data), added=len(data), stored=len(data))

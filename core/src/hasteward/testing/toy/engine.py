@@ -65,7 +65,7 @@ HEAD = b"-- head\n"
 _RIGHTS = (Right("get", BOXES.group, BOXES.plural), Right("create", "", "pods", "exec"))
 
 
-def _place(context: EngineContext, cluster: ClusterRef, number: int | None = None) -> Place:
+def place_of(context: EngineContext, cluster: ClusterRef, number: int | None = None) -> Place:
     """Return where commands run: the ``--via`` host, or the pod of member `number` (default: the primary)."""
     return context.via or pod(cluster, f"{cluster.name}-{number or 1}")
 
@@ -152,7 +152,7 @@ class ToyEngine(EngineSpec):
     @hookimpl
     def identify(self, context: EngineContext, cluster: ClusterRef) -> Identity:
         """Return the unique number that the servers of a cluster share, and whether they have data."""
-        number, size = tell(context, _place(context, cluster), "toywho").split()
+        number, size = tell(context, place_of(context, cluster), "toywho").split()
         return Identity({"toy-id": number}, Known(size != "0", "toywho"))
 
     @hookimpl
@@ -201,7 +201,7 @@ class ToyEngine(EngineSpec):
         """Write a header and one member's rows to `sink`. The call is recorded for tests to inspect."""
         self.contexts.append(context)
         self.given.append(options)
-        place = _place(context, cluster, options.instance)
+        place = place_of(context, cluster, options.instance)
         excluded = _excluded_tables(context, place, options.selection)
         plan = Plan(f"back up {cluster}", (Step(f"dump {place}"),), notes=("the server stays online",))
         if not context.approve(plan):
@@ -223,7 +223,7 @@ class ToyEngine(EngineSpec):
         """Load the backup beside the live data, then swap the two. The old data is kept for an undo."""
         self.contexts.append(context)
         self.given.append(options)
-        place = _place(context, cluster)
+        place = place_of(context, cluster)
         if options.rename:
             return _restore_beside(context, place, source, options)
         # A subclass may list further databases in its catalog.
@@ -257,7 +257,7 @@ class ToyEngine(EngineSpec):
         if not options:
             return False
         require_known(options.databases)
-        rows = _read_rows(source)
+        rows = read_rows(source)
         if options.table:
             rows = one_table(rows, options.table, name=options.table)
         sink.write(rows)
@@ -269,10 +269,10 @@ class ToyEngine(EngineSpec):
     ) -> RowComparison:
         """Compare the backup's rows with those of another backup, or else with a dump of the live data."""
         if options.against is not None:
-            return compare_dumps(_read_rows(source), _read_rows(options.against), options)
+            return compare_dumps(read_rows(source), read_rows(options.against), options)
         live = MemorySink()
         self.dump(context, cluster, live, DumpOptions())
-        return compare_dumps(_read_rows(source), live.data, options)
+        return compare_dumps(read_rows(source), live.data, options)
 
     @hookimpl
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
@@ -280,7 +280,7 @@ class ToyEngine(EngineSpec):
 
         If a restore died before its swap, only the data that it had loaded is removed.
         """
-        place = _place(context, cluster)
+        place = place_of(context, cluster)
         if "new" in tell(context, place, "toylist").split():
             return self.clear(context, place)
         files_by_run = undoable(context, place)
@@ -305,7 +305,7 @@ class ToyEngine(EngineSpec):
     @hookimpl
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
         """List the files that restores and undos have left beside the live data."""
-        return list_kept(context, _place(context, cluster))
+        return list_kept(context, place_of(context, cluster))
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
@@ -313,7 +313,7 @@ class ToyEngine(EngineSpec):
         require_listed(chosen, self.kept(context, cluster))
         for data in chosen:
             context.check_lease()
-            tell(context, _place(context, cluster), "toydrop", data.name)
+            tell(context, place_of(context, cluster), "toydrop", data.name)
 
     def swap(self, context: EngineContext, place: Place, chosen: str, stays: str) -> None:
         """Make the file `chosen` live in one step, and keep the replaced data in the file `stays`."""
@@ -349,10 +349,13 @@ class ToyEngine(EngineSpec):
     ) -> PlannedRecovery:
         """Plan a point-in-time recovery. Its server simply gets the rows that `log` lists for that moment."""
         server = replayed(context, self.log, options.target)
-        restores = read_restores(context, _place(context, cluster))
+        return PlannedRecovery(self.plan_recovery(context, cluster, options), lambda: nullcontext(server))
+
+    def plan_recovery(self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> Plan:
+        """Return the plan of a recovery, with what the restore after it would replace."""
+        restores = read_restores(context, place_of(context, cluster))
         gives_up = self.gives_up if options.restore and not options.restore.only_adds else ()
-        plan = Plan("", (Step("replay the log in a scratch server"),), gives_up, after=restores.last)
-        return PlannedRecovery(plan, lambda: nullcontext(server))
+        return Plan("", (Step("replay the log in a scratch server"),), gives_up, after=restores.last)
 
     @hookimpl
     def changes(
@@ -448,7 +451,7 @@ def _write_dump(context: EngineContext, sink: DumpSink, place: Place, excluded: 
     return DumpProof(str(place), "1", writer.sections, catalog)
 
 
-def _read_rows(source: RestoreSource) -> bytes:
+def read_rows(source: RestoreSource) -> bytes:
     """Read all rows of a backup into memory."""
     rows = bytearray()
     for _, pieces in source.read(["body:box"]):
@@ -466,7 +469,7 @@ def _restore_beside(
     """
     require_known(options.databases)
     name = options.rename
-    rows = _read_rows(source)
+    rows = read_rows(source)
     run = context.run.id
     if options.table:
         rows = one_table(rows, options.table, name)

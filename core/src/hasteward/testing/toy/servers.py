@@ -24,6 +24,8 @@ class ToyServers:
     A `stopped` server does not answer, but its files can be read. A `hanging` one answers nothing until it
     was fenced. A `stubborn` one stops or hangs again after it was started. `on_run` is called with the name
     of every program before it runs, and may raise. `restores` is the record of restores.
+
+    `ToyLogs` sets `on_commit`, which gets the live data before and after a change, and `print_log`.
     """
 
     files: dict[str, Files]
@@ -34,6 +36,8 @@ class ToyServers:
     fenced: Callable[[], Collection[str]] = tuple
     on_run: Callable[[str], None] = no_fault
     restores: str = ""
+    on_commit: Callable[[bytes, bytes], None] | None = None
+    print_log: Callable[[str], bytes] | None = None
 
     @property
     def primary(self) -> Files:
@@ -52,6 +56,8 @@ class ToyServers:
         for files in self.files.values():
             if files.get("live", b"") == before:
                 files["live"] = data
+        if self.on_commit:
+            self.on_commit(before, data)
 
     def __call__(self, pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
         """Simulate one of the toy database's programs in a pod, and return its output and exit status."""
@@ -74,6 +80,12 @@ class ToyServers:
             lines = files["live"].splitlines(keepends=True)
             # The arguments are the tables to leave out.
             return Result(b"".join(line for line in lines if line.decode().split()[0] not in arguments))
+        if program == "toylog" and self.print_log:
+            return (
+                _failed("the server is down")
+                if pod.name in self.stopped
+                else Result(self.print_log(pod.name))
+            )
         output = self._read_only_outputs(pod.name, files).get(program)
         if output is not None:
             return Result(output)

@@ -18,6 +18,8 @@ from hasteward.testing.host import FakeHost
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward.testing.toy.engine import BOXES, ToyEngine
 from hasteward.testing.toy.heal import FILES, FILES_FORMAT
+from hasteward.testing.toy.log_files import ToyLogs
+from hasteward.testing.toy.logging_engine import LoggingToyEngine
 from hasteward.testing.toy.servers import END, ROWS, ToyServers
 from hasteward.testing.toy.tables import DATABASE, copies, tables_of
 from hasteward.testing.toy.triage import FENCES, GARBLED
@@ -115,6 +117,14 @@ class ToyWorld(World):
             return DumpProof(f"{CLUSTER.name}-2", "1", writer.sections)
 
         Escrow(self.engine, context, self.cluster, self.repository).save(2, FILES, FILES_FORMAT, produce)
+        return self
+
+    def with_logs(self, *, has_members: bool = False) -> Self:
+        """Let the servers log their changes in `logs`, and use an engine that saves and replays those."""
+        self.logs = ToyLogs(self.servers, self.clock, has_members=has_members)
+        self.repository.clock = self.clock
+        self.toy = LoggingToyEngine()
+        self.engine = load_engine(self.toy)
         return self
 
     def on_a_host(self) -> Self:
