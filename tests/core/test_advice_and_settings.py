@@ -53,6 +53,7 @@ def sources() -> list[Path]:
 
 #: Phrases that look like commands but are prose.
 PROSE = {
+    "hasteward cannot read a binary log that is kept in InnoDB",
     "hasteward init --from",
     "hasteward key remove",
     "hasteward mount",

@@ -115,7 +115,7 @@ def test_the_hint_for_a_missing_target_creates_it_with_its_own_password(
 
     (init,) = re.findall("next: (.*)", hasteward(copy).stderr)
 
-    assert init == "hasteward init --backups-path far --from near --config config.toml"
+    assert init == f"hasteward init --backups-path far --from near --config {tmp_path}/config.toml"
     assert (hasteward(init).returncode, hasteward(copy).returncode) == (0, 0)
 
 

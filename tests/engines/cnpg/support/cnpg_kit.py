@@ -388,6 +388,7 @@ def pod_body(name: str) -> Json:
     labels = {"cnpg.io/cluster": "pg", "cnpg.io/podRole": "instance", "cnpg.io/instanceName": name}
     return {
         "metadata": {"name": name, "labels": labels},
+        "spec": {"containers": [{"name": "sidecar"}, {"name": "postgres"}]},
         "status": {
             "phase": "Running",
             "containerStatuses": [

@@ -166,7 +166,7 @@ def test_another_clusters_snapshot_needs_force_and_its_own_keys(bao: Bao) -> Non
         with pytest.raises(RunFailed, match="is installed, but the cluster is not healthy") as failed:
             other.restore(store, force=True)
 
-        assert "unseal keys of the snapshot" in failed.value.hint
+        assert "unseal with 1 of the unseal keys that the backup's cluster had" in failed.value.hint
         script = (
             f"bao operator unseal {key} >/dev/null; export BAO_TOKEN={root}; bao read -field=value kv/whose"
         )

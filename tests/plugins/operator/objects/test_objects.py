@@ -24,7 +24,7 @@ from hasteward.app.world import World
 from hasteward.cli.main import main
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, Refused
-from hasteward.ports.kubernetes import EVENTS, SECRETS, ApiNotFound, Json, Resource
+from hasteward.ports.kubernetes import EVENTS, LEASES, SECRETS, ApiNotFound, Json, Resource
 from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
 from hasteward.testing.faults import Killed
@@ -538,6 +538,8 @@ def again(site: Site) -> None:
     """The state before a restore. Making a new `Site` takes longer."""
     with suppress(KeyError):
         site.api.remove(RESTORES, "db", "back")
+    # Waiting for the Lease of a killed pod takes more calls, so the nth call would be an earlier one.
+    site.api.remove(LEASES, "db", "hasteward-toy-box")
     site.wait(10)
     site.servers.live, site.swaps = BAD, 0
 
