@@ -12,6 +12,13 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: no {{ $labels.promise }} has succeeded in time ({{ $labels.obstacle }})"
           description: It has been due for {{ $value | humanizeDuration }}. `hasteward get status -n {{ $labels.namespace }}` says why.
 
+      - alert: HastewardLogsNotSaved
+        expr: max by (engine, namespace, cluster, repository, obstacle) (hasteward_promise_broken_seconds{promise="logs"})
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: new transactions are not safe in the repository ({{ $labels.obstacle }})"
+          description: The log backup has stopped, or the saved logs have a break. `hasteward get status -n {{ $labels.namespace }}` shows the last recoverable time.
+
       - alert: HastewardUpkeepOverdue
         expr: max by (promise, repository, obstacle) (hasteward_promise_broken_seconds{promise=~"prune|check"})
         labels: {severity: warning}
@@ -151,7 +158,7 @@ groups:
       - alert: HastewardNeedsAttention
         expr: >-
           max by (engine, namespace, cluster, repository, about, code) (
-          hasteward_needs_attention{about!~"health|policy|status|repository|backup|native|copy|verify|native-verify|prune|check",
+          hasteward_needs_attention{about!~"health|policy|status|repository|backup|native|logs|copy|verify|native-verify|prune|check",
           code!~"backup.shrunk|backup.incomplete|repair.paused"}
           or hasteward_needs_attention{code="status.unlisted"})
         for: 5m

@@ -26,11 +26,13 @@ CLUSTER = {"engine": "cnpg", "namespace": "db", "cluster": "pg"}
 REPOSITORY = {"repository": "s3"}
 COPY = {"promise": "copy", "repository": "s3", "obstacle": "job.pending"}
 PRUNE = {"promise": "prune", "obstacle": "prune.locks"}
+LOGS = {"promise": "logs", "repository": "s3", "obstacle": "logs.broken"}
 GONE = {"promise": "policy", "obstacle": "policy.gone"}
 #: by alert: a metric, its labels, its values for each minute, the last minute without the alert, and the
 #: first one with it
 CASES: dict[str, tuple[str, dict[str, str], str, int, int]] = {
     "HastewardTaskOverdue": ("promise_broken_seconds", CLUSTER | COPY, "_x9 720+60x9", 8, 9),
+    "HastewardLogsNotSaved": ("promise_broken_seconds", CLUSTER | LOGS, "_x9 720+60x9", 8, 9),
     "HastewardUpkeepOverdue": ("promise_broken_seconds", REPOSITORY | PRUNE, "_x9 720+60x9", 8, 9),
     "HastewardProtectionLost": ("promise_broken_seconds", CLUSTER | GONE, "0+60x9", 4, 5),
     "HastewardStatusNotWritten": (
@@ -78,7 +80,7 @@ def case(alert: str) -> Iterator[dict[str, Any]]:
     name, labels, values, silent, firing = CASES[alert]
     state = ",".join(f'{key}="{value}"' for key, value in labels.items())
     kept = {key: value for key, value in labels.items() if key not in {"result", "status"}}
-    if alert in {"HastewardProtectionLost", "HastewardStatusNotWritten"}:
+    if alert in {"HastewardProtectionLost", "HastewardStatusNotWritten", "HastewardLogsNotSaved"}:
         del kept["promise"]
     if alert == "HastewardFailoverOff":
         del kept["code"]

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
+from hasteward.domain.moment import format_moment
 from hasteward.domain.snapshots.gaps import FORKED, SAVED_WITH_GAP, SHRUNK, BackupGap
 from hasteward.domain.snapshots.lost_data import restore_command
 from hasteward.scheduling.census import VANISHED
@@ -24,13 +25,27 @@ from hasteward.scheduling.evidence import (
     Obstacle,
     PointInTime,
     Promised,
+    SavedLogs,
     Scheduled,
     Triaged,
     Uncovered,
 )
-from hasteward.scheduling.point_in_time import NO_POSITION, needs_attention
+from hasteward.scheduling.point_in_time import (
+    NO_POSITION,
+    is_declined,
+    is_first_backup_missing,
+    needs_attention,
+)
 from hasteward.scheduling.promise import GRACE, Breach, Deadline, TaskKind, find_breach, utc_minute
 from hasteward.scheduling.renamed_fields import keep_old_field_names
+from hasteward.scheduling.saved_logs import (
+    LOGS_BROKEN,
+    LOGS_CRASHED,
+    LOGS_LATE,
+    LOGS_NO_BASE,
+    is_log_job,
+    log_failure,
+)
 
 #: what a reason is about, besides the kinds of tasks
 HEALTH = "health"
@@ -55,8 +70,13 @@ _SUMMARIES = {
     DAMAGED: "backups are damaged",
     DIFFERS: "backup differs when restored",
     SHRUNK: "backup has shrunk",
+    LOGS_BROKEN: "saved logs have a break",
+    LOGS_CRASHED: "saved logs may lack changes",
+    LOGS_LATE: "log backup is late",
 }
-_WORST_FIRST = (REPAIR, HEALTH, "timer", TaskKind.BACKUP, TaskKind.NATIVE, "policy", GAP)
+#: the tasks that messages do not call by their kind
+_TASK_NAMES: dict[str, str] = {TaskKind.NATIVE: "native backup", TaskKind.LOGS: "log backup"}
+_WORST_FIRST = (REPAIR, HEALTH, "timer", TaskKind.BACKUP, TaskKind.NATIVE, TaskKind.LOGS, "policy", GAP)
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,6 +118,7 @@ def attention_reasons(facts: Iterable[Fact], now: datetime) -> list[Reason]:
             _is_superseded_by_gaps(reason, facts)
             or _is_consequence(fact, candidates)
             or _repeats_job(fact, facts)
+            or _is_needless_about_logs(fact, reason, facts)
         ):
             continue
         unique.setdefault((reason.about, reason.repository, reason.code, reason.item), reason)
@@ -151,6 +172,20 @@ def _repeats_job(fact: Fact, facts: Sequence[Fact]) -> bool:
     return any((other.command, other.code) == (fact.command, fact.code) for other in job_failures)
 
 
+def _is_needless_about_logs(fact: Fact, reason: Reason, facts: Sequence[Fact]) -> bool:
+    """Return whether a reason about saved logs is left out, because another fact says it better.
+
+    A scheduler knows more than the repository: its current schedule, and why a run has failed.
+    """
+    if not isinstance(fact, SavedLogs):
+        return log_failure(fact) == LOGS_NO_BASE and any(map(is_first_backup_missing, facts))
+    if is_declined(facts):
+        return True
+    if reason.code == LOGS_LATE:
+        return any(map(is_log_job, facts)) or any(map(log_failure, facts))
+    return reason.code in map(log_failure, facts)
+
+
 def _is_consequence(fact: Fact, candidates: Sequence[tuple[Fact, Reason]]) -> bool:
     """Return whether a scheduled command is late only as a consequence of another reported reason.
 
@@ -168,7 +203,7 @@ def _is_consequence(fact: Fact, candidates: Sequence[tuple[Fact, Reason]]) -> bo
     return False
 
 
-def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:  # noqa: C901  a case for each fact
+def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:  # noqa: C901, PLR0912  a case for each fact
     """Yield the reasons for attention that follow from one fact, if any."""
     match fact:
         case Triaged() if fact.state not in {"healthy", "changing", "untriaged"}:
@@ -193,6 +228,8 @@ def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:  # noqa: C901  a ca
             yield _scratch_reason(fact, now)
         case PointInTime():
             yield _recovery_reason(fact, now)
+        case SavedLogs():
+            yield from _log_reasons(fact, now)
         case Triaged() | Uncovered():
             pass
 
@@ -299,6 +336,43 @@ def _recovery_reason(fact: PointInTime, now: datetime) -> Reason:
     )
 
 
+def _log_reasons(fact: SavedLogs, now: datetime) -> Iterator[Reason]:
+    """Yield the worst that a repository shows about a chain: a break, a job that has stopped, or a crash."""
+    command = _command_line("backup", fact.flags)
+    hint = f"only if its logs are no longer saved on purpose: hasteward retire {fact.flags} --late"
+    end = f"end at {format_moment(fact.until)}" if fact.until else "cannot be recovered"
+    since = fact.saved
+    if fact.broken:
+        code = LOGS_BROKEN
+        text = f"the saved logs {end}: {fact.broken}"
+        if fact.base:
+            # A backup of a server that has lost data would become the newest, so the restore is shown first.
+            hint = f"if the server has lost no data, back it up instead, for a new chain: {command}\n{hint}"
+            command = _command_line("restore", f"{fact.flags} --at latest --snapshot {fact.base} --dry-run")
+    elif fact.due and Deadline(fact.due, GRACE).has_passed(now):
+        code = LOGS_LATE
+        text = f"the saved logs {end}, and more were due at {utc_minute(fact.due)}"
+        command = _command_line("backup --method logs", fact.flags)
+        since = fact.due
+    elif fact.has_crashed:
+        code = LOGS_CRASHED
+        text = "the server has crashed, which can truncate its log, and no backup has followed"
+        hint = ""
+    else:
+        return
+    yield Reason(
+        about=TaskKind.LOGS.value,
+        repository=fact.repository,
+        since=since,
+        code=code,
+        text=text,
+        summary=_SUMMARIES[code],
+        next=command,
+        hint=hint,
+        last_good=fact.until,
+    )
+
+
 def _repair_reason(fact: InterruptedRepair, now: datetime) -> Reason:
     """Return the reason for an interrupted repair, with a code of its own if it has left failover off."""
     code = INTERRUPTED
@@ -316,7 +390,7 @@ def _repair_reason(fact: InterruptedRepair, now: datetime) -> Reason:
 
 def _failure_summary(command: str, code: str) -> str:
     """Return the summary for a run of `command` that has failed with this error code."""
-    default = "backup has a gap" if code in SAVED_WITH_GAP else f"{command} failed"
+    default = "backup has a gap" if code in SAVED_WITH_GAP else f"{_TASK_NAMES.get(command, command)} failed"
     return _SUMMARIES.get(code, default)
 
 
@@ -337,7 +411,7 @@ def _promise_reasons(fact: Promised, now: datetime) -> Iterator[Reason]:
         # Ask as if the grace period were over, to get the failure's breach now.
         breach = find_breach(promise, record, record.due + GRACE)
     if breach:
-        task = "native backup" if promise.kind is TaskKind.NATIVE else promise.kind.value
+        task = _TASK_NAMES.get(promise.kind, promise.kind.value)
         summary = _failure_summary(task, record.error) if record.error else f"{task} is late"
         yield Reason(
             about=breach.about,
@@ -382,14 +456,15 @@ def _missing_backup_reason(fact: Promised, now: datetime) -> Reason:
 def _schedule_reasons(fact: Scheduled, now: datetime) -> Iterator[Reason]:
     """Yield a reason if a scheduled command has missed its deadline, or has neither a last nor a next run."""
     command = fact.command
+    task = _TASK_NAMES.get(command, command)
     if fact.due is not None and Deadline(fact.due, fact.patience).has_passed(now):
         state = "late"
-        summary = f"{command} is late"
-        default_text = f"a {command} was due at {utc_minute(fact.due)}"
+        summary = f"{task} is late"
+        default_text = f"a {task} was due at {utc_minute(fact.due)}"
     elif fact.due is None and fact.last is None:
         state = "missing"
-        summary = f"no {command} yet"
-        default_text = f"a {command} is scheduled, but none was found"
+        summary = f"no {task} yet"
+        default_text = f"a {task} is scheduled, but none was found"
     else:
         return
     text = fact.why or default_text

@@ -163,6 +163,27 @@ class PointInTime:
     unread: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class SavedLogs:
+    """A server's current chain of saved logs, as a repository shows it.
+
+    It can be recovered up to `until`, from the backup `base`; they are None and "" if no backup leads into
+    it. Its last piece was `saved` at that time, and the next is `due` by the schedule that it records, even
+    from an idle server. `broken` says why it does not go on. `has_crashed` means that no backup has followed
+    a crash. `hole` is the last period before `until` that cannot be recovered.
+    """
+
+    repository: str
+    until: datetime | None
+    saved: datetime
+    flags: str
+    base: str = ""
+    due: datetime | None = None
+    broken: str = ""
+    has_crashed: bool = False
+    hole: tuple[datetime, datetime] | None = None
+
+
 Fact = (
     InterruptedRepair
     | AbandonedScratch
@@ -176,6 +197,7 @@ Fact = (
     | Obstacle
     | Uncovered
     | PointInTime
+    | SavedLogs
 )
 
 

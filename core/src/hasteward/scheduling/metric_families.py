@@ -42,8 +42,8 @@ FAMILIES = (
     Family(
         "promise_broken_seconds",
         "How long a scheduled task has been due or a problem has lasted, otherwise absent. `promise` is"
-        " backup, native, copy, verify, native-verify, prune, check, gap, policy or status. `obstacle` is the"
-        " code of the cause.",
+        " backup, native, logs, copy, verify, native-verify, prune, check, gap, policy or status. `obstacle`"
+        " is the code of the cause.",
         (*_CLUSTER, "promise", "repository", "obstacle"),
         _AGE,
     ),
@@ -68,6 +68,7 @@ FAMILIES = (
     Family(
         "backup_overdue_seconds", "How long a backup has been overdue; absent if none is.", _CLUSTER, _AGE
     ),
+    Family("logs_saved_until_timestamp", "The saved logs have every commit before this time.", _CLUSTER),
     Family("verify_total", "Restore tests that have ended.", (*_CLUSTER, "status"), _COUNTER),
     Family(
         "native_verify_total",

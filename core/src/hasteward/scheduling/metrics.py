@@ -148,11 +148,13 @@ class Metrics:
         native: datetime | None = None,
         native_verified: datetime | None = None,
         repaired: datetime | None = None,
+        logs_until: datetime | None = None,
     ) -> None:
         """Set when the cluster last had each kind of backup, restore test and repair, without counting a run.
 
         This restores the times from annotations after a restart. `proven` is a backup by hasteward, and
-        `native` one by the database's own operator. None changes nothing, and neither does an older time.
+        `native` one by the database's own operator. The saved logs reach up to `logs_until`. None changes
+        nothing, and neither does an older time.
         """
         with self._lock:
             for name, at in (
@@ -161,6 +163,7 @@ class Metrics:
                 ("backup_native_age_seconds", native),
                 ("native_verified_age_seconds", native_verified),
                 ("repair_last_timestamp", repaired),
+                ("logs_saved_until_timestamp", logs_until),
             ):
                 if at is not None:
                     self._advance_time(_cluster_labels(cluster), name, at)

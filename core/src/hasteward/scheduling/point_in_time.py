@@ -8,32 +8,35 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hasteward.scheduling.evidence import Fact, Gaps, PointInTime, Promised, Scheduled
+from hasteward.scheduling.evidence import Fact, Gaps, PointInTime, Promised, SavedLogs, Scheduled
 from hasteward.scheduling.promise import TaskKind
+from hasteward.scheduling.saved_logs import log_failure
 
 #: gap code: a backup that was asked for a position in the log has none
 NO_POSITION = "dump.no_recovery"
 #: the errors of a recovery that finds no backup to start from
 _NO_BASE = frozenset({"recovery.no_base", "recovery.no_base_backup"})
+_RECOVERY_TASKS = (TaskKind.NATIVE_VERIFY, TaskKind.LOGS)
 
 
 def needs_attention(fact: PointInTime, facts: Sequence[Fact]) -> bool:
     """Return whether the missing recovery is a reason of its own. `facts` are all about the same cluster."""
-    if _is_declined(facts) or not _is_expected(facts):
+    if is_declined(facts) or not _is_expected(facts):
         return False
-    if any(map(_has_position_gap, facts)):
+    if any(map(_has_position_gap, facts)) or any(map(_has_stopped_logs, facts)):
         return False
-    return not (fact.code in _NO_BASE and any(map(_is_first_backup_missing, facts)))
+    return not (fact.code in _NO_BASE and any(map(is_first_backup_missing, facts)))
 
 
 def recovery_notes(facts: Sequence[Fact]) -> list[PointInTime]:
     """Return why a cluster has no point-in-time recovery, if nobody has asked for it or declined it."""
-    if _is_declined(facts) or _is_expected(facts):
+    if is_declined(facts) or _is_expected(facts):
         return []
     return [fact for fact in facts if isinstance(fact, PointInTime) and not fact.unread]
 
 
-def _is_declined(facts: Sequence[Fact]) -> bool:
+def is_declined(facts: Sequence[Fact]) -> bool:
+    """Return whether the user has said that the cluster needs no point-in-time recovery."""
     return any(isinstance(fact, PointInTime) and fact.wanted is False for fact in facts)
 
 
@@ -42,16 +45,23 @@ def _is_expected(facts: Sequence[Fact]) -> bool:
 
 
 def _asks_for_recovery(fact: Fact) -> bool:
-    """Return whether the fact is a setting, an archive or a scheduled test that is only of use for that."""
+    """Return whether the fact is a setting, an archive or a scheduled task that is only of use for that."""
     match fact:
         case PointInTime():
             return bool(fact.wanted) or fact.configured
+        case SavedLogs():
+            return True
         case Scheduled():
-            return fact.command == TaskKind.NATIVE_VERIFY
+            return fact.command in _RECOVERY_TASKS
         case Promised():
-            return fact.promise.kind is TaskKind.NATIVE_VERIFY and fact.record.due is not None
+            return fact.promise.kind in _RECOVERY_TASKS and fact.record.due is not None
         case _:
             return False
+
+
+def _has_stopped_logs(fact: Fact) -> bool:
+    """Return whether the fact already says why no more logs are saved."""
+    return bool(log_failure(fact) or (isinstance(fact, SavedLogs) and fact.broken))
 
 
 def _has_position_gap(fact: Fact) -> bool:
@@ -59,7 +69,7 @@ def _has_position_gap(fact: Fact) -> bool:
     return isinstance(fact, Gaps) and any(gap.code == NO_POSITION for gap in fact.gaps)
 
 
-def _is_first_backup_missing(fact: Fact) -> bool:
+def is_first_backup_missing(fact: Fact) -> bool:
     """Return whether the fact already says that a scheduled backup has never been made."""
     match fact:
         case Scheduled():

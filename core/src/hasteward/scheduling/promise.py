@@ -69,7 +69,9 @@ class Promise:
         match self.kind:
             case TaskKind.NATIVE:
                 return "native backup"
-            case TaskKind.LOGS | TaskKind.BACKUP | TaskKind.COPY:
+            case TaskKind.LOGS:
+                return f"log backup to {self.repository}"
+            case TaskKind.BACKUP | TaskKind.COPY:
                 return f"{self.kind} to {self.target or self.repository}"
             case _:
                 return str(self.kind)

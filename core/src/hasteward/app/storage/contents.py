@@ -20,6 +20,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
+from hasteward.domain.snapshots.log_chains import LogChain, log_chains
 from hasteward.domain.text import without_passwords
 from hasteward.domain.units import counted
 from hasteward.scheduling.evidence import Damaged, Fact, NearlyFull, Obstacle
@@ -38,6 +39,7 @@ class RepositoryContents:
 
     `flags` select the repository on a command line. `unread` is the error message if it could not be read.
     `backups` are keyed by ``ENGINE/NAMESPACE/NAME``, newest first. `retired` comes from `retirements`.
+    `chains` of saved logs have the same keys and order.
     """
 
     name: str
@@ -49,6 +51,7 @@ class RepositoryContents:
     entries: Sequence[SnapshotEntry] = ()
     backups: Mapping[str, Sequence[SnapshotEntry]] = field(default_factory=dict)
     retired: Mapping[str, Mapping[str, datetime]] = field(default_factory=dict)
+    chains: Mapping[str, Sequence[LogChain]] = field(default_factory=dict)
 
     @property
     def checked(self) -> datetime | None:
@@ -101,6 +104,9 @@ def contents_of(run: Execution, name: str, request: RepositoryRequest | Hastewar
         listed = listing(run, request)
         all_entries = entries(listed.snapshots)
         retired = retirements(listed.snapshots)
+        chains = defaultdict(list)
+        for chain in log_chains(listed.snapshots):
+            chains[chain.cluster].append(chain)
     except Exception as failure:  # noqa: BLE001  one repository must not hide the others
         return replace(contents, unread=as_hasteward_error(failure).message)
     return replace(
@@ -110,6 +116,7 @@ def contents_of(run: Execution, name: str, request: RepositoryRequest | Hastewar
         entries=all_entries,
         backups=by_cluster(all_entries),
         retired=retired,
+        chains=dict(chains),
     )
 
 

@@ -17,7 +17,10 @@ if TYPE_CHECKING:
     from hasteward_commands.fleet.retire import RetireData
 
 LATE = per_run(
-    "late", Kind.BOOLEAN, "Retire only the cluster's overdue retention groups, if others are on time."
+    "late",
+    Kind.BOOLEAN,
+    "Retire only the cluster's overdue retention groups, and saved logs that have stopped, if others are on"
+    " time.",
 )
 
 
@@ -27,7 +30,7 @@ def _text(data: RetireData, paint: Paint) -> Iterable[str]:
     from hasteward.cli.render.units import moment
 
     name = f"{data.cluster.namespace}/{data.cluster.name}"
-    if not data.series:
+    if not (data.series or data.logs):
         yield f"Nothing of {name} is left to retire."
     elif data.dry_run:
         yield from dry_run(data.plan, paint)
@@ -35,6 +38,8 @@ def _text(data: RetireData, paint: Paint) -> Iterable[str]:
         for series in data.series:
             title = f"{name} ({', '.join(series.selection)})" if series.selection else name
             yield f"{title} is {paint.good('retired')}; its last backup is from {moment(series.last)}"
+        if data.logs:
+            yield f"the saved logs of {name} are {paint.good('retired')}; no more are expected"
 
 
 def _work(inputs: Inputs) -> Work:

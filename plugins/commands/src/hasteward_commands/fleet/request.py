@@ -34,6 +34,7 @@ from hasteward_commands.fleet.results import (
     RepositoryState,
 )
 from hasteward_commands.fleet.rules import BackupState
+from hasteward_commands.fleet.saved_logs import assess_logs
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -136,7 +137,11 @@ class Fleet:
             backups, retired, now, self.max_age, naming=naming, copied_every=self.copied_every
         )
         data = self._describe_cluster(cluster, contents.name, backups, assessments, now)
-        return FleetClusterRow(data, Evidence(ref or contents.name, tuple(_facts_of_all_series(assessments))))
+        logs = [chain.fact for chain in assess_logs(contents.chains.get(name, ()), backups, retired, naming)]
+        # Of several servers with this name, the one that is furthest behind counts, as with the state.
+        data = replace(data, logs_until=min((fact.until for fact in logs if fact.until), default=None))
+        facts = (*_facts_of_all_series(assessments), *logs)
+        return FleetClusterRow(data, Evidence(ref or contents.name, facts))
 
     def _describe_cluster(
         self,

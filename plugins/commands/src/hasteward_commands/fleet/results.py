@@ -47,7 +47,8 @@ class FleetClusterData(Result):
     `host`, `version` and `size` are those of the last proven one, and `trend` is how much its series has
     grown within `days` (0.1 is 10 %). `days` are the last 30, ending today. What is not recorded is empty or
     null. `copied` means that the last proven one was made in another repository. `keptAfterLoss` is the
-    number of backups that a prune keeps because later backups have lost some of their data.
+    number of backups that a prune keeps because later backups have lost some of their data. The
+    saved logs have every commit before `logsUntil`.
     """
 
     cluster: ClusterData
@@ -67,6 +68,7 @@ class FleetClusterData(Result):
     days: tuple[FleetDayData, ...] = ()
     copied: bool = False
     kept_after_loss: int = 0
+    logs_until: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)

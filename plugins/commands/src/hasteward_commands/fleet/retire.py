@@ -15,6 +15,7 @@ from hasteward.app.storage.contents import by_cluster
 from hasteward.cli.inference.clusters import clusters_of_plugins
 from hasteward.config.file import ConfigFile
 from hasteward.domain.backups.history import retirements
+from hasteward.domain.backups.naming import Naming
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.snapshots.listing import (
@@ -25,10 +26,15 @@ from hasteward.domain.snapshots.listing import (
     SnapshotType,
     entries,
 )
+from hasteward.domain.snapshots.log_chains import log_chains
 from hasteward.domain.units import some_of
 from hasteward.ports.repository import Repository
 from hasteward.ports.request import RepositoryRequest
+from hasteward.scheduling.attention import attention_reasons
+from hasteward.scheduling.evidence import SavedLogs
+from hasteward.scheduling.saved_logs import LOGS_BROKEN, LOGS_LATE
 from hasteward_commands.fleet import rules
+from hasteward_commands.fleet.saved_logs import RETIRED_LOGS, assess_logs
 
 _PATH = "hasteward/retired.json"
 
@@ -43,12 +49,13 @@ class RetiredSeriesData(Result):
 
 @dataclass(frozen=True, slots=True)
 class RetireData(Result):
-    """The series that this run has retired; none if nothing was left to retire."""
+    """The series that this run has retired; none if nothing was left. With `logs`, saved logs are too."""
 
     cluster: ClusterData
     series: tuple[RetiredSeriesData, ...]
     dry_run: bool
     plan: PlanData | None
+    logs: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,29 +78,39 @@ class RetireRequest:
         snapshots = repository.snapshots()
         name, backups = self._find_cluster(snapshots)
         already_retired = retirements(snapshots).get(name, {})
-        last_backups = self._last_backups_to_retire(backups, already_retired, run.clock.now())
+        now = run.clock.now()
+        chains = list(assess_logs(log_chains(snapshots, name), backups, already_retired, Naming()))
+        if self.late:
+            chains = [chain for chain in chains if _has_stopped(chain.fact, now)]
+        last_logs = max((chain.last_trace for chain in chains), key=lambda last: last.time, default=None)
+        last_backups = self._last_backups_to_retire(backups, already_retired, now, with_logs=bool(chains))
         series_names = [", ".join(last.selection) or name for last in last_backups]
         steps = tuple(Step(f"expect no more backups of {series}") for series in series_names)
-        if last_backups and run.approve(Plan(f"retire {name}", steps, notes=("its backups stay",))):
+        if last_logs:
+            steps += (Step(f"expect no more saved logs of {name}"),)
+        if steps and run.approve(Plan(f"retire {name}", steps, notes=("its backups stay",))):
             for last in last_backups:
-                self._save_record(run, repository, name, last)
+                self._save_record(run, repository, name, last, last.tags.selection)
+            if last_logs:
+                self._save_record(run, repository, name, last_logs, RETIRED_LOGS)
         tags = backups[0].snapshot.tags
         return RetireData(
             cluster=ClusterData(tags.engine, tags.namespace, tags.cluster),
             series=tuple(RetiredSeriesData(last.selection, last.time) for last in last_backups),
             dry_run=run.dry_run,
             plan=run.recorder.plan,
+            logs=bool(last_logs),
         )
 
-    def _save_record(self, run: Execution, repository: Repository, cluster_name: str, last: Snapshot) -> None:
-        """Record that the series of the backup `last` has ended.
+    def _save_record(
+        self, run: Execution, repository: Repository, cluster_name: str, last: Snapshot, selection: str
+    ) -> None:
+        """Record that the series with this `selection` tag has ended with the snapshot `last`.
 
-        The record gets the time of that backup, so that the clock of this machine does not matter.
+        The record gets the time of that snapshot, so that the clock of this machine does not matter.
         """
         # engine, cluster and namespace stay empty; a record names its cluster in `subject`
-        tags = SnapshotTags(
-            "", "", "", SnapshotType.RETIRED, subject=cluster_name, selection=last.tags.selection
-        )
+        tags = SnapshotTags("", "", "", SnapshotType.RETIRED, subject=cluster_name, selection=selection)
         with repository.save(_PATH, tags, last.time, stall_seconds=self.repository.stall_seconds) as stream:
             stream.write(json.dumps({"run": run.run.id, "last": last.id}).encode())
             stream.commit()
@@ -117,18 +134,23 @@ class RetireRequest:
         return clusters.popitem()
 
     def _last_backups_to_retire(
-        self, backups: Sequence[SnapshotEntry], retired: dict[str, datetime], now: datetime
+        self,
+        backups: Sequence[SnapshotEntry],
+        retired: dict[str, datetime],
+        now: datetime,
+        *,
+        with_logs: bool,
     ) -> list[Snapshot]:
         """Return the last backup of each series (selection of data) that is to be retired.
 
         Normally that is every series that is not `retired` yet. With ``--late``, only the late series are
-        retired, provided that another one is on time.
+        retired, provided that another one is on time, or that the saved logs are retired (`with_logs`).
         """
         dated = [entry for entry in backups if rules.has_plausible_date(entry, now)]
         ending = rules.unretired(dated, retired)
         assessments = rules.assess_backups(backups, retired, now, max_age="")
         states = {assessment.state for assessment in assessments}
-        if self.late and rules.BackupState.ON_TIME in states:
+        if self.late and (with_logs or rules.BackupState.ON_TIME in states):
             ending = [
                 assessment.series[0]
                 for assessment in assessments
@@ -136,6 +158,10 @@ class RetireRequest:
             ]
         newest_by_selection = {entry.snapshot.tags.selection: entry.snapshot for entry in reversed(ending)}
         return list(newest_by_selection.values())
+
+
+def _has_stopped(logs: SavedLogs, now: datetime) -> bool:
+    return any(reason.code in {LOGS_BROKEN, LOGS_LATE} for reason in attention_reasons([logs], now))
 
 
 @dataclass(frozen=True, slots=True)

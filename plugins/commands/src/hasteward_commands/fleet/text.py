@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
@@ -19,10 +19,13 @@ from hasteward_commands.fleet.rules import BackupState
 if TYPE_CHECKING:
     from hasteward.app.output.results import ClusterData
     from hasteward.cli.paint import Paint
+    from hasteward_commands.status.reasons import ReasonData
 
 _HEADER = ("NAMESPACE", "CLUSTER", "REPOSITORY", "STATUS", "PROVEN", "VERIFIED", "SIZE", "TREND", "CHECKED")
 _WIDE = ("ENGINE", "HOST", "SCHEDULE", "DUE")
-_BAD_STATES = frozenset({*ALARMING, GAP})
+_AT_RISK = "at-risk"
+_BAD_STATES = frozenset({*ALARMING, GAP, _AT_RISK})
+LOGS_HELP = "The saved logs have every commit before this time."
 
 
 def fleet(
@@ -32,13 +35,14 @@ def fleet(
     *,
     wide: bool,
     gaps: Collection[tuple[ClusterData | None, str]] = (),
+    logs: Mapping[tuple[ClusterData | None, str], ReasonData] | None = None,
 ) -> Iterator[str]:
     """Yield a line for each cluster and for each repository that needs attention, and then the totals.
 
     Retired clusters are only counted, unless `wide`. `gaps` are the clusters with an open gap, each with its
-    repository.
+    repository, and `logs` are the reasons about saved logs by the same pairs.
     """
-    data = _mark_gaps(data, gaps)
+    data = _mark_gaps(_mark_logs(data, logs or {}), gaps)
     yield from _cluster_table(data, now, paint, wide=wide)
     yield from _repository_problems(data, paint)
     yield _totals_line(data)
@@ -50,6 +54,18 @@ def fleet(
         flags = ("-e", cluster.engine, "-n", cluster.namespace, "-c", cluster.name)
         yield "  hint: look at the runs on its host; only if its backups have ended on purpose, retire it"
         yield _next_line(late[0].repository, "retire", "--late", *flags)
+
+
+def _mark_logs(data: FleetData, logs: Mapping[tuple[ClusterData | None, str], ReasonData]) -> FleetData:
+    """Show clusters whose saved logs need attention as ``at-risk``, unless their backups are worse off."""
+    rows = []
+    for row in data.clusters:
+        reason = logs.get((row.cluster, row.repository))
+        if reason and row.state not in ALARMING:
+            rows.append(replace(row, state=_AT_RISK, reason=reason.summary))
+        else:
+            rows.append(row)
+    return replace(data, clusters=tuple(rows))
 
 
 def _mark_gaps(data: FleetData, gaps: Collection[tuple[ClusterData | None, str]]) -> FleetData:
@@ -76,6 +92,7 @@ def _cluster_table(data: FleetData, now: datetime, paint: Paint, *, wide: bool) 
             return "-"
         return moment(time) if wide else short_age((now - time).total_seconds())
 
+    shows_logs = any(row.logs_until for row in data.clusters)
     rows = []
     for row in data.clusters:
         if row.state == BackupState.RETIRED and not wide:
@@ -92,12 +109,16 @@ def _cluster_table(data: FleetData, now: datetime, paint: Paint, *, wide: bool) 
             format_time(last_checks.get(row.repository)),
             row.version or "-",
         ]
+        if shows_logs:
+            cells.append(format_time(row.logs_until))
         if wide:
             cells += [row.cluster.engine, row.host or "-", row.schedule or "-", format_time(row.due)]
         rows.append((*cells, row.reason))
     if rows:
         wide_header = _WIDE if wide else ()
-        yield from table((*_HEADER, "VERSION", *wide_header, "REASON"), rows, right=("SIZE", "TREND"))
+        logs_header = ("LOGS",) if shows_logs else ()
+        header = (*_HEADER, "VERSION", *logs_header, *wide_header, "REASON")
+        yield from table(header, rows, right=("SIZE", "TREND"))
 
 
 def _paint_state(state: str, paint: Paint) -> str:
@@ -167,6 +188,8 @@ def metrics(data: FleetData) -> Iterator[str]:
         "Time of the last verified backup.",
         [(labels, row.last_verified.timestamp()) for labels, row in clusters if row.last_verified],
     )
+    if ends := [(labels, row.logs_until.timestamp()) for labels, row in clusters if row.logs_until]:
+        yield from gauge("fleet_logs_saved_until_timestamp", LOGS_HELP, ends)
     yield from gauge(
         "fleet_backup_size_bytes",
         "Size of the last proven backup.",

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from hasteward.app.execution import Execution
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.ports.context import RestoreSource
     from hasteward.ports.discovery import FoundCluster
+    from hasteward.ports.logs import SavedChain
     from hasteward.ports.request import ClusterRequest
 
 #: the annotation with which a user asks for point-in-time recovery, or declines it
@@ -147,20 +148,35 @@ def _check(
 def _monitoring_options(
     run: Execution, request: ClusterRequest, listings: Listings | None
 ) -> RecoveryOptions:
-    """Return options that give the engine the backups of the repository with the cluster's newest backup."""
+    """Return options that give the engine the cluster's newest backups and its newest saved logs.
+
+    Mostly both are in one repository, which is then opened once.
+    """
+    repositories = list(listings or ())
+    name = str(request.cluster)
+
+    @cache
+    def options_at(location: str) -> RecoveryOptions:
+        (contents,) = (contents for contents in repositories if contents.location == location)
+        return untargeted_options(run, request, listings.request_for(contents) if listings else None)
+
+    def chains() -> Iterable[SavedChain]:
+        holding = [contents for contents in repositories if contents.chains.get(name)]
+        if not holding:
+            return ()
+        newest = max(holding, key=lambda contents: contents.chains[name][0].until)
+        return options_at(newest.location).chains()
 
     def backups() -> Iterable[RestoreSource]:
-        repositories = list(listings or ())
-        name = str(request.cluster)
         holding = [contents for contents in repositories if contents.backups.get(name)]
-        if listings and holding:
+        if holding:
             newest = max(holding, key=lambda contents: contents.backups[name][0].snapshot.time)
-            return untargeted_options(run, request, listings.request_for(newest)).backups()
+            return options_at(newest.location).backups()
         if not repositories or any(contents.unread for contents in repositories):
             raise _UnreadBackupsError("its backups cannot be read")
         return ()
 
-    return RecoveryOptions(backups=backups, monitoring=True)
+    return RecoveryOptions(backups=backups, chains=chains, monitoring=True)
 
 
 def recovery_of_named(run: Execution, named: Mapping[str, Inputs], listings: Listings) -> list[Evidence]:

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.moment import format_moment
 from hasteward.scheduling.attention import GAP, Reason, attention_reasons, rank
-from hasteward.scheduling.evidence import Evidence, Fact
+from hasteward.scheduling.evidence import Evidence, Fact, SavedLogs
 from hasteward.scheduling.point_in_time import recovery_notes
 
 UNLISTED = "status.unlisted"
@@ -62,17 +63,30 @@ class NoteData(Result):
 
 
 def notes_of(evidence: Iterable[Evidence]) -> tuple[NoteData, ...]:
-    """Return a note for each cluster that has no point-in-time recovery, and is not expected to."""
+    """Return a note for each cluster that has no point-in-time recovery, and is not expected to.
+
+    A hole in the saved logs is a note too if the time after it can be recovered, because nothing closes it.
+    """
     notes = []
-    for subject, facts in _facts_by_subject(evidence).items():
+    for subject, facts in facts_by_subject(evidence).items():
         if isinstance(subject, ClusterRef):
             cluster = ClusterData.of(subject)
             for fact in recovery_notes(facts)[:1]:
                 notes.append(NoteData(cluster, fact.code, "no point-in-time recovery", fact.text, fact.hint))
+            notes += _hole_notes(cluster, facts)
     return tuple(notes)
 
 
-def _facts_by_subject(evidence: Iterable[Evidence]) -> dict[ClusterRef | str, list[Fact]]:
+def _hole_notes(cluster: ClusterData, facts: Iterable[Fact]) -> Iterator[NoteData]:
+    for fact in facts:
+        if isinstance(fact, SavedLogs) and fact.hole:
+            start, end = map(format_moment, fact.hole)
+            text = f"{fact.repository} has lost pieces, so the time from {start} to {end} cannot be recovered"
+            yield NoteData(cluster, "logs.hole", "hole in the saved logs", text, hint="")
+
+
+def facts_by_subject(evidence: Iterable[Evidence]) -> dict[ClusterRef | str, list[Fact]]:
+    """Gather the facts about each cluster and repository."""
     facts: dict[ClusterRef | str, list[Fact]] = defaultdict(list)
     for item in evidence:
         facts[item.subject] += item.facts
@@ -82,7 +96,7 @@ def _facts_by_subject(evidence: Iterable[Evidence]) -> dict[ClusterRef | str, li
 def reasons_of(evidence: Iterable[Evidence], now: datetime) -> tuple[ReasonData, ...]:
     """Assess each cluster and repository by all evidence on it. Return the reasons, the worst first."""
     reasons = []
-    for subject, facts in _facts_by_subject(evidence).items():
+    for subject, facts in facts_by_subject(evidence).items():
         reasons += [(subject, reason) for reason in attention_reasons(facts, now)]
     reasons.sort(key=lambda pair: rank(pair[1]))
     return tuple(_reason_data(subject, reason) for subject, reason in reasons)

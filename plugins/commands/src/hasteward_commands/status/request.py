@@ -24,6 +24,7 @@ from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access, ClusterRequest
 from hasteward.scheduling.attention import HEALTH
 from hasteward.scheduling.evidence import Evidence, Fact, Obstacle, Scheduled, Triaged, Uncovered
+from hasteward.scheduling.saved_logs import logs_until
 from hasteward_commands.status.health import check_health, check_health_with_timeout, published_health
 from hasteward_commands.status.leftovers import has_traces, leftover_facts
 from hasteward_commands.status.point_in_time import (
@@ -33,7 +34,7 @@ from hasteward_commands.status.point_in_time import (
     wanted_by,
 )
 from hasteward_commands.status.promises import read_promises, timetables
-from hasteward_commands.status.reasons import UNLISTED, UncoveredData, notes_of, reasons_of
+from hasteward_commands.status.reasons import UNLISTED, UncoveredData, facts_by_subject, notes_of, reasons_of
 from hasteward_commands.status.results import ClusterStatusData, StatusData, UnlistedData
 from hasteward_commands.triage.state import TriageState
 from hasteward_commands.verify.archive_failures import failure_on_object
@@ -70,6 +71,7 @@ class FleetRequest:
         fleet, evidence = self.fleet.survey(run)
         now = run.clock.now()
         data = StatusData(clusters=(), unlisted=(), time=now, fleet=fleet, reasons=reasons_of(evidence, now))
+        data = replace(data, notes=notes_of(evidence))
         if self.fleet.name and not fleet.clusters:
             _report_unknown_cluster(run, self.fleet.name, data)
         return data
@@ -323,6 +325,7 @@ def _complete_status(
     that is only known by its backups.
     """
     scheduled = timetables(evidence)
+    known = facts_by_subject(evidence)
     evidence = list(evidence)
     rows = []
     for row in (*data.clusters, *_rows_known_by_backups(scheduled, data.clusters)):
@@ -334,7 +337,8 @@ def _complete_status(
             # `_uncovered_rows` drops this again if a job or a crontab backs the cluster up.
             facts.append(Uncovered(str(cluster), "no backup of it is scheduled", "hasteward get jobs"))
         evidence.append(Evidence(cluster, tuple(facts)))
-        rows.append(replace(row, policy=row.policy or scheduled.get(cluster)))
+        policy = row.policy or scheduled.get(cluster)
+        rows.append(replace(row, policy=policy, logs_until=logs_until(known.get(cluster, ()))))
     notes = list(notes_of(evidence))
     if machine:
         rows = [machine.with_last_backup(row) for row in rows]

@@ -24,7 +24,8 @@ class ClusterStatusData(Result):
     configuration file or a plugin gives the cluster. It is not `reachable` if only its backups are known.
     `kind` is what people call it, such as PostgreSQL. `failoverOff` is set if triage has found the database's
     operator paused. `lastBackup` and `lastVerified` are the times of the newest good backup and the newest
-    verified backup in this machine's repositories, scheduled or not.
+    verified backup in this machine's repositories, scheduled or not. The saved logs have every commit before
+    `logsUntil`, which is null if none are saved.
 
     With ``--published``, `triaged` is the time of the operator's last triage, and `annotations` are those of
     ours on the cluster's object, without their prefix.
@@ -45,6 +46,7 @@ class ClusterStatusData(Result):
     failover_off: bool = False
     last_backup: datetime | None = None
     last_verified: datetime | None = None
+    logs_until: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)

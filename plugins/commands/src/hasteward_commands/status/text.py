@@ -13,6 +13,7 @@ from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.units import short_age
 from hasteward.scheduling.attention import DAMAGED, GAP, HEALTH
+from hasteward.scheduling.promise import TaskKind
 from hasteward_commands.fleet import text as fleet_text
 from hasteward_commands.status.reasons import UNLISTED
 from hasteward_commands.triage.state import TriageState
@@ -27,6 +28,7 @@ _HEADER = ("NAMESPACE", "CLUSTER", "ENGINE", "STATUS")
 _MEMBER_HEADER = ("HEALTHY", "PRIMARY")
 _SCHEDULE_HEADER = ("LAST BACKUP", "LAST TEST", "NEXT RUN")
 _WIDE_HEADER = ("POLICY", "MODE")
+_LOGS = TaskKind.LOGS.value
 #: the codes of the reasons that the fleet's table and the lines below it already show
 _SHOWN_BY_FLEET = {
     "backup.late",
@@ -42,9 +44,13 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
     """Yield a line for each cluster, the reasons with their commands, and what is not covered or listed."""
     if data.fleet is not None:
         gaps = {(reason.cluster, reason.repository) for reason in data.reasons if reason.about == GAP}
-        yield from fleet_text.fleet(data.fleet, data.time, paint, wide=wide, gaps=gaps)
+        logs = {
+            (reason.cluster, reason.repository): reason for reason in data.reasons if reason.about == _LOGS
+        }
+        yield from fleet_text.fleet(data.fleet, data.time, paint, wide=wide, gaps=gaps, logs=logs)
         reasons = [reason for reason in data.reasons if reason.code not in _SHOWN_BY_FLEET]
         yield from _reason_lines(reasons, data, paint)
+        yield from _note_lines(data, paint)
         return
     if data.clusters:
         yield from _table(data, paint, wide=wide)
@@ -94,11 +100,14 @@ def _table(data: StatusData, paint: Paint, *, wide: bool) -> Iterable[str]:
     worst_reasons = {reason.cluster: reason for reason in reversed(data.reasons)}
     shows_members = not all(_is_only_backed_up(row) for row in data.clusters)
     shows_schedule = wide or any(row.policy or row.last_backup for row in data.clusters)
+    shows_logs = any(row.logs_until for row in data.clusters)
     header = list(_HEADER)
     if shows_members:
         header += _MEMBER_HEADER
     if shows_schedule:
         header += _SCHEDULE_HEADER
+    if shows_logs:
+        header.append("LOGS")
     if wide:
         header += _WIDE_HEADER
     rows = []
@@ -109,6 +118,8 @@ def _table(data: StatusData, paint: Paint, *, wide: bool) -> Iterable[str]:
             cells += _member_cells(row)
         if shows_schedule:
             cells += _schedule_cells(row, data.time, wide=wide)
+        if shows_logs:
+            cells.append(_last_run_cell(row.logs_until, None, data.time, wide=wide))
         if wide:
             cells += _policy_cells(row.policy)
         rows.append((*cells, reason))
@@ -169,7 +180,7 @@ def _reason_lines(reasons: Sequence[ReasonData], data: StatusData, paint: Paint)
             continue  # the repository has the same reason
         yield from _reason_heading(reason, paint, is_broken_promise=key in broken_promises)
         if reason.last_good:
-            what = "backup" if reason.about == GAP else reason.about
+            what = {GAP: "backup", _LOGS: "log backup"}.get(reason.about, reason.about)
             yield f"  last good {what}: {moment(reason.last_good)}"
         yield f"  next: {reason.next}"
         if reason.hint not in shown_hints:
@@ -196,9 +207,18 @@ def _reason_heading(reason: ReasonData, paint: Paint, *, is_broken_promise: bool
 
 
 def metrics(data: StatusData) -> Iterable[str]:
-    """Yield the reasons for attention as a Prometheus gauge and, with ``--fleet``, the fleet's figures."""
+    """Yield gauges: the reasons for attention, and the fleet's figures or the end of the saved logs."""
     if data.fleet:
         yield from fleet_text.metrics(data.fleet)
+    elif logged := {row.cluster: row.logs_until for row in data.clusters if row.logs_until}:
+        ends = [
+            (
+                {"engine": cluster.engine, "namespace": cluster.namespace, "cluster": cluster.name},
+                end.timestamp(),
+            )
+            for cluster, end in logged.items()
+        ]
+        yield from gauge("logs_saved_until_timestamp", fleet_text.LOGS_HELP, ends)
     label_names = ("engine", "namespace", "cluster", "repository", "about", "code")
     # Several reasons can have the same labels, which must appear only once.
     samples = {}

@@ -1,0 +1,102 @@
+"""Assess a cluster's saved logs from its snapshots alone."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+from itertools import pairwise
+from typing import NamedTuple
+
+from hasteward.domain.backups.naming import Naming
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
+from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, made_at
+from hasteward.scheduling.evidence import SavedLogs
+from hasteward_commands.fleet.rules import Timetable
+
+#: the `selection` tag of the record that retires a cluster's logs; no encoded selection has parentheses
+RETIRED_LOGS = "(logs)"
+_NEVER = datetime.min.replace(tzinfo=UTC)
+
+
+class ChainAssessment(NamedTuple):
+    """The fact about a chain, and the snapshot that the last run has added to it."""
+
+    fact: SavedLogs
+    last_trace: Snapshot
+
+
+def assess_logs(
+    chains: Sequence[LogChain],
+    backups: Sequence[SnapshotEntry],
+    retired: Mapping[str, datetime],
+    naming: Naming,
+) -> Iterator[ChainAssessment]:
+    """Assess the current chain of each server under a cluster's name, unless it has ended on purpose.
+
+    `chains` and `backups` are newest first, and `retired` is the cluster's entry in `retirements`. A chain
+    without a schedule ends with the next backup, because nobody has promised to continue it.
+    """
+    retired_at = retired.get(RETIRED_LOGS, _NEVER)
+    for position, chain in enumerate(chains):
+        if any(_replaces(newer, chain) for newer in chains[:position]):
+            continue
+        traces = [snapshot for snapshot in _snapshots_of(chain) if snapshot.time > retired_at]
+        if not traces:
+            continue
+        scheduled = next((trace for trace in traces if trace.tags.schedule and not trace.copied), None)
+        is_followed = _is_followed(chain, traces[0], backups)
+        if is_followed and not scheduled:
+            continue
+        fact = _describe(chain, backups, naming)
+        if is_followed:
+            fact = replace(fact, has_crashed=False)
+        if timetable := Timetable.of(scheduled) if scheduled else None:
+            fact = replace(fact, due=timetable.next(fact.saved + RENEWAL))
+        yield ChainAssessment(fact, traces[0])
+
+
+def _replaces(newer: LogChain, chain: LogChain) -> bool:
+    """Return whether a newer chain has taken over from `chain`, and is not just of a server with its name."""
+    if newer.is_of(chain.last_snapshot.identifiers):
+        return True
+    if chain.open_break and newer.is_of(chain.open_break.snapshot.identifiers):
+        return True
+    return newer.named_bases[-1].time >= chain.last_snapshot.time
+
+
+def _snapshots_of(chain: LogChain) -> list[Snapshot]:
+    """Return the snapshots that runs have added to the chain, newest first."""
+    snapshots = [stored.snapshot for stored in chain.pieces] + [found.snapshot for found in chain.breaks]
+    return sorted([*snapshots, *chain.superseded], key=made_at, reverse=True)
+
+
+def _is_followed(chain: LogChain, last_trace: Snapshot, backups: Sequence[SnapshotEntry]) -> bool:
+    """Return whether a backup was made after the last run. That of an empty replacement does not count."""
+    for entry in backups:
+        backup = entry.snapshot
+        if entry.proven and not entry.damaged and not (backup.empty and entry.predecessor):
+            return chain.precedes(backup) and made_at(backup) > made_at(last_trace)
+    return False
+
+
+def _describe(chain: LogChain, backups: Sequence[SnapshotEntry], naming: Naming) -> SavedLogs:
+    """Return up to when the chain can be recovered, and what is wrong with it."""
+    last = chain.last_snapshot
+    fact = SavedLogs(naming.repository, until=None, saved=last.time, flags=naming.flags)
+    bases = chain.bases(backups)
+    # for each part from which anything can be recovered: its earliest backup, and its end
+    periods = []
+    for part in chain.parts():
+        if usable := [entry for base, entry in bases if part.offset_of(base.position) is not None]:
+            periods.append((usable[-1].snapshot.time, part.until))
+            if fact.until is None:
+                fact = replace(fact, until=part.until, base=usable[0].snapshot.short_id)
+    holes = [(end, start) for (start, _), (_, end) in pairwise(periods) if end < start]
+    fact = replace(fact, hole=next(iter(holes), None))
+    # What has happened to the server is reported for the repository that its job writes to.
+    if chain.open_break and not last.copied:
+        return replace(fact, broken=chain.open_break.record.reason)
+    if not chain.base_of_end(backups):
+        return replace(fact, broken="the repository has lost their backup, or a piece after it")
+    return replace(fact, has_crashed=bool(chain.last.crash) and not last.copied)
