@@ -103,6 +103,7 @@ def test_a_cluster_is_shown_with_what_its_backups_record(desk: Workstation) -> N
         "trend": 1,
         "backups": 2,
         "keptAfterLoss": 0,
+        "logsUntil": None,
         "days": [*["none"] * 28, "proven", "verified"],
     }
 
