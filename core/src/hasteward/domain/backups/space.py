@@ -47,13 +47,15 @@ def expected_growth(snapshots: Iterable[Snapshot], now: datetime) -> int:
 
     Each cluster and selection counts with its next three backups, or those of two days if they are more. Its
     first backup is ignored, because that stores everything. Of the recent ones the median is used, so that a
-    single large backup does not count.
+    single large backup does not count. Saved logs count with what they have added in the last two days.
     """
     series: dict[Hashable, list[tuple[timedelta, int]]] = defaultdict(list)
+    growth = 0
     for snapshot in sorted(snapshots, key=lambda snapshot: (snapshot.time, snapshot.made or snapshot.time)):
         if snapshot.tags.type == SnapshotType.BACKUP and snapshot.stored is not None:
             series[series_of(snapshot)].append((now - snapshot.time, snapshot.stored))
-    growth = 0
+        elif snapshot.tags.type == SnapshotType.LOGS and now - snapshot.time < _NOTICE_PERIOD:
+            growth += snapshot.stored or 0
     for backups in series.values():
         incremental = backups[1:]
         sizes = sorted(stored for age, stored in incremental[-_SAMPLE_SIZE:] if age < _RECENT)

@@ -34,6 +34,7 @@ from hasteward.domain.snapshots.verdict import DrillVerdict, VerdictResult, verd
 
 __all__ = [
     "HOST",
+    "LOG_TYPES",
     "METADATA_TYPES",
     "PROOF",
     "RECORD_TYPES",
@@ -68,6 +69,8 @@ RECORD_TYPES = frozenset(
         SnapshotType.REMOVAL,
     }
 )
+#: types of snapshots that belong to the saved logs of the cluster in their tag `subject`
+LOG_TYPES = frozenset({SnapshotType.LOGS, SnapshotType.LOGS_BROKEN})
 #: types of snapshots that hold no data
 METADATA_TYPES = frozenset(
     {SnapshotType.MANIFEST, SnapshotType.VERDICT, SnapshotType.LOGS_BROKEN, *RECORD_TYPES}
@@ -157,7 +160,7 @@ class SnapshotFilter:
     def matches(self, snapshot: Snapshot) -> bool:
         """Return whether the snapshot meets every criterion that is set."""
         tags = snapshot.tags
-        if self.clusters and ClusterRef(tags.engine, tags.namespace, tags.cluster) not in self.clusters:
+        if self.clusters and f"{tags.engine}/{snapshot.cluster}" not in map(str, self.clusters):
             return False
         if self.selection and tags.selection and not set(self.selection) <= set(snapshot.selection):
             return False
@@ -169,6 +172,13 @@ class SnapshotFilter:
             (self.path, snapshot.path),
             (self.reason, tags.reason),
         )
+        return all(not wanted or wanted == actual for wanted, actual in pairs)
+
+    def matches_cluster(self, name: str) -> bool:
+        """Return whether the cluster ``ENGINE/NAMESPACE/NAME`` meets the criteria that are about clusters."""
+        if self.clusters and name not in map(str, self.clusters):
+            return False
+        pairs = zip((self.engine, self.namespace, self.cluster), name.split("/"), strict=False)
         return all(not wanted or wanted == actual for wanted, actual in pairs)
 
 

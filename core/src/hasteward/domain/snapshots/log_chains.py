@@ -93,9 +93,8 @@ class LogChain:
     def offset_of(self, position: LogPosition) -> int | None:
         """Return the chain's offset of a position in a log file, or None if no piece has that position."""
         for piece, _ in self.pieces:
-            saved = piece.range
-            if saved.file == position.file and saved.start <= position.offset <= saved.end:
-                return piece.offset + position.offset - saved.start
+            if piece.range.holds(position):
+                return piece.offset + position.offset - piece.range.start
         return None
 
     def is_whole_from(self, position: LogPosition) -> bool:
@@ -187,10 +186,11 @@ def _without_superseded(
         piece, snapshot = candidate
         return piece.end_offset, piece.until, made_at(snapshot), snapshot.id
 
-    longest: dict[tuple[int, str], StoredPiece] = {}
+    longest: dict[tuple[int, str, str], StoredPiece] = {}
     superseded = []
     for candidate in sorted(stored, key=progress, reverse=True):
-        key = (candidate.piece.offset, candidate.piece.base.run)
+        # An empty piece has the offset of the next file's first, and may alone hold the position of a base.
+        key = (candidate.piece.offset, candidate.piece.range.file, candidate.piece.base.run)
         if longest.setdefault(key, candidate) is not candidate:
             superseded.append(candidate.snapshot)
     return tuple(reversed(longest.values())), tuple(superseded)

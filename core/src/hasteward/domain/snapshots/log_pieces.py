@@ -44,6 +44,10 @@ class LogRange:
         """The number of bytes of the log file. The stored piece may have a header too."""
         return self.end - self.start
 
+    def holds(self, position: LogPosition) -> bool:
+        """Return whether the position is in the range, or at its end."""
+        return self.file == position.file and self.start <= position.offset <= self.end
+
 
 class ChainId(NamedTuple):
     """The name of a chain: its `number` under the cluster's name, and the `run` of its first backup."""

@@ -203,7 +203,9 @@ class _LogRun:
 
     def _begin(self, survey: LogSurvey, first: FoundBase) -> LogsResult:
         """Start a new chain from a backup."""
-        number = 1 + max((chain.id.number for chain in self.surveyor.chains), default=0)
+        # A copy may still have chains that were pruned here, so the numbers do not begin at 1 again.
+        first_number = int(first.base.time.timestamp())
+        number = max((chain.id.number + 1 for chain in self.surveyor.chains), default=first_number)
         last = self.writer.begin(
             first.source, ChainId(number, first.base.run), first.base, _newest_run(survey)
         )

@@ -11,8 +11,9 @@ from hasteward.app.output.gaps import GapData, gaps_data
 from hasteward.domain.backups.history import open_gaps
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.damage import known_damage
-from hasteward.domain.snapshots.listing import SnapshotFilter, entries
+from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotType, entries
 from hasteward.ports.request import RepositoryRequest
+from hasteward_commands.backups.saved_logs import LogPeriodData, log_periods
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -62,7 +63,8 @@ class SnapshotData(Result):
 class BackupsData(Result):
     """All snapshots that match, newest first. `damageFound` is the time when a check found damage in the
     repository that is still there, else null. `openGaps` are the ids of the gaps that the newest backup of a
-    series has, and nobody has accepted.
+    series has, and nobody has accepted. `logs` are the saved logs of these clusters, and `pieces` is the
+    number of snapshots with saved logs in the whole repository.
     """
 
     repository: str
@@ -70,6 +72,8 @@ class BackupsData(Result):
     backups: tuple[SnapshotData, ...]
     damage_found: datetime | None = None
     open_gaps: tuple[str, ...] = ()
+    logs: tuple[LogPeriodData, ...] = ()
+    pieces: int = 0
 
     @property
     def matches_nothing(self) -> bool:
@@ -126,7 +130,15 @@ class BackupsRequest:
             for entry in matching
         )
         still_open = tuple(gap.id for gap in open_gaps(matching))
-        return BackupsData(info.id, info.location, rows, damage.found if damage else None, still_open)
+        return BackupsData(
+            info.id,
+            info.location,
+            rows,
+            damage.found if damage else None,
+            still_open,
+            logs=log_periods(snapshots, matching, wanted),
+            pieces=sum(snapshot.tags.type == SnapshotType.LOGS for snapshot in snapshots),
+        )
 
     def _engine(self, run: Execution) -> str:
         """Return the engine filter in lower case, unless an installed engine has exactly the given name."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
@@ -11,6 +12,7 @@ from hasteward.cli.render.prometheus import cluster_labels, gauge
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshots.gaps import FORKED, INCOMPLETE, SHRUNK, truncate_text
+from hasteward.domain.snapshots.identity import describe
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.domain.units import counted, size
 
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def backups(data: BackupsData, paint: Paint, flag: str = "") -> Iterable[str]:
-    """Yield one line per snapshot, newest first, then the notes, open gaps and known damage.
+    """Yield one line per snapshot, newest first, then the saved logs, notes, open gaps and known damage.
 
     `flag` is appended to suggested commands. It names the repository if no setting does.
     """
@@ -28,12 +30,25 @@ def backups(data: BackupsData, paint: Paint, flag: str = "") -> Iterable[str]:
         yield "No snapshot matches."
     else:
         yield from _table(data, paint)
+    yield from _log_lines(data, paint)
     yield from _successor_notes(data, paint)
     yield from _open_gap_lines(data, paint, flag)
     if data.damage_found:
         caveat = "backups that are newer than the last check may be affected too"
         yield f"{paint.bad('Damage')} was found at {moment(data.damage_found)}; {caveat}"
         yield f"  next: hasteward check{flag}"
+
+
+def _log_lines(data: BackupsData, paint: Paint) -> Iterator[str]:
+    """Yield a line for each server with saved logs. Identifiers tell servers with one name apart."""
+    servers = Counter(logs.cluster for logs in data.logs)
+    for logs in data.logs:
+        server = f" ({describe(logs.identity)})" if servers[logs.cluster] > 1 else ""
+        period = "nothing can be recovered"
+        if logs.since and logs.until:
+            period = f"from {moment(logs.since)} to {moment(logs.until)}"
+        broken = f"; {paint.bad('broken')}: {logs.broken}" if logs.broken else ""
+        yield f"Saved logs of {logs.cluster}{server}: {period}{broken}"
 
 
 def _successor_notes(data: BackupsData, paint: Paint) -> Iterator[str]:

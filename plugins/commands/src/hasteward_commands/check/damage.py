@@ -15,6 +15,7 @@ from hasteward.domain.snapshots.listing import (
     entries,
     manifest_path,
 )
+from hasteward.domain.snapshots.log_chains import made_at
 from hasteward.domain.snapshots.removals import announced_removals
 
 
@@ -74,6 +75,13 @@ def find_damaged_backups(
         if has_existed and shorten_id(manifest.id) not in being_removed:
             backups.append(DamagedBackup(manifest, DamagedPart.SNAPSHOT))
     return sorted(backups, key=lambda backup: (backup.snapshot.time, backup.snapshot.id), reverse=True)
+
+
+def find_damaged_pieces(snapshots: Sequence[Snapshot], broken: Collection[str]) -> list[Snapshot]:
+    """Return the damaged pieces of saved logs, oldest first. `broken` is as in `find_damaged_backups`."""
+    damaged_trees = {snapshot.tree for snapshot in snapshots if snapshot.id in broken}
+    pieces = [snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.LOGS]
+    return sorted((piece for piece in pieces if piece.tree in damaged_trees), key=made_at)
 
 
 def _damaged_part(entry: SnapshotEntry, damaged_trees: Collection[str]) -> DamagedPart | None:

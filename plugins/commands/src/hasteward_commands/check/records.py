@@ -13,7 +13,6 @@ from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags, SnapshotT
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.ports.repository import Repository
-    from hasteward_commands.check.damage import DamagedBackup
     from hasteward_commands.check.rotation import Share
 
 #: records a check without findings
@@ -69,11 +68,9 @@ class CheckRecords:
             note = {"parts": share.parts, "of": share.of, "manifests": manifests}
             self._save(_CHECK_FILE, {"type": SnapshotType.CHECK}, note)
 
-    def record_damage(self, backups: Iterable[DamagedBackup], packs: frozenset[str]) -> None:
-        """Record the damaged backups and the packs to read again, unless exactly these are recorded
-        already.
-        """
-        damaged_ids = frozenset(shorten_id(backup.snapshot.id) for backup in backups)
+    def record_damage(self, snapshots: Iterable[Snapshot], packs: frozenset[str]) -> None:
+        """Record the damaged snapshots and the packs to read again, unless exactly these are recorded."""
+        damaged_ids = frozenset(shorten_id(snapshot.id) for snapshot in snapshots)
         if self._known_damage is None or (self._known_damage.hurt, self._known_damage.packs) != (
             damaged_ids,
             packs,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
@@ -17,9 +17,10 @@ from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ErrorData
 from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, RunFailed, Unproven
 from hasteward.domain.events import PhaseStarted, Progress, StepDone
-from hasteward.domain.snapshots.damage import shorten_id
-from hasteward.domain.snapshots.listing import Snapshot, entries
-from hasteward.domain.units import counted
+from hasteward.domain.snapshots.damage import known_damage, shorten_id
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotType, entries
+from hasteward.domain.snapshots.log_chains import log_chains
+from hasteward.domain.units import counted, some_of
 from hasteward.pipelines.snapshots.hold import shared_lock
 from hasteward.ports.repository import LockPurpose, Repository
 from hasteward.ports.request import RepositoryRequest
@@ -28,6 +29,7 @@ from hasteward_commands.check.damage import (
     DamagedPart,
     by_cluster,
     find_damaged_backups,
+    find_damaged_pieces,
     orphaned_manifests,
 )
 from hasteward_commands.check.records import CheckRecords
@@ -38,6 +40,8 @@ if TYPE_CHECKING:
     from hasteward_commands.check.restic import AccessDamage, Findings
 
 _AGAIN = ", and the files in which damage was found before"
+#: how many pieces a hint names: more than a day's, which may all share the damaged data
+_MAX_NAMED_PIECES = 300
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +58,18 @@ class DamagedBackupData(Result):
     cluster: str
     path: str
     lacks: str
+
+
+@dataclass(frozen=True, slots=True)
+class DamagedLogsData(Result):
+    """The ids of the damaged `pieces` of the saved logs of `cluster`, which is ``ENGINE/NAMESPACE/NAME``.
+
+    `hole` is when the first of them was saved that a recovery needs; null if all are superseded.
+    """
+
+    cluster: str
+    pieces: tuple[str, ...]
+    hole: datetime | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +121,7 @@ class RepositoryCheckData(Result):
     clusters: tuple[ClusterBackupsData, ...]
     read_again: bool = False
     leftovers: int = 0
+    damaged_logs: tuple[DamagedLogsData, ...] = ()
 
     @property
     def backups(self) -> int:
@@ -121,9 +138,14 @@ class RepositoryCheckData(Result):
         """An error that summarises the damage, or nothing if the repository is intact."""
         if self.whole:
             return ()
-        lost = f"{counted(len(self.damaged), 'backup')} cannot be restored"
+        if self.damaged:
+            lost = f"{counted(len(self.damaged), 'backup')} cannot be restored"
+        elif holed := [logs.cluster for logs in self.damaged_logs if logs.hole]:
+            lost = f"the saved logs of {some_of(holed)} have a hole"
+        else:
+            lost = self.findings[0]
         error = Unproven(
-            f"the repository at {self.location} is damaged: {lost if self.damaged else self.findings[0]}",
+            f"the repository at {self.location} is damaged: {lost}",
             hint="; ".join(self.next),
             code="check.damaged",
         )
@@ -152,6 +174,7 @@ class _Inspection:
     suspects: frozenset[str]
     snapshots: list[Snapshot]
     damaged_backups: list[DamagedBackup]
+    damaged_pieces: list[Snapshot]
 
     @property
     def findings(self) -> tuple[str, ...]:
@@ -196,7 +219,9 @@ class CheckRequest:
         if inspection.is_intact:
             records.record_clean_check(share, snapshots)
         else:
-            records.record_damage(damaged_backups, inspection.suspects)
+            damaged = [backup.snapshot for backup in damaged_backups] + inspection.damaged_pieces
+            records.record_damage(damaged, inspection.suspects)
+        damaged_logs = _damaged_logs(snapshots, inspection.damaged_pieces)
         orphans = {manifest.id for manifest in orphaned_manifests(snapshots)}
         data = RepositoryCheckData(
             repository=info.id,
@@ -206,11 +231,15 @@ class CheckRequest:
             read=ShareData(share.parts, share.of),
             last=records.last,
             findings=inspection.findings,
-            next=tuple(_repair_steps(info.location, inspection.access, inspection.damage, damaged_backups)),
+            next=(
+                *_repair_steps(info.location, inspection.access, inspection.damage, damaged_backups),
+                *_log_repair_steps(info.location, damaged_logs),
+            ),
             damaged=tuple(_damaged_data(backup) for backup in damaged_backups),
             clusters=_cluster_summaries(snapshots, damaged_backups),
             read_again=bool(records.packs),
             leftovers=len(orphans - {backup.snapshot.id for backup in damaged_backups}),
+            damaged_logs=damaged_logs,
         )
         if inspection.is_intact and not data.backups:
             run.warn("check.empty", f"the repository at {info.location} holds no backup of hasteward")
@@ -248,6 +277,9 @@ class CheckRequest:
         if damage.undelivered or damage.no_index:
             # a check that ended early has not shown that the damage of before is gone
             broken |= {entry.snapshot.id for entry in entries(before) if entry.damaged}
+            if known := known_damage(before):
+                pieces = [snapshot for snapshot in before if snapshot.tags.type == SnapshotType.LOGS]
+                broken |= {piece.id for piece in pieces if shorten_id(piece.id) in known.hurt}
             suspects |= records.packs
         # list the snapshots again, because the manifest of a running backup is saved before the backup;
         # leave out damaged ones, which this machine's cache may still have
@@ -258,7 +290,10 @@ class CheckRequest:
         # If snapshot files are damaged, every orphaned manifest counts as a lost backup.
         seen = orphans if damage.snapshots or not orphans else records.seen_manifests()
         damaged_backups = find_damaged_backups(snapshots, broken, no_index=damage.no_index, seen=seen)
-        return _Inspection(records, share, access, damage, suspects, snapshots, damaged_backups)
+        damaged_pieces = find_damaged_pieces(snapshots, broken)
+        return _Inspection(
+            records, share, access, damage, suspects, snapshots, damaged_backups, damaged_pieces
+        )
 
     def _shares(self, run: Execution, memory: CheckRecords) -> tuple[Share, Share]:
         """Return the share of the data that is due, and an extra share to reread because of earlier damage.
@@ -347,6 +382,31 @@ def _repair_steps(
             f"only a manifest is left of a backup ({', '.join(gone)}): where a prune was interrupted, or the"
             " backup was removed on purpose, `hasteward prune` does the rest"
         )
+
+
+def _log_repair_steps(location: str, damaged_logs: Iterable[DamagedLogsData]) -> Iterator[str]:
+    """Yield what to do about damaged pieces of saved logs."""
+    restic = shlex.join([program_name(), "-r", location])
+    for logs in damaged_logs:
+        if logs.hole:
+            yield f"then back up {logs.cluster}, so that its newer logs can be recovered"
+        short_ids = " ".join(piece[:8] for piece in logs.pieces[:_MAX_NAMED_PIECES])
+        yield f"remove the pieces that the next check still finds damaged: {restic} forget {short_ids}"
+
+
+def _damaged_logs(snapshots: Sequence[Snapshot], pieces: Sequence[Snapshot]) -> tuple[DamagedLogsData, ...]:
+    """Group the damaged `pieces`, which are oldest first, by their cluster."""
+    if not pieces:
+        return ()
+    # Without the records of damage, because pieces that are known to be damaged are in no chain.
+    chains = log_chains([snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.LOGS])
+    needed = {stored.snapshot.id for chain in chains for stored in chain.pieces}
+    rows = []
+    for cluster in sorted({piece.tags.subject for piece in pieces}):
+        own = [piece for piece in pieces if piece.tags.subject == cluster]
+        hole = next((piece.time for piece in own if piece.id in needed), None)
+        rows.append(DamagedLogsData(cluster, tuple(piece.id for piece in own), hole))
+    return tuple(rows)
 
 
 def _damaged_data(backup: DamagedBackup) -> DamagedBackupData:

@@ -47,6 +47,11 @@ def check(data: RepositoryCheckData, paint: Paint) -> Iterable[str]:
     else:
         unaffected = f"no backup is known to be affected ({count})"
         yield f"{paint.warn('Damaged')}, but {unaffected}; {_what_was_read(data)}"
+    for logs in data.damaged_logs:
+        meaning = "no recovery needs them"
+        if logs.hole:
+            meaning = f"no recovery gets past the piece of {moment(logs.hole)}, except from a later backup"
+        yield f"Saved logs of {logs.cluster}: {counted(len(logs.pieces), 'damaged piece')}; {meaning}"
     yield ""
     yield "Backups that can be restored, as far as their data was read:"
     rows = [

@@ -35,7 +35,7 @@ def _text(data: CopyData, paint: Paint) -> Iterable[str]:
     """Yield the plan of a dry run, and for each target its error or what it has received."""
     from hasteward.cli.common_text import dry_run
     from hasteward.cli.render.hints import indented_hint
-    from hasteward.domain.units import size
+    from hasteward.domain.units import counted, size
 
     if data.dry_run and data.plan:
         yield from dry_run(data.plan, paint)
@@ -43,11 +43,13 @@ def _text(data: CopyData, paint: Paint) -> Iterable[str]:
         if target.error:
             yield f"{paint.bad(target.location)}: {target.error.message}"
             yield from indented_hint(target.error.hint)
-        elif not data.dry_run or not target.copied:
+        elif not data.dry_run or not (target.copied or target.pieces):
             copied = f"{len(target.copied)} copied ({size(target.size)} uncompressed)"
-            new = copied if target.copied else "nothing new"
+            new = [copied] if target.copied else []
+            if target.pieces:
+                new.append(f"{counted(target.pieces, 'piece')} of saved logs copied")
             existing = f", {target.there} already there" if target.there else ""
-            yield f"{paint.good(target.location)}: {new}{existing}"
+            yield f"{paint.good(target.location)}: {', '.join(new) or 'nothing new'}{existing}"
 
 
 def _work(inputs: Inputs) -> Work:
@@ -86,7 +88,8 @@ COMMAND = Command(
     "A copy keeps the tags, checksums and restore test results of the original. Backups that are already"
     " copied are skipped, so you can rerun an interrupted copy. Create the target with `hasteward init"
     " --from`, so that copies and direct backups are deduplicated there. Snapshots of type `recovered` are"
-    " copied only with `-t recovered`.",
+    " copied only with `-t recovered`. Saved logs are copied with the backups, and bring the backup that they"
+    " start from.",
     settings=(TO, WITHIN, TYPE, ENGINE, NAME, NAMESPACE, DRY_RUN, *REPOSITORY),
     exit_codes={
         **STORE_CODES,

@@ -23,14 +23,15 @@ from hasteward.domain.units import counted, size, some_of
 from hasteward.pipelines.snapshots.hold import shared_lock
 from hasteward.ports.repository import LockPurpose, Repository
 from hasteward.ports.request import RepositoryRequest
-from hasteward_commands.copy.rules import MissingBackup, missing_backups, not_arrived
+from hasteward_commands.copy.log_rules import missing_logs
+from hasteward_commands.copy.rules import MissingBackup, copy_key, missing_backups, not_arrived
 
 
 @dataclass(frozen=True, slots=True)
 class CopyTargetData(Result):
     """The result for one repository. `copied` are the source's ids of the backups that it has received,
     `there` is the number that it already had, and `size` is the size of the new ones. `error` says why some
-    are missing.
+    are missing. `pieces` is the number of snapshots of saved logs that it has received.
     """
 
     location: str
@@ -38,6 +39,7 @@ class CopyTargetData(Result):
     there: int
     size: int
     error: ErrorData | None
+    pieces: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,12 +75,14 @@ class CopyData(Result):
 class _CopyTarget:
     """The state of one target repository during the run.
 
-    `lacks` are the backups to copy to it; `there` is the number that it already has.
+    `lacks` are the backups to copy to it; `there` is the number that it already has. `logs` are the
+    snapshots of saved logs to copy after the backups.
     """
 
     request: RepositoryRequest
     repository: Repository | None = None
     lacks: list[MissingBackup] = field(default_factory=list)
+    logs: list[Snapshot] = field(default_factory=list)
     there: int = 0
     error: HastewardError | None = None
 
@@ -90,8 +94,14 @@ class _CopyTarget:
     def size(self) -> int:
         return sum(missing.backup.size or 0 for missing in self.lacks)
 
+    @property
+    def parts(self) -> list[Snapshot]:
+        """All snapshots to copy, in this order."""
+        return [part for missing in self.lacks for part in missing.parts] + self.logs
+
     def __str__(self) -> str:
-        return f"{counted(len(self.lacks), 'backup')} ({size(self.size)}) to {self.location}"
+        logs = f" and {counted(len(self.logs), 'piece')} of saved logs" if self.logs else ""
+        return f"{counted(len(self.lacks), 'backup')} ({size(self.size)}){logs} to {self.location}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +171,11 @@ class CopyRequest:
                     code="copy.same",
                 )
             existing = target.repository.snapshots()
-            target.lacks, target.there = missing_backups(source_snapshots, existing, self.wanted, self.since)
+            logs = missing_logs(source_snapshots, existing, self.wanted, self.since)
+            target.logs = logs.snapshots
+            target.lacks, target.there = missing_backups(
+                source_snapshots, existing, self.wanted, self.since, logs.bases
+            )
         except RepositoryMissing as error:
             error.hint = self._init_hint(target.request, error.hint)
             target.error = error
@@ -174,7 +188,8 @@ class CopyRequest:
         """Decide again what to copy, if a prune has removed some of it before the source was locked."""
         remaining = {snapshot.id for snapshot in source_snapshots}
         for target in targets:
-            if any(missing.backup.id not in remaining for missing in target.lacks):
+            planned = [missing.backup for missing in target.lacks] + target.logs
+            if any(snapshot.id not in remaining for snapshot in planned):
                 self._find_missing_backups(target, source_id, source_snapshots)
 
     def _init_hint(self, target: RepositoryRequest, hint: str) -> str:
@@ -202,7 +217,7 @@ def _raise_if_all_failed(targets: Sequence[_CopyTarget]) -> None:
 
 def _plan(source: str, targets: Sequence[_CopyTarget]) -> Plan | None:
     """Return a plan with a step for each target that lacks backups, or None if there is nothing to copy."""
-    steps = tuple(Step(f"copy {target}", Reversal.REVERSIBLE) for target in targets if target.lacks)
+    steps = tuple(Step(f"copy {target}", Reversal.REVERSIBLE) for target in targets if target.parts)
     return Plan(f"copy backups from {source}", steps) if steps else None
 
 
@@ -211,19 +226,18 @@ def _copy_to_all(run: Execution, source: Repository, targets: Sequence[_CopyTarg
     for target in targets:
         _copy_to_target(run, source, target)
         if target.repository and not target.error:
-            after_writing(run, target.request, target.repository, target.size)
+            after_writing(
+                run, target.request, target.repository, sum(part.size or 0 for part in target.parts)
+            )
 
 
 def _copy_to_target(run: Execution, source: Repository, target: _CopyTarget) -> None:
     """Copy the missing backups to one target and check that they arrived. An error is stored in `target`."""
     from hasteward_commands.copy.restic import copy
 
-    if target.repository is None or not target.lacks:
+    if target.repository is None or not target.parts:
         return
-    sizes = {}
-    for missing in target.lacks:
-        for part in missing.parts:
-            sizes[part.id] = part.size or 0
+    sizes = {part.id: part.size or 0 for part in target.parts}
     total = sum(sizes.values())
     run.recorder.emit(PhaseStarted("copy", str(target), routine=True))
     try:
@@ -233,7 +247,7 @@ def _copy_to_target(run: Execution, source: Repository, target: _CopyTarget) -> 
             sizes,
             lambda done: run.recorder.emit(Progress("copy", done, total)),
         )
-        _require_arrived(target.lacks, target.repository.snapshots())
+        _require_arrived(target, target.repository.snapshots())
     except HastewardError as error:
         target.error = error
         #: The copy to one repository failed, for the reason that follows its name.
@@ -242,12 +256,15 @@ def _copy_to_target(run: Execution, source: Repository, target: _CopyTarget) -> 
         run.recorder.emit(StepDone("copy", f"copied {target}", routine=True))
 
 
-def _require_arrived(copied: Sequence[MissingBackup], target_snapshots: Sequence[Snapshot]) -> None:
-    """Raise RunFailed if a copied backup is not complete in the target.
+def _require_arrived(target: _CopyTarget, target_snapshots: Sequence[Snapshot]) -> None:
+    """Raise RunFailed if a copied backup or piece is not complete in the target.
 
     Restic skips a snapshot that has vanished from the source, and still reports success.
     """
-    if missing := [backup.short_id for backup in not_arrived(copied, target_snapshots)]:
+    present = {copy_key(snapshot) for snapshot in target_snapshots}
+    lost = not_arrived(target.lacks, target_snapshots)
+    lost += [piece for piece in target.logs if copy_key(piece) not in present]
+    if missing := [snapshot.short_id for snapshot in lost]:
         raise RunFailed(
             f"{some_of(missing)} was not copied completely: a prune has removed all or part of it",
             hint="run the same command again",
@@ -262,4 +279,11 @@ def _target_data(target: _CopyTarget) -> CopyTargetData:
             target.location, copied=(), there=target.there, size=0, error=error_data(target.error)
         )
     copied = tuple(missing.backup.id for missing in target.lacks)
-    return CopyTargetData(target.location, copied=copied, there=target.there, size=target.size, error=None)
+    return CopyTargetData(
+        target.location,
+        copied=copied,
+        there=target.there,
+        size=target.size,
+        error=None,
+        pieces=len(target.logs),
+    )

@@ -8,7 +8,7 @@ last, so that it never exists without its manifest.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Hashable, Sequence
+from collections.abc import Collection, Hashable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -32,14 +32,16 @@ def missing_backups(
     target: Sequence[Snapshot],
     wanted: SnapshotFilter,
     since: datetime | None = None,
+    bases: Collection[str] = (),
 ) -> tuple[list[MissingBackup], int]:
     """Return the backups to copy to `target`, newest first, and the number that are complete there already.
 
     A backup is complete with its data, its manifest, its verdicts, and the records that pin it, accept its
     gaps or retire its series. Only backups of `source` that match `wanted` and are not older than `since`
-    count. Recovered snapshots count only if their type is asked for.
+    count, and the `bases` (ids) of saved logs at any age. Recovered snapshots count only if their type is
+    asked for.
     """
-    present = {_copy_key(snapshot) for snapshot in target}
+    present = {copy_key(snapshot) for snapshot in target}
     by_id = {snapshot.id: snapshot for snapshot in source}
     verdicts = _by_subject(source, {SnapshotType.VERDICT})
     records = _by_subject(source, {SnapshotType.ACCEPTED, SnapshotType.RETIRED})
@@ -48,20 +50,22 @@ def missing_backups(
     complete = 0
     for entry in entries(source):
         backup = entry.snapshot
-        is_present = _copy_key(backup) in present
+        is_present = copy_key(backup) in present
         cluster_records = records.get(f"{backup.tags.engine}/{backup.cluster}", ())
         related = [record for record in cluster_records if _is_about(record, entry)]
         related += _pins_to_copy(backup, pins[backup.path], is_present=is_present)
-        new_records = [record for record in related if _copy_key(record) not in present]
+        new_records = [record for record in related if copy_key(record) not in present]
         # A record may be much newer than its backup, so an old copy still receives new records.
         is_old = since is not None and backup.time < since and not (new_records and is_present)
-        if not wanted.matches(backup) or is_old or (backup.is_recovered and not wanted.type):
+        if is_old and backup.id not in bases:
+            continue
+        if not wanted.matches(backup) or (backup.is_recovered and not wanted.type):
             continue
         own_verdicts = verdicts[verdict_subject(backup.tree, entry.manifest_tree)]
         proof = [by_id[entry.manifest_id], *own_verdicts] if entry.proven else []
-        parts = tuple(part for part in (*new_records, *proof, backup) if _copy_key(part) not in present)
+        parts = tuple(part for part in (*new_records, *proof, backup) if copy_key(part) not in present)
         # several backups may share a record, which is copied only once
-        present.update(map(_copy_key, new_records))
+        present.update(map(copy_key, new_records))
         if parts:
             missing.append(MissingBackup(backup, parts, entry.proven))
         else:
@@ -100,13 +104,13 @@ def _lacking_pins(
 ) -> dict[str, list[tuple[Snapshot, Pin]]]:
     """Return the unreleased pins that the target lacks, with their records, by the path of the backup.
 
-    A pin protects a backup from pruning. `present` holds the `_copy_key` of each snapshot in the target.
+    A pin protects a backup from pruning. `present` holds the `copy_key` of each snapshot in the target.
     """
     standing = standing_pins(source, accepted_ids(source))
     pins = defaultdict(list)
     for record in source:
         pin = standing.get(record.id)
-        if pin and _copy_key(record) not in present:
+        if pin and copy_key(record) not in present:
             pins[pin.path].append((record, pin))
     return pins
 
@@ -121,16 +125,16 @@ def _is_about(record: Snapshot, entry: SnapshotEntry) -> bool:
 def not_arrived(copied: Sequence[MissingBackup], target: Sequence[Snapshot]) -> list[Snapshot]:
     """Return the backups that `target` still lacks after the copy, or that have lost their manifest."""
     target_entries = list(entries(target))
-    present = {_copy_key(entry.snapshot) for entry in target_entries}
-    with_manifest = {_copy_key(entry.snapshot) for entry in target_entries if entry.proven}
+    present = {copy_key(entry.snapshot) for entry in target_entries}
+    with_manifest = {copy_key(entry.snapshot) for entry in target_entries if entry.proven}
 
     def has_arrived(copy: MissingBackup) -> bool:
         candidates = with_manifest if copy.proven else present
-        return _copy_key(copy.backup) in candidates
+        return copy_key(copy.backup) in candidates
 
     return [copy.backup for copy in copied if not has_arrived(copy)]
 
 
-def _copy_key(snapshot: Snapshot) -> Hashable:
+def copy_key(snapshot: Snapshot) -> Hashable:
     """Return a key that is equal for a snapshot and its copies, whose ids differ."""
     return snapshot.time, snapshot.tree, snapshot.path, snapshot.tags

@@ -24,8 +24,8 @@ def announce_removal(
     snapshots: Sequence[Snapshot],
     backup_ids: Collection[str],
     stall_seconds: float,
-) -> bool:
-    """Save the records that announce the removal of these backups. Return whether any was attempted.
+) -> None:
+    """Save the records that announce the removal of these backups.
 
     A prune must work where nothing can be saved any more, so only a wait that runs out is an error.
     """
@@ -40,4 +40,3 @@ def announce_removal(
         raise
     except HastewardError as error:
         run.recorder.detail(f"the removal was not announced to checks: {error.message}")
-    return bool(records)

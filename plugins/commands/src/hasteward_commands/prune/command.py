@@ -188,7 +188,7 @@ COMMAND = Command(
     "Deletes the backups that no --keep option keeps. The options apply to each retention group: the backups"
     " of one cluster with the same databases or paths. The snapshots of one run count as one backup. The"
     " newest proven and the newest verified backup are always kept, and a damaged or unproven backup never"
-    " displaces a good one.\n\n"
+    " displaces a good one. Saved logs are pruned with the backups, and keep the backups that they need.\n\n"
     "A --keep option that you omit still applies, with its default. If the cluster's prune job or"
     " BackupPolicy keeps more, that value applies instead. Set an option to 0 to disable it.",
     settings=(

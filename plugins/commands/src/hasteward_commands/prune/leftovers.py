@@ -13,6 +13,7 @@ from hasteward.domain.snapshots.damage import open_records
 from hasteward.domain.snapshots.forks import branch_id
 from hasteward.domain.snapshots.gaps import accepted_ids, stored_gaps
 from hasteward.domain.snapshots.listing import METADATA_TYPES, Snapshot, SnapshotType, manifest_path
+from hasteward.domain.snapshots.log_pieces import BreakRecord, LogPiece
 from hasteward.domain.snapshots.pins import Pin, standing_pins, unexpired_pins
 
 
@@ -20,12 +21,13 @@ def leftovers(snapshots: Sequence[Snapshot]) -> set[str]:
     """Return the ids of the manifests, verdicts and records that can be removed.
 
     These are the manifests and verdicts whose backup is not in `snapshots`, all checks but the last, the
-    records of damage that is resolved, and the acceptances of gaps that no backup has.
+    records of damage that is resolved, the acceptances of gaps that no backup has, and the records of breaks
+    in chains that are gone.
     """
     data = [snapshot for snapshot in snapshots if snapshot.tags.type not in METADATA_TYPES]
     needed_manifests = {(snapshot.tags.run, manifest_path(snapshot.path)) for snapshot in data}
     trees = {snapshot.tree for snapshot in data}
-    ids = _older_checks(snapshots) | _resolved_damage(snapshots)
+    ids = _older_checks(snapshots) | _resolved_damage(snapshots) | _breaks_without_chain(snapshots)
     ids.update(_needless_acceptances(snapshots, needed_manifests))
     for snapshot in snapshots:
         tags = snapshot.tags
@@ -76,6 +78,21 @@ def _resolved_damage(snapshots: Sequence[Snapshot]) -> set[str]:
     """Return the ids of the records of damage that is no longer open."""
     damage = {snapshot.id for snapshot in snapshots if snapshot.tags.type == SnapshotType.DAMAGE}
     return damage - {record.id for record in open_records(snapshots)}
+
+
+def _breaks_without_chain(snapshots: Sequence[Snapshot]) -> set[str]:
+    """Return the ids of the records of breaks whose chain has no piece left, not even a damaged one."""
+    breaks = {snapshot: record for snapshot in snapshots if (record := BreakRecord.of(snapshot))}
+    if not breaks:
+        return set()
+    chains = {
+        (snapshot.tags.subject, piece.chain) for snapshot in snapshots if (piece := LogPiece.of(snapshot))
+    }
+    return {
+        snapshot.id
+        for snapshot, record in breaks.items()
+        if (snapshot.tags.subject, record.chain) not in chains
+    }
 
 
 def _needless_acceptances(

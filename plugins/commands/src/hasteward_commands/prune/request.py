@@ -31,6 +31,7 @@ from hasteward.domain.errors import (
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.snapshots.listing import (
+    LOG_TYPES,
     RECORD_TYPES,
     Snapshot,
     SnapshotEntry,
@@ -45,9 +46,10 @@ from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.prune import restic
 from hasteward_commands.prune.announcement import announce_removal
 from hasteward_commands.prune.leftovers import leftovers, spent_pins
+from hasteward_commands.prune.log_rules import LogDecision, decide_logs
 from hasteward_commands.prune.retention_sources import ByHand
 from hasteward_commands.prune.retentions import ClusterKey, Retentions, key_of, read_retentions
-from hasteward_commands.prune.rules import PruneDecision, decide, snapshots_of
+from hasteward_commands.prune.rules import PruneDecision, decide, keep_bases, snapshots_of
 from hasteward_commands.prune.space_hints import ways_to_free_space
 
 if TYPE_CHECKING:
@@ -99,6 +101,25 @@ class RetentionInEffectData(Result):
 
 
 @dataclass(frozen=True, slots=True)
+class PrunedLogsData(Result):
+    """The numbers of pieces in the saved logs of `cluster`, which is ``ENGINE/NAMESPACE/NAME``.
+
+    `superseded` pieces are removed as well, but a longer piece has their content.
+    """
+
+    cluster: str
+    kept: int
+    removed: int
+    superseded: int
+
+    @property
+    def text(self) -> str:
+        """What happens to the pieces, in words."""
+        gone = counted(self.removed + self.superseded, "piece")
+        return f"remove {gone} of saved logs ({self.superseded} superseded), keep {self.kept}"
+
+
+@dataclass(frozen=True, slots=True)
 class PruneData(Result):
     """The snapshots, newest first. In a dry run, `removed` are those that would be removed.
 
@@ -107,6 +128,7 @@ class PruneData(Result):
     `lockError` says why object locks were not extended (exit status 5), else it is null. `choices` are the
     ways to more space, if there is still too little. `token` is that of a dry run, for ``--confirm``.
     `keptAfterLoss` is the number of backups that stay only because later ones have lost some of their data.
+    The pieces of saved logs are only counted, in `logs`.
     """
 
     repository: str
@@ -120,6 +142,7 @@ class PruneData(Result):
     choices: tuple[str, ...] = ()
     token: str = ""
     kept_after_loss: int = 0
+    logs: tuple[PrunedLogsData, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -130,6 +153,11 @@ class PruneData(Result):
     def errors_within(self) -> tuple[ErrorData, ...]:
         """The error that kept the object locks from being extended, if any."""
         return (self.lock_error,) if self.lock_error else ()
+
+    @property
+    def removes_any(self) -> bool:
+        """Whether a backup or a piece of saved logs is removed."""
+        return bool(self.removed) or any(row.removed or row.superseded for row in self.logs)
 
     def summarize(self) -> dict[str, Any]:
         """Return the counts that a Job reports to the operator."""
@@ -212,7 +240,7 @@ class PruneRequest:
         space = disk.space() if disk else None
         if not space:
             return data
-        if data.dry_run and data.removed:
+        if data.dry_run and data.removes_any:
             # It is not known how much the removal would free.
             return data
         reason = shortage(space, expected_growth(snapshots, run.clock.now()))
@@ -231,7 +259,9 @@ class PruneRequest:
         configured = tuple(self.by_hand.configured(run, remaining)) if self.by_hand and remaining else ()
         backups = entries(remaining)
         applied = self._policies_of_pinned(run, backups)
-        return tuple(ways_to_free_space(self.repository, configured, backups, run.clock.now(), applied))
+        logged = {key_of(snapshot) for snapshot in remaining if snapshot.tags.type == SnapshotType.LOGS}
+        now = run.clock.now()
+        return tuple(ways_to_free_space(self.repository, configured, backups, now, applied, logged=logged))
 
     def _policies_of_pinned(
         self, run: Execution, backups: Sequence[SnapshotEntry]
@@ -271,24 +301,29 @@ class PruneRequest:
             tuple(sorted(_cluster_names(matching) - _cluster_names(snapshots))) if from_policies else ()
         )
         _require_engines(run, backups)
+        clusters = sorted({name.partition("/")[2] for name in _cluster_names(snapshots)})
         # The first backup of a cluster may have filled the disk and left no snapshot to match.
-        if backups or left_alone or not is_tight:
-            self._require_intended(run, sorted({entry.snapshot.cluster for entry in backups}), left_alone)
+        if clusters or left_alone or not is_tight:
+            self._require_intended(run, clusters, left_alone)
         retentions = from_policies or self._raised_retentions(run, backups)
-        decisions = self._decide(run, repository, retentions, backups)
-        ids_to_remove = [snapshot.id for snapshot in snapshots_of(decisions, kept=False)]
+        decisions, logs = self._decide(run, repository, retentions, snapshots, backups)
+        ids_to_confirm = [snapshot.id for snapshot in (*snapshots_of(decisions, kept=False), *logs.removed)]
+        # Every run of the log job supersedes a piece, which must not outdate the token of a dry run.
+        ids_to_remove = ids_to_confirm + [piece.id for piece in logs.superseded]
 
         def recheck() -> None:
             """Decide again after waiting, and raise Refused if a snapshot to remove must now be kept."""
-            current = entries(_with_retention(self._matching(repository.snapshots()), retentions))
-            _require_still_removable(ids_to_remove, self._decide(run, repository, retentions, current))
+            current = _with_retention(self._matching(repository.snapshots()), retentions)
+            new_decisions, new_logs = self._decide(run, repository, retentions, current, entries(current))
+            _require_still_removable(ids_to_remove, [*snapshots_of(new_decisions, kept=True), *new_logs.kept])
 
-        plan = _plan(decisions, by_cluster=retentions is not None)
+        log_rows = _log_rows(logs)
+        plan = _plan(decisions, log_rows, by_cluster=retentions is not None)
         # This ties the token of a dry run to the repository and to exactly these snapshots.
-        plan = replace(plan, about=(self.command, repository.open().id, *sorted(ids_to_remove)))
+        plan = replace(plan, about=(self.command, repository.open().id, *sorted(ids_to_confirm)))
         locked = 0
         lock_error = None
-        if _approve(run, plan, ids_to_remove):
+        if _approve(run, plan, ids_to_confirm):
             self._remove(run, repository, retentions, snapshots, ids_to_remove, recheck=recheck)
             locked, lock_error = _extend_object_locks(protections)
         return PruneData(
@@ -302,6 +337,7 @@ class PruneRequest:
             lock_error=lock_error,
             token=plan.token if run.dry_run else "",
             kept_after_loss=sum(decision.after_loss for decision in decisions),
+            logs=log_rows,
         )
 
     def _raised_retentions(self, run: Execution, backups: Sequence[SnapshotEntry]) -> Retentions | None:
@@ -319,11 +355,13 @@ class PruneRequest:
         run: Execution,
         repository: Repository,
         retentions: Retentions | None,
+        snapshots: Sequence[Snapshot],
         backups: Sequence[SnapshotEntry],
-    ) -> list[PruneDecision]:
-        """Decide which backups to keep: by each cluster's own retention, or by `policy` if there are none.
+    ) -> tuple[list[PruneDecision], LogDecision]:
+        """Decide which backups and logs to keep: by each cluster's own retention, or else by `policy`.
 
-        Only snapshots of the requested type are considered; an empty type means all.
+        `backups` are the entries of `snapshots`. Only those of the requested type are considered; an empty
+        type means all. Saved logs go with the type ``backup``.
         """
         types = {self.type}
         if self.type == SnapshotType.BACKUP:
@@ -332,9 +370,11 @@ class PruneRequest:
         candidates = [entry for entry in backups if not self.type or entry.snapshot.tags.type in types]
         candidates = _with_selections(run, repository, candidates)
         now = run.clock.now()
-        if retentions:
-            return retentions.decide(candidates, now)
-        return decide(candidates, self.policy, now)
+        decisions = retentions.decide(candidates, now) if retentions else decide(candidates, self.policy, now)
+        if self.type not in {"", SnapshotType.BACKUP}:
+            return decisions, LogDecision()
+        logs = decide_logs(snapshots, lambda piece: _policy_of(piece, retentions, self.policy), now)
+        return keep_bases(decisions, logs.bases), logs
 
     def _describe_policies(
         self, retentions: Retentions | None, backups: Sequence[SnapshotEntry]
@@ -356,7 +396,11 @@ class PruneRequest:
         engine = self.engine.lower()
 
         def is_selected(snapshot: Snapshot) -> bool:
-            return wanted.matches(snapshot) and engine in {"", snapshot.tags.engine.lower()}
+            is_of_logs = snapshot.tags.type in LOG_TYPES
+            matches = (
+                wanted.matches_cluster(snapshot.tags.subject) if is_of_logs else wanted.matches(snapshot)
+            )
+            return matches and engine in {"", key_of(snapshot)[0]}
 
         return [
             snapshot for snapshot in snapshots if snapshot.tags.type in RECORD_TYPES or is_selected(snapshot)
@@ -424,8 +468,9 @@ class PruneRequest:
         )
         refusal: HastewardError | None = None
         if ids_to_remove:
-            if announce_removal(run, repository, snapshots, removed, self.repository.stall_seconds):
-                recheck()  # It may have waited for another prune.
+            announce_removal(run, repository, snapshots, removed, self.repository.stall_seconds)
+            # That may have waited for another prune, and a chain may have begun at one of the backups.
+            recheck()
             try:
                 restic.forget(launcher, ids_to_remove, recheck)
             except HastewardError as error:
@@ -525,13 +570,13 @@ def _approve(run: Execution, plan: Plan, ids_to_remove: Sequence[str]) -> bool:
     return True
 
 
-def _require_still_removable(ids_to_remove: Sequence[str], decisions: Sequence[PruneDecision]) -> None:
-    """Raise Refused if the new `decisions` keep a snapshot that is about to be removed.
+def _require_still_removable(ids_to_remove: Sequence[str], to_keep: Iterable[Snapshot]) -> None:
+    """Raise Refused if a snapshot that is about to be removed is now among those `to_keep`.
 
     While this prune waited, a restore test, a check or another prune may have changed which backups are the
-    good ones.
+    good ones, and a log job which of them its chain needs.
     """
-    kept = {snapshot.id for snapshot in snapshots_of(decisions, kept=True)}
+    kept = {snapshot.id for snapshot in to_keep}
     if needed := sorted(snapshot[:8] for snapshot in kept.intersection(ids_to_remove)):
         raise Refused(
             f"the repository has changed while this prune waited: the policy now keeps {some_of(needed)}",
@@ -596,12 +641,25 @@ def _policy_of(backup: Snapshot, retentions: Retentions | None, default: Policy)
     return retentions.policies.get(key_of(backup), default) if retentions else default
 
 
-def _cluster_names(snapshots: Iterable[Snapshot]) -> set[str]:
+def _cluster_names(snapshots: Sequence[Snapshot]) -> set[str]:
     """Return ``ENGINE/NAMESPACE/NAME`` of each cluster that has data among the snapshots."""
-    return {"/".join(key_of(entry.snapshot)) for entry in entries(list(snapshots))}
+    pieces = [snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.LOGS]
+    backups = [entry.snapshot for entry in entries(snapshots)]
+    return {"/".join(key_of(snapshot)) for snapshot in (*backups, *pieces)}
 
 
-def _plan(decisions: Sequence[PruneDecision], *, by_cluster: bool) -> Plan:
+def _log_rows(logs: LogDecision) -> tuple[PrunedLogsData, ...]:
+    """Count the pieces of each cluster."""
+    kept = Counter(piece.tags.subject for piece in logs.kept)
+    removed = Counter(piece.tags.subject for piece in logs.removed)
+    superseded = Counter(piece.tags.subject for piece in logs.superseded)
+    return tuple(
+        PrunedLogsData(name, kept=kept[name], removed=removed[name], superseded=superseded[name])
+        for name in sorted(kept + removed + superseded)
+    )
+
+
+def _plan(decisions: Sequence[PruneDecision], logs: Sequence[PrunedLogsData], *, by_cluster: bool) -> Plan:
     """Return the plan that says how many snapshots are removed and kept: `by_cluster`, or in total."""
     kept: Counter[str] = Counter()
     removed: Counter[str] = Counter()
@@ -618,6 +676,9 @@ def _plan(decisions: Sequence[PruneDecision], *, by_cluster: bool) -> Plan:
             steps.append(Step(text, Reversal.FORWARD_ONLY))
         elif by_cluster:
             notes.append(f"{name}: keep all of {counted(kept[name], 'snapshot')}")
+    for row in logs:
+        if row.removed or row.superseded:
+            steps.append(Step(f"{row.cluster}: {row.text}", Reversal.FORWARD_ONLY))
     steps.append(Step("delete the data that no snapshot needs any more", Reversal.FORWARD_ONLY))
     return Plan("prune the repository", tuple(steps), notes=tuple(notes))
 

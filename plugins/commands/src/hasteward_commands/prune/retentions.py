@@ -14,7 +14,7 @@ from hasteward.app.clusters import Search, discovering_engines
 from hasteward.domain.backups.retention_policy import ConfiguredRetention, Policy, widen_policy
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError
-from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
+from hasteward.domain.snapshots.listing import LOG_TYPES, Snapshot, SnapshotEntry
 from hasteward_commands.prune.rules import PruneDecision, decide
 
 if TYPE_CHECKING:
@@ -30,6 +30,10 @@ POLICY_PLUGINS = ("policies", "operator")
 def key_of(snapshot: Snapshot) -> ClusterKey:
     """Return the key of the cluster to which a snapshot belongs."""
     tags = snapshot.tags
+    if tags.type in LOG_TYPES:
+        engine, _, rest = tags.subject.partition("/")
+        namespace, _, name = rest.partition("/")
+        return engine.lower(), namespace, name
     return tags.engine.lower(), tags.namespace, tags.cluster
 
 

@@ -18,6 +18,7 @@ have one. These rules are different:
 - So is the last backup without a gap, while the gap is open.
 - A pinned backup is kept until the period after the loss has passed, or the loss has recurred twice.
 - A backup belongs to the day that it was made on in the time zone that it records.
+- A backup that was made only to start a chain of logs displaces no other, and is kept while it is the newest.
 - A recovered snapshot is not counted. It is kept until it expires.
 """
 
@@ -34,6 +35,7 @@ from hasteward.domain import zone
 from hasteward.domain.backups.history import needed_for_gaps
 from hasteward.domain.backups.retention_policy import Policy, subtract_duration
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType
+from hasteward.domain.snapshots.log_chains import NEW_CHAIN
 from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW
 from hasteward.domain.snapshots.pins import unexpired_pins
 from hasteward.domain.snapshots.series import lineages, series_of
@@ -44,6 +46,7 @@ from hasteward.domain.snapshots.verdict import VerdictResult
 _LONGEST_WAIT = timedelta(days=1)
 #: A longer pause between backups may be a jump of the clock. The new time is trusted after this long again.
 _SUSPICIOUS_PAUSE = timedelta(days=7)
+_ONLY_THE_NEWEST = Policy(last=1, daily=0, weekly=0, monthly=0)
 
 
 class _DateDoubt(Enum):
@@ -51,6 +54,12 @@ class _DateDoubt(Enum):
 
     FUTURE = auto()
     OUT_OF_ORDER = auto()
+
+
+class _Purpose(Enum):
+    """Why a backup was made, if that keeps it from counting."""
+
+    NEW_CHAIN = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,8 +106,8 @@ class _BackupJob:
     entries: tuple[SnapshotEntry, ...]
     best: Snapshot
     rank: _DefectRank
-    #: the doubts about its date, its branch after a fork, and the names of its incomplete databases
-    flaws: frozenset[_DateDoubt | _Branch | str]
+    #: the doubts about its date, its branch after a fork, its purpose, and its incomplete databases
+    flaws: frozenset[_DateDoubt | _Branch | _Purpose | str]
     #: the time in the zone of the backup
     local: datetime
 
@@ -182,6 +191,15 @@ def _keep_if_needed(decision: PruneDecision, needed: dict[str, str]) -> PruneDec
     return replace(decision, kept=True, reasons=(*earlier_reasons, *reasons), after_loss=not decision.kept)
 
 
+def keep_bases(decisions: Iterable[PruneDecision], bases: dict[str, str]) -> list[PruneDecision]:
+    """Return the decisions, changed to keep the backups that saved logs need. `bases` has reasons by id."""
+    changed = []
+    for decision in decisions:
+        for_logs = _keep_if_needed(decision, bases)
+        changed.append(decision if for_logs is decision else replace(for_logs, after_loss=False))
+    return changed
+
+
 def _group_into_jobs(backups: Sequence[SnapshotEntry], now: datetime) -> Iterator[_BackupJob]:
     """Group the snapshots by the job that made them. A job has the rank and flaws of its best snapshot."""
     doubts = _doubtful_dates(backups, now)
@@ -194,11 +212,12 @@ def _group_into_jobs(backups: Sequence[SnapshotEntry], now: datetime) -> Iterato
         best = min(entries, key=_rank)
         snapshot = best.snapshot
         branches = [_Branch(best.fork.id)] if best.fork else []
+        purposes = [_Purpose.NEW_CHAIN] if snapshot.tags.reason == NEW_CHAIN else []
         yield _BackupJob(
             entries=tuple(entries),
             best=snapshot,
             rank=_rank(best),
-            flaws=frozenset({*snapshot.incomplete, *doubts.get(snapshot.id, ()), *branches}),
+            flaws=frozenset({*snapshot.incomplete, *doubts.get(snapshot.id, ()), *branches, *purposes}),
             local=snapshot.time.astimezone(zone.from_tag(snapshot.tags.zone)),
         )
 
@@ -258,8 +277,9 @@ def _decide_series(jobs: Sequence[_BackupJob], policy: Policy, now: datetime) ->
     recent pause, the backups that the policy kept before the pause are therefore kept too.
     """
     spared: set[str] = set()
-    if first_after_jump := _first_after_clock_jump(jobs, now):
-        earlier_jobs = [job for job in jobs if job.best.time < first_after_jump.best.time]
+    scheduled = [job for job in jobs if _Purpose.NEW_CHAIN not in job.flaws]
+    if first_after_jump := _first_after_clock_jump(scheduled, now):
+        earlier_jobs = [job for job in scheduled if job.best.time < first_after_jump.best.time]
         earlier = _apply_policy(earlier_jobs, policy, now)
         spared = {decision.entries[0].snapshot.id for decision in earlier if decision.kept}
         # If this job were removed, the end of the pause would move forward and stay recent for ever.
@@ -300,11 +320,12 @@ def _apply_policy(jobs: Sequence[_BackupJob], policy: Policy, now: datetime) -> 
     """
     qualities = dict.fromkeys((job.rank, job.flaws) for job in jobs)
     for rank, flaws in qualities:
+        applied = _ONLY_THE_NEWEST if _Purpose.NEW_CHAIN in flaws else policy
         without_other_flaws = [job for job in jobs if job.flaws <= flaws]
-        always_kept = _always_kept(without_other_flaws, policy.min_backups)
+        always_kept = _always_kept(without_other_flaws, applied.min_backups)
         at_least_as_good = [job for job in without_other_flaws if job.rank <= rank]
         for history in _histories(at_least_as_good):
-            for tally in _apply_keep_rules(history, policy, now):
+            for tally in _apply_keep_rules(history, applied, now):
                 job = tally.job
                 if (job.rank, job.flaws) == (rank, flaws):
                     yield _decision(tally, always_kept[job.best.id])
@@ -316,6 +337,8 @@ def _decision(tally: _JobTally, other_reasons_to_keep: Sequence[str]) -> PruneDe
     if reasons:
         return PruneDecision(tally.job.entries, kept=True, reasons=reasons)
     why_removed = tally.displaced or "older than the policy reaches"
+    if _Purpose.NEW_CHAIN in tally.job.flaws:
+        why_removed = "was made only to start saved logs"
     return PruneDecision(tally.job.entries, kept=False, reasons=(why_removed,))
 
 

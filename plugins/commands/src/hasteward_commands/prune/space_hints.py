@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from typing import NamedTuple
 
 from hasteward.adapters.restic.location import command_for
-from hasteward.domain.backups.retention_policy import ConfiguredRetention, Policy
+from hasteward.domain.backups.retention_policy import LOG_DAYS, ConfiguredRetention, Policy
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.pins import unexpired_pins
 from hasteward.domain.snapshots.series import series_of
@@ -41,23 +41,30 @@ def ways_to_free_space(
     remaining: Sequence[SnapshotEntry],
     now: datetime,
     applied: Mapping[ClusterKey, Policy],
+    *,
+    logged: Collection[ClusterKey] = (),
 ) -> Iterator[str]:
     """Yield the ways to free space as lines of a hint, starting with those that lose the least.
 
     `configured` are the retentions of prune jobs and BackupPolicies. `remaining` is what stays in the
     repository, of all clusters. `applied` has this prune's policy for each cluster with pinned backups.
+    `logged` are the clusters with saved logs.
     """
     if repository.claim:
         yield f"to give up nothing, raise the storage request of PersistentVolumeClaim {repository.claim}"
     else:
         yield "to give up no backup, enlarge the storage or delete other files on it"
+    for engine, namespace, cluster in sorted(logged)[:_MAX_SUGGESTIONS]:
+        flags = ("-e", engine, "-n", namespace, "-c", cluster, "--keep-logs=0", "--dry-run")
+        command = command_for(repository.location, repository.words, "prune", *flags)
+        yield f"to give up the saved logs of {namespace}/{cluster} before its newest backup: {command}"
     groups: dict[tuple[ClusterKey, str], list[SnapshotEntry]] = {}
     for entry in remaining:
         groups.setdefault((key_of(entry.snapshot), entry.snapshot.tags.type), []).append(entry)
     for suggestions in (
         _suggest_configured(groups, configured, now),
         _suggest_unpinning(groups, applied, now),
-        _suggest_halving(groups, now),
+        _suggest_halving(groups, configured, now),
     ):
         largest_first = sorted(suggestions, reverse=True)
         for suggestion in largest_first[:_MAX_SUGGESTIONS]:
@@ -96,12 +103,15 @@ def _suggest_unpinning(
             yield from _suggest(group, without_pins, now, "with them the last copy of deleted data")
 
 
-def _suggest_halving(groups: _Groups, now: datetime) -> Iterator[_PruneSuggestion]:
+def _suggest_halving(
+    groups: _Groups, configured: Sequence[ConfiguredRetention], now: datetime
+) -> Iterator[_PruneSuggestion]:
     """Suggest, for each cluster, keeping only half as many snapshots as its longest series has."""
+    log_days = max([LOG_DAYS, *(retention.policy.logs for retention in configured)])
     for group in groups.values():
         series_lengths = Counter(series_of(entry.snapshot) for entry in group)
         half = max(series_lengths.values()) // 2
-        policy = Policy(last=max(1, half), daily=0, weekly=0, monthly=0)
+        policy = Policy(last=max(1, half), daily=0, weekly=0, monthly=0, logs=log_days)
         yield from _suggest(group, policy, now, "keep the newer half")
 
 
@@ -126,6 +136,8 @@ def _suggest(
     # Every rule is given, because an omitted rule would have its default.
     flags += [f"--keep-{rule}={getattr(policy, rule)}" for rule in _COUNTS]
     flags += [f"--keep-within={policy.within or '0h'}", f"--min-backups={policy.min_backups}"]
+    if policy.logs != LOG_DAYS:
+        flags.append(f"--keep-logs={policy.logs}")
     if any(entry.pins for entry in group):
         flags.append(f"--keep-after-loss={policy.after_loss}")
     yield _PruneSuggestion(sum(snapshot.size or 0 for snapshot in removed), text, tuple(flags))

@@ -29,6 +29,8 @@ def prune(data: PruneData, paint: Paint, *, command: str = "") -> Iterable[str]:
     if rows:
         header = ("TIME", "ID", "TYPE", "NAMESPACE", "CLUSTER", "PROOF", "", "WHY")
         yield from table(header, sorted(rows, reverse=True))
+    for logs in data.logs:
+        yield f"{logs.cluster}: {logs.text}"
     if data.left_alone:
         yield f"left alone, because no policy is in effect for them: {', '.join(data.left_alone)}"
     yield from _totals(data, paint, command)
@@ -52,7 +54,7 @@ def _totals(data: PruneData, paint: Paint, command: str) -> Iterable[str]:
         return
     yield f"Dry run: nothing was changed; {len(data.removed)} would be removed, {staying}."
     if command and data.token:
-        if data.removed:
+        if data.removes_any:
             yield "  hint: to remove exactly these, for good"
         else:
             yield "  hint: to delete only data that no snapshot needs"

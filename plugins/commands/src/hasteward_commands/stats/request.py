@@ -6,11 +6,13 @@ from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import datetime
+from functools import partial
 from typing import Any, ClassVar
 
 from hasteward.app import traits
 from hasteward.app.execution import Execution, launcher_of
 from hasteward.app.output.document import Result, stamp
+from hasteward.domain.backups.naming import name_of
 from hasteward.domain.backups.space import expected_growth, shortage
 from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.gaps import digest
@@ -37,7 +39,7 @@ class ClusterStatsData(Result):
 
     `total` is the size of all dumps, and `stored` the space that they need in the repository. `growth` is how
     much a backup grows in 30 days, null if the backups cover less than a week. `sizes` contains the last
-    backup of each day of a month.
+    backup of each day of a month. `storedLogs` is the space that the saved logs need besides.
     """
 
     engine: str
@@ -50,6 +52,7 @@ class ClusterStatsData(Result):
     total: int
     stored: int
     sizes: tuple[SizeData, ...]
+    stored_logs: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,8 +137,13 @@ class StatsRequest:
         tag_filters: list[tuple[str, ...]] = [()]  # no tags: the whole repository
         for namespace, name, engine in by_cluster:
             tag_filters.append((f"namespace={namespace}", f"cluster={name}", f"engine={engine}"))
+        logged = {snapshot.tags.subject for snapshot in snapshots if snapshot.tags.type == SnapshotType.LOGS}
+        with_logs = sorted(logged & {name_of(group[0]) for group in by_cluster.values()})
+        log_filters = [(f"type={SnapshotType.LOGS}", f"subject={name}") for name in with_logs]
+        measure = partial(stored_size, launcher)
         with ThreadPoolExecutor(_MAX_RESTIC_PROCESSES) as pool:
-            repository_size, *cluster_sizes = pool.map(lambda tags: stored_size(launcher, tags), tag_filters)
+            repository_size, *cluster_sizes = pool.map(measure, tag_filters)
+            log_sizes = dict(zip(with_logs, pool.map(measure, log_filters), strict=True))
         disk = traits.local_disk(repository)
         space = disk.space() if disk else None
         backup_times = _backup_times(backups)
@@ -146,7 +154,7 @@ class StatsRequest:
             total=_total_size(backups),
             stored=repository_size,
             clusters=tuple(
-                _cluster_stats(group, size)
+                _cluster_stats(group, size, log_sizes.get(name_of(group[0]), 0))
                 for group, size in zip(by_cluster.values(), cluster_sizes, strict=True)
             ),
             damage_found=damage.found if damage else None,
@@ -183,7 +191,7 @@ def _total_size(snapshots: Iterable[Snapshot]) -> int:
     return sum(snapshot.size or 0 for snapshot in snapshots)
 
 
-def _cluster_stats(snapshots: Sequence[Snapshot], stored: int) -> ClusterStatsData:
+def _cluster_stats(snapshots: Sequence[Snapshot], stored: int, stored_logs: int) -> ClusterStatsData:
     """Summarise one cluster's `snapshots`, which are sorted newest first and take `stored` bytes.
 
     The data that repairs have saved of single members does not count for the growth.
@@ -202,4 +210,5 @@ def _cluster_stats(snapshots: Sequence[Snapshot], stored: int) -> ClusterStatsDa
         total=_total_size(snapshots),
         stored=stored,
         sizes=tuple(SizeData(day.time, day.size) for day in daily),
+        stored_logs=stored_logs,
     )

@@ -25,11 +25,15 @@ def stats(data: StatsData, paint: Paint, *, chart: bool = False) -> Iterable[str
         return
     header = ["NAMESPACE", "CLUSTER", "ENGINE", "BACKUPS", "NEWEST", *_RIGHT_ALIGNED[1:]]
     rows = [_row(cluster) for cluster in data.clusters]
+    if any(cluster.stored_logs for cluster in data.clusters):
+        header.append("LOGS")
+        for row, cluster in zip(rows, data.clusters, strict=True):
+            row.append(size(cluster.stored_logs) if cluster.stored_logs else "-")
     if chart:
         header.append("30 DAYS")
         for row, cluster in zip(rows, data.clusters, strict=True):
             row.append(paint.dim(bars([day.size for day in cluster.sizes])))
-    yield from table(header, rows, right=_RIGHT_ALIGNED)
+    yield from table(header, rows, right=(*_RIGHT_ALIGNED, "LOGS"))
     yield from total(data, paint)
 
 

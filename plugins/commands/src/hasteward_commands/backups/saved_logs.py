@@ -1,0 +1,54 @@
+"""Summarise the saved logs of each server for `get backups`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from hasteward.app.output.document import Result
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType
+from hasteward.domain.snapshots.log_chains import log_chains
+from hasteward.domain.snapshots.log_histories import LogHistory, is_same_server, log_histories
+
+
+@dataclass(frozen=True, slots=True)
+class LogPeriodData(Result):
+    """The newest saved logs of `cluster`, which is ``ENGINE/NAMESPACE/NAME``, and has this `identity`.
+
+    Any time from `since` to `until` can be recovered; both are null if none can. `broken` says why the logs
+    end there, and is empty if they can go on.
+    """
+
+    cluster: str
+    identity: dict[str, str]
+    since: datetime | None
+    until: datetime | None
+    broken: str
+
+
+def log_periods(
+    snapshots: Sequence[Snapshot], listing: Sequence[SnapshotEntry], wanted: SnapshotFilter
+) -> tuple[LogPeriodData, ...]:
+    """Return a summary for each server with saved logs. `listing` has the entries of the `wanted` backups."""
+    if wanted.type not in {"", SnapshotType.BACKUP}:
+        return ()
+    chains = [chain for chain in log_chains(snapshots) if wanted.matches_cluster(chain.cluster)]
+    newest: list[LogHistory] = []
+    for history in log_histories(chains):
+        chain = history.newest
+        same_name = [later.newest for later in newest if later.newest.cluster == chain.cluster]
+        if not any(is_same_server(later.last_snapshot, chain.last_snapshot) for later in same_name):
+            newest.append(history)
+    return tuple(sorted((_period(history, listing) for history in newest), key=lambda row: row.cluster))
+
+
+def _period(history: LogHistory, listing: Sequence[SnapshotEntry]) -> LogPeriodData:
+    chain = history.newest
+    since, until = history.recoverable_period(listing) or (None, None)
+    broken = ""
+    if chain.open_break:
+        broken = chain.open_break.record.reason
+    elif chain.base_of_end(listing) is None:
+        broken = "their backup, or a piece after it, is lost or damaged"
+    return LogPeriodData(chain.cluster, chain.last_snapshot.identifiers, since, until, broken)
