@@ -29,6 +29,7 @@ READ = {
     "suspend": "If `true`, no new runs are started for the cluster.",
     "mode": "Overrides `mode`.",
     "backup-schedule": "Overrides `backupSchedule`; `never` disables it.",
+    "logs-schedule": "Overrides `logsSchedule`.",
     "triage-schedule": "Overrides `triageSchedule`.",
     "verify-schedule": "Overrides `verifySchedule`.",
     "native-verify-schedule": "Overrides `nativeVerifySchedule`.",

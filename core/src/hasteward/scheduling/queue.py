@@ -6,6 +6,8 @@
 - If a task must wait for a cluster or repository, no task behind it may use that either. A task that has
   waited for an hour starts before all others, except restores, their plans and repairs. So every task
   starts at some time.
+- Logs are saved beside all other tasks, within a limit of their own. Only a prune or check holds them up,
+  and their next scheduled run is their retry.
 - A repair that follows an interrupted one starts even if the limit is reached, because failover may be off.
 - After a failure, the next task of the series is delayed, longer each time. Failed backups are retried after
   the delay, and so are other tasks if the error may be temporary; `ledger` queues the rest again. A backup
@@ -38,7 +40,9 @@ MAX_WAIT = timedelta(hours=1)
 _URGENT = (TaskKind.RESTORE, TaskKind.REPAIR, TaskKind.PLAN)
 _EXCLUSIVE = frozenset({TaskKind.PRUNE, TaskKind.CHECK})
 #: these kinds do not take the cluster's Lease, so they can run beside its other tasks
-_WITHOUT_LEASE = frozenset({TaskKind.COPY, TaskKind.VERIFY, TaskKind.NATIVE_VERIFY})
+_WITHOUT_LEASE = frozenset({TaskKind.LOGS, TaskKind.COPY, TaskKind.VERIFY, TaskKind.NATIVE_VERIFY})
+#: a run that saves logs and takes longer than this, as with the backup after a break, counts as another task
+_BRIEF = timedelta(minutes=10)
 #: retried after every error
 _BACKUPS = frozenset({TaskKind.BACKUP, TaskKind.NATIVE, TaskKind.COPY})
 #: the exit codes of errors that may be temporary; None if the task was killed or its node was lost
@@ -64,7 +68,7 @@ _Line = list[tuple[_QueuePosition, Series]]
 
 
 class Queue:
-    """The waiting and running tasks. At most `limit` tasks run at the same time."""
+    """The waiting and running tasks. At most `limit` tasks run at once, and as many that save logs."""
 
     def __init__(self, limit: int) -> None:
         self.limit = limit
@@ -152,18 +156,34 @@ class Queue:
             if series in self._waiting:
                 self._enter_line(series)
         resumptions = self._start_resumptions()
-        chosen = self._choose_tasks(now)
+        chosen = self._choose_beside_logs(now)
         for task in chosen:
             self._remove_waiting(task.series)
             self._running[task.series] = task
         return [*resumptions, *chosen]
 
-    def _choose_tasks(self, now: datetime) -> list[Task]:
+    def _choose_beside_logs(self, now: datetime) -> list[Task]:
+        """Return the tasks to start: first as if no logs were saved, and then those that save logs.
+
+        A prune or check whose turn has come waits for the logs that are being saved, and no further run
+        starts in its repository meanwhile. One that waits for a long backup does not hold up the logs.
+        """
+        saving = [task for task in self.running if task.kind is TaskKind.LOGS and now - task.due < _BRIEF]
+        others = [task for task in self.running if task not in saving]
+        next_tasks = self._choose_tasks(now, others)
+        beside_logs = _Reservations(saving)
+        beside_others = _Reservations([*others, *next_tasks])
+        lined_up = (self._waiting[series] for _, series in self._lines[TaskKind.LOGS])
+        logs = (task for task in lined_up if beside_others.allows(task) and not self.runs(task.series))
+        free_slots = max(0, self.limit - len(saving))
+        return [*filter(beside_logs.allows, next_tasks), *islice(logs, free_slots)]
+
+    def _choose_tasks(self, now: datetime, running: Collection[Task]) -> list[Task]:
         """Return the waiting tasks that fit within the limit and whose cluster and repositories are free."""
-        free_slots = self.limit - len(self._running)
+        free_slots = self.limit - len(running)
         if free_slots <= 0:
             return []
-        reservations = _Reservations(self._running.values())
+        reservations = _Reservations(running)
         chosen = []
         for series in self._in_starting_order(now):
             task = self._waiting[series]
@@ -214,7 +234,7 @@ class Queue:
         if outcome.succeeded or _is_saved_with_gap(task.kind, outcome):
             self._end_delay(series)
         # A failed repair is not delayed here, because `auto_repair` has delays of its own.
-        elif task.kind is not TaskKind.REPAIR and not was_dropped:
+        elif task.kind not in {TaskKind.REPAIR, TaskKind.LOGS} and not was_dropped:
             self._delay_after_failure(task, outcome)
         if task.kind is TaskKind.STATS:
             self._stats_ended(task, outcome)
@@ -286,7 +306,7 @@ class Queue:
         """Return the waiting series in the order in which they may start.
 
         The urgent kinds come first, then the tasks that have waited for longer than `MAX_WAIT`, oldest first,
-        and then the rest by kind.
+        and then the rest by kind. The tasks that save logs are not among them.
         """
         urgent = [self._lines[kind] for kind in _URGENT]
         # This partial key sorts before every task that is due at that time or later.
@@ -294,7 +314,7 @@ class Queue:
         overdue = []
         rest = []
         for kind, line in self._lines.items():
-            if kind not in _URGENT:
+            if kind not in _URGENT and kind is not TaskKind.LOGS:
                 overdue_count = bisect_left(line, overdue_limit)
                 overdue.append(islice(line, overdue_count))
                 rest.append(islice(line, overdue_count, None))

@@ -116,8 +116,9 @@ class Outcome:
 
     @property
     def is_done(self) -> bool:
-        """Whether the task has succeeded, or has saved a backup and reported that backup's gaps."""
-        return self.succeeded or (self.status is ExitCode.PARTIAL and bool(self.facts.get("gaps")))
+        """Whether the task has succeeded, or has saved a backup with gaps, or new logs after a break."""
+        has_saved = bool(self.facts.get("gaps") or self.facts.get("logsUntil"))
+        return self.succeeded or (self.status is ExitCode.PARTIAL and has_saved)
 
     @property
     def is_repository_error(self) -> bool:

@@ -25,6 +25,7 @@ from hasteward_operator.objects.reconciler import ObjectReconciler
 from hasteward_operator.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
 from hasteward_operator.publishing.announcer import Announcer
 from hasteward_operator.runners.protocol import Runner
+from hasteward_operator.schedules.last_pieces import LastPieces
 from hasteward_operator.schedules.ledger import Ledger
 from hasteward_operator.schedules.repository_status import NO_ROOM, Repositories
 from hasteward_operator.schedules.timetable import Timetable, copy_tasks
@@ -91,6 +92,7 @@ class Controller:
         self._timetable = Timetable()
         self._queue = Queue(limit)
         self._ledger = Ledger(self._timetable, self._queue, repositories, announcer)
+        self._last_pieces = LastPieces()
         self._managed: Mapping[ClusterRef, ManagedCluster] = {}
         #: since when each cluster is managed
         self._managed_since: dict[ClusterRef, datetime] = {}
@@ -278,6 +280,7 @@ class Controller:
         """
         now = self._clock.now()
         self._queue.ended(task, outcome)
+        self._last_pieces.ended(task, outcome)
         for repository in (task.repository, task.target):
             if repository:
                 self._ledger.mark(repository)
@@ -367,7 +370,9 @@ class Controller:
         try:
             self._require_objects(task, managed)
             started = self._runner.start(
-                task, self._discovered_cluster(task), managed.policy if managed else None
+                self._last_pieces.starting(task, now),
+                self._discovered_cluster(task),
+                managed.policy if managed else None,
             )
         except HastewardError as error:
             if isinstance(error, ApiUnavailable) and this_attempt - first_attempt < _START_SECONDS:
@@ -452,6 +457,7 @@ class Controller:
 
     def _apply_policy(self, cluster: ClusterRef, managed: ManagedCluster | None, now: datetime) -> None:
         """Schedule a cluster's tasks and triages by its new policy; remove them if `managed` is None."""
+        self._last_pieces.forget(cluster)
         since = self._managed_since.pop(cluster, now)
         if managed is not None:
             since = min(managed.since or since, now)

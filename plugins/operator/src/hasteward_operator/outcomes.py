@@ -19,7 +19,7 @@ from hasteward.scheduling.attention import DAMAGED
 from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 from hasteward_commands.triage.request import TriageData
 from hasteward_operator.policies.records import LAST_SUCCESS_ANNOTATIONS
-from hasteward_operator.policies.rules import ClusterPolicy
+from hasteward_operator.policies.rules import PREFIX, ClusterPolicy
 
 #: the annotation with the last backups of a cluster
 RECENT = "recent-backups"
@@ -29,6 +29,8 @@ DAYS = "backup-days"
 _MAX_DAYS = 30
 #: all annotations of an object may have 256 KiB
 _MAX_REPORT = 32 * 1024
+#: This error names the databases that a cluster's backups leave out. They may be those of other tenants.
+_LOGS_EXCLUDED = "logs.excluded"
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +150,7 @@ def event_of(task: Task, outcome: Outcome, command: Sequence[str]) -> EventText:
         kind = "Unpause"
     if outcome.succeeded:
         return EventText(f"{kind}Succeeded", f"{describe_success(task, outcome)}   [{command_line}]")
-    text = with_hint(failure_of(task, outcome).message, outcome.hint)
+    text = with_hint(failure_of(task, outcome).message, hint_of(outcome))
     return EventText(f"{kind}Failed", f"{text}   [{command_line}]", warning=True)
 
 
@@ -161,6 +163,16 @@ def with_hint(text: str, hint: str) -> str:
     """Join an error message and the lines of its hint into one line."""
     hints = [f"hint: {line}" for line in hint.splitlines()]
     return "; ".join([text, *hints])
+
+
+def hint_of(outcome: Outcome) -> str:
+    """Return the advice of a failed task, as those who may see its cluster get it."""
+    if outcome.error == _LOGS_EXCLUDED:
+        return (
+            "list what the log of the Job names in spec.logsMayContain of the BackupPolicy,"
+            f" or set the annotation {PREFIX}logs-schedule=never"
+        )
+    return outcome.hint
 
 
 class TaskFailure(NamedTuple):
@@ -184,6 +196,8 @@ def failure_of(task: Task, outcome: Outcome) -> TaskFailure:
         )
         code = outcome.error if outcome.error in SAVED_WITH_GAP else SHRUNK
         return TaskFailure(code, outcome.message or f"the backup was saved, but has {sizes}")
+    if outcome.error == _LOGS_EXCLUDED:
+        return TaskFailure(outcome.error, "the backups leave out data, but the logs contain every change")
     if task.kind is TaskKind.CHECK and status is ExitCode.UNPROVEN:
         message = outcome.message or _join_items(facts.get("findings")) or "the check has found damage"
         return TaskFailure(DAMAGED, message)
@@ -216,6 +230,8 @@ def describe_success(task: Task, outcome: Outcome) -> str:  # noqa: C901, PLR091
             text = f"{snapshot} in {task.repository}, {size(count('size'))}"
             if lost_tables := facts.get("lostTables"):
                 text += f"; since the last backup, {lost_tables}"
+        case TaskKind.LOGS:
+            text = f"the logs are in {task.repository} up to {facts.get('logsUntil')}"
         case TaskKind.RESTORE | TaskKind.PLAN:
             done = f"{snapshot} was restored" if facts.get("snapshot") else "undone"
             text = f"{done}: {_join_items(facts.get('restored')) or 'nothing'}"

@@ -16,6 +16,7 @@ from hasteward_operator.policies.rules import ClusterPolicy
 
 #: the command of each native task, and the name of its setting --method
 _NATIVE = {TaskKind.NATIVE: ("backup", "method"), TaskKind.NATIVE_VERIFY: ("verify", "verify_method")}
+_SELECTING_KINDS = frozenset({TaskKind.BACKUP, TaskKind.LOGS, TaskKind.VERIFY})
 
 
 def _backup_values(policy: ClusterPolicy, repository: str) -> dict[str, Value]:
@@ -29,6 +30,15 @@ def _backup_values(policy: ClusterPolicy, repository: str) -> dict[str, Value]:
     if policy.may_shrink:
         values["may_shrink"] = policy.may_shrink
     return values
+
+
+def _logs_values(policy: ClusterPolicy) -> dict[str, Value]:
+    """Return the settings that a policy adds to the saving of logs, and to the backup after a break."""
+    return {
+        "schedule": policy.logs.text if policy.logs else None,
+        "logs_may_contain": policy.logs_may_contain,
+        "may_shrink": policy.may_shrink,
+    }
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +72,8 @@ class TaskCommands:
         values |= command_values
         if policy and task.kind is TaskKind.BACKUP:
             values |= _backup_values(policy, task.repository)
+        if policy and task.kind is TaskKind.LOGS:
+            values |= _logs_values(policy)
         # only ``undo RUN`` has a positional argument
         run_to_undo = task.values.get("undo", "latest")
         arguments = {} if run_to_undo == "latest" else {"run": (str(run_to_undo),)}
@@ -76,7 +88,7 @@ class TaskCommands:
         """
         command = str(task.kind)
         values: dict[str, Value] = {"backups_path": location_of(task.repository)} if task.repository else {}
-        if policy and (task.kind in {TaskKind.BACKUP, TaskKind.VERIFY} or "undo" in task.values):
+        if policy and (task.kind in _SELECTING_KINDS or "undo" in task.values):
             values["database"] = policy.selection.databases
             values["exclude_database"] = policy.selection.exclude_databases
             values["exclude_table_data"] = policy.selection.exclude_table_data
@@ -87,6 +99,9 @@ class TaskCommands:
             case TaskKind.NATIVE | TaskKind.NATIVE_VERIFY:
                 command, setting = _NATIVE[task.kind]
                 values = {setting: "native"}
+            case TaskKind.LOGS:
+                command = "backup"
+                values |= {"method": "logs", "restart_chain": True, **task.values}
             case TaskKind.REPAIR:
                 values["unpause"] = task.purpose is Purpose.UNPAUSE
                 # without a repository, a repair cannot save the data (the escrow) before it replaces it

@@ -29,7 +29,7 @@ _LENGTHS = (1500, 700, 300, 100, 30)
 class Summary:
     """How a run has ended. `status` is None if it is not known, for example after a kill. `error` and
     `message` are the code and the text of the error, "" if there is none; `hint` is its advice, if the run
-    has no result. `facts` come from `Result.summarize`.
+    has no result or reports broken logs. `facts` come from `Result.summarize`.
     """
 
     command: str
@@ -52,6 +52,8 @@ def summary_of(answer: Envelope, clean: Callable[[str], str]) -> Summary:
         facts["warnings"] = [warning.message for warning in answer.warnings]
     if any(warning.code == "repository.space" for warning in answer.warnings):
         facts["nearlyFull"] = True
+    # The advice after a break keeps the user from backing up a server that has lost its data.
+    needs_hint = not facts or (error is not None and error.code == "logs.broken")
     return Summary(
         command=answer.command,
         run=answer.run_id,
@@ -61,7 +63,7 @@ def summary_of(answer: Envelope, clean: Callable[[str], str]) -> Summary:
         error=error.code if error else "",
         message=clean(error.message) if error else "",
         facts=_map_strings(facts, clean),
-        hint=clean(error.hint) if error and not facts else "",
+        hint=clean(error.hint) if error and needs_hint else "",
     )
 
 

@@ -221,6 +221,8 @@ class BackupData(Result):
         optional["accepted"] = " ".join(gap.id for gap in self.gaps if gap.accepted)
         if self.logs and self.logs.until:
             optional["logsUntil"] = stamp(self.logs.until)
+        if self.logs:
+            optional["logsBackup"] = self.logs.backup
         return {key: value for key, value in optional.items() if value} | {
             "snapshot": self.snapshot,
             "native": self.native.name if self.native else "",

@@ -46,13 +46,13 @@ def policy_in_effect(
 
 
 def _for_invalid_cluster(policy: ClusterPolicy, problem: str) -> ClusterPolicy:
-    """Turn off triage, repair and verify for a cluster whose object is invalid.
+    """Turn off triage, repair, logs and verify for a cluster whose object is invalid.
 
     Its backups stay due and fail, so that alerts fire.
     """
     mode = Mode.TRIAGE if policy.mode is Mode.REPAIR else policy.mode
     problems = (*policy.problems, problem)
-    return replace(policy, mode=mode, triage=None, verify=None, native_verify=None, problems=problems)
+    return replace(policy, mode=mode, triage=None, logs=None, verify=None, native_verify=None, problems=problems)
 
 
 def _without_unsupported(policy: ClusterPolicy, engine: Engine, cluster: FoundCluster) -> ClusterPolicy:
@@ -68,6 +68,8 @@ def _without_unsupported(policy: ClusterPolicy, engine: Engine, cluster: FoundCl
         policy = replace(policy, verify=None)
     if isinstance(engine.info.capability(Capability.RECOVER), Unsupported):
         policy = replace(policy, native_verify=None)
+    if policy.logs and not (engine.supports("logs") and engine.layout(cluster.options).saves_logs):
+        policy = replace(policy, logs=None)
     if isinstance(heal, Unsupported) and policy.mode is Mode.REPAIR:
         problem = f"mode: {engine.info.name} clusters are only triaged: {heal.reason}"
         problems = (*policy.problems, problem) if policy.triage else policy.problems

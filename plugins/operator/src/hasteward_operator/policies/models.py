@@ -149,6 +149,17 @@ class BackupPolicySpec(Part):
     )
 
     backup_schedule: Schedule = Field("", description="When backups are made; never if empty.")
+    logs_schedule: Schedule = Field(
+        "",
+        description="When the new part of the binlog is saved in the first of repositories, for example"
+        " H/5 * * * *; never if empty. It does not apply to clusters of other databases.",
+    )
+    logs_may_contain: tuple[Annotated[str, Field(min_length=1, max_length=255)], ...] = Field(
+        (),
+        max_length=1000,
+        description="The databases and table patterns whose changes may be in the saved logs, although a"
+        " cluster's annotations leave them out of its backups. No annotation overrides this.",
+    )
     triage_schedule: Schedule = Field("", description="When the clusters are triaged; never if empty.")
     mode: Mode = Field(
         Mode.TRIAGE,

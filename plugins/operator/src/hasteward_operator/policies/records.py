@@ -39,10 +39,15 @@ LAST_SUCCESS_ANNOTATIONS = {
     TaskKind.NATIVE_VERIFY: "last-native-verify",
     TaskKind.REPAIR: "last-repair",
 }
-#: the kind of backup that each kind of verify tests
-_TESTED_BACKUP_KIND = {TaskKind.VERIFY: TaskKind.BACKUP, TaskKind.NATIVE_VERIFY: TaskKind.NATIVE}
-#: A native verify is stored as a verify without a repository. An older release that met an unknown kind would
-#: drop all records of the cluster, with its open gaps.
+#: the kind of backup that each of these tasks works on
+_NEEDED_BACKUP_KIND = {
+    TaskKind.LOGS: TaskKind.BACKUP,
+    TaskKind.VERIFY: TaskKind.BACKUP,
+    TaskKind.NATIVE_VERIFY: TaskKind.NATIVE,
+}
+#: A native verify is stored as a verify without a repository, and logs as a verify with this target. An older
+#: release that met an unknown kind would drop all records of the cluster, with its open gaps.
+_LOGS_TARGET = "logs"
 _STORED_NATIVE_VERIFY = Promise(TaskKind.VERIFY)
 _NATIVE_VERIFY = Promise(TaskKind.NATIVE_VERIFY)
 _TIME_FIELDS = ("due", "succeeded", "queued", "begun", "retry")
@@ -54,12 +59,14 @@ _MAX_SECONDS = 10**8
 def awaits_first_backup(
     promise: Promise, cluster: FoundCluster, policy: ClusterPolicy, records: Records
 ) -> bool:
-    """Return whether the promise is a verify that has no backup to restore yet, and so is not due."""
-    if promise.kind not in _TESTED_BACKUP_KIND:
+    """Return whether the promise has no backup to restore or to continue yet, and so is not due."""
+    if promise.kind not in _NEEDED_BACKUP_KIND:
         return False
-    backup = Promise(_TESTED_BACKUP_KIND[promise.kind], promise.repository)
+    backup = Promise(_NEEDED_BACKUP_KIND[promise.kind], promise.repository)
     if backup not in dict(promises(policy)):
         return False
+    if promise.kind is TaskKind.LOGS:
+        return is_missing(backup, records)
     if records:
         record = records.get(backup, PromiseRecord())
         return record.succeeded is None or record.missing
@@ -160,11 +167,8 @@ def rows_of(records: Records) -> list[Json]:
 
 
 def _row_of(promise: Promise, record: PromiseRecord) -> Json:
-    """Return a record as JSON, without empty values.
-
-    A native verify is stored as a verify without a repository, which older releases can read.
-    """
-    stored = _STORED_NATIVE_VERIFY if promise == _NATIVE_VERIFY else promise
+    """Return a record as JSON, without empty values."""
+    stored = _stored_promise(promise)
     row: Json = {"kind": stored.kind.value, "repository": stored.repository, "target": stored.target}
     for name in _TIME_FIELDS:
         if time := getattr(record, name):
@@ -192,9 +196,18 @@ def annotation_of(records: Records, cluster: str) -> str:
     return json.dumps(rows, separators=(",", ":"))
 
 
+def _stored_promise(promise: Promise) -> Promise:
+    """Return a promise with a kind that older releases know."""
+    if promise.kind is TaskKind.LOGS:
+        return Promise(TaskKind.VERIFY, promise.repository, _LOGS_TARGET)
+    return _STORED_NATIVE_VERIFY if promise == _NATIVE_VERIFY else promise
+
+
 def _parse_promise(row: Json) -> Promise:
-    """Parse the promise of a stored row. A verify without a repository stands for a native verify."""
+    """Parse the promise of a stored row; the reverse of `_stored_promise`."""
     stored = Promise(TaskKind(row["kind"]), str(row.get("repository", "")), str(row.get("target", "")))
+    if stored.kind is TaskKind.VERIFY and stored.target == _LOGS_TARGET:
+        return Promise(TaskKind.LOGS, stored.repository)
     return _NATIVE_VERIFY if stored == _STORED_NATIVE_VERIFY else stored
 
 

@@ -46,6 +46,8 @@ class PolicyData(Result):
     native_verify_schedule: str = ""
     keep_after_loss: int = DEFAULT_DAYS
     keep_logs: int = LOG_DAYS
+    logs_schedule: str = ""
+    logs_may_contain: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -35,6 +35,7 @@ SETTINGS = (
     "suspend",
     "mode",
     "backup-schedule",
+    "logs-schedule",
     "triage-schedule",
     "verify-schedule",
     "native-verify-schedule",
@@ -53,7 +54,7 @@ SETTINGS = (
     "point-in-time",
 )
 #: used if a schedule is invalid
-_FALLBACK_SCHEDULES = {"backup": "H H * * *", "triage": "H/15 * * * *"}
+_FALLBACK_SCHEDULES = {"backup": "H H * * *", "logs": "H/5 * * * *", "triage": "H/15 * * * *"}
 #: how similar an unknown annotation must be to a known one to count as misspelt, from 0 to 1
 _SIMILARITY = 0.8
 #: the maximum length of a value in a message
@@ -106,6 +107,8 @@ class PolicySpec:
     native_verify_schedule: str = ""
     keep_after_loss: int = _DEFAULT_RETENTION.after_loss
     keep_logs: int = _DEFAULT_RETENTION.logs
+    logs_schedule: str = ""
+    logs_may_contain: tuple[str, ...] = ()
 
 
 #: used if the BackupPolicy does not exist
@@ -163,6 +166,9 @@ class ClusterPolicy:
     accepted: tuple[str, ...] = ()
     native_verify: Schedule | None = None
     may_shrink: tuple[str, ...] = ()
+    logs: Schedule | None = None
+    #: only from the BackupPolicy, so that a tenant cannot have the changes of other tenants saved
+    logs_may_contain: tuple[str, ...] = ()
 
     @property
     def active(self) -> bool:
@@ -206,6 +212,8 @@ def cluster_policy(
         suspended=reader.flag("suspend") or spec.suspend,
         method=spec.method,
         backup=backup,
+        logs=_schedule(reader, "logs", spec.logs_schedule, zone, cluster),
+        logs_may_contain=spec.logs_may_contain,
         triage=_schedule(reader, "triage", spec.triage_schedule, zone, cluster),
         verify=_schedule(reader, "verify", spec.verify_schedule, zone, cluster),
         native_verify=_schedule(reader, "native-verify", spec.native_verify_schedule, zone, cluster),
@@ -393,8 +401,8 @@ def _field_label(reader: _AnnotationReader, name: str) -> str:
 def _schedule(reader: _AnnotationReader, kind: str, default: str, zone: str, cluster: str) -> Schedule | None:
     """Return the schedule for a kind of task: from the annotation, or else the BackupPolicy's `default`.
 
-    Return None if the task is disabled. If only invalid schedules are set, backups and triages get a fallback
-    schedule, so that a typo does not stop them. Other tasks are then reported as a gap.
+    Return None if the task is disabled. If only invalid schedules are set, backups, logs and triages get a
+    fallback schedule, so that a typo does not stop them. Other tasks are then reported as a gap.
     """
     field_name = f"{kind}Schedule".replace("-verify", "Verify")
     places = {

@@ -28,13 +28,15 @@ def promises(policy: ClusterPolicy) -> Iterator[tuple[Promise, Schedule | None]]
 
 
 def _dump_promises(policy: ClusterPolicy) -> Iterator[tuple[Promise, Schedule | None]]:
-    """Yield a backup to each repository, and the copies and the verify, which read the first repository."""
+    """Yield a backup to each repository, and the copies, logs and verify, which use the first one."""
     first_repository = policy.repositories[0]
     if policy.backup:
         for repository in policy.repositories:
             yield Promise(TaskKind.BACKUP, repository), policy.backup
         for target in policy.copy_to:
             yield Promise(TaskKind.COPY, first_repository, target), None
+    if policy.logs:
+        yield Promise(TaskKind.LOGS, first_repository), policy.logs
     if policy.verify:
         yield Promise(TaskKind.VERIFY, first_repository), policy.verify
 

@@ -18,14 +18,20 @@ _WIDE_HEADER = (*_HEADER, "VERIFY", "CHECK", "PRUNE", "ZONE", "METHOD", "COPY TO
 
 def policies(data: PoliciesData, paint: Paint, *, wide: bool = False) -> Iterable[str]:
     """Yield a table with a line for each policy, and then the problems."""
+    header: tuple[str, ...] = _WIDE_HEADER if wide else _HEADER
+    has_logs = any(policy.logs_schedule for policy in data.policies)
+    if has_logs:
+        header += ("LOGS",)
     rows = []
     for policy in data.policies:
         cells = _cells(policy, paint)
         if wide:
             cells += _wide_cells(policy)
+        if has_logs:
+            cells += (policy.logs_schedule or "-",)
         rows.append(cells)
     if rows:
-        yield from table(_WIDE_HEADER if wide else _HEADER, rows, right=("CLUSTERS",))
+        yield from table(header, rows, right=("CLUSTERS",))
     else:
         yield "No BackupPolicy was found."
     for text in data.problems:
@@ -56,6 +62,8 @@ def _wide_cells(policy: PolicyData) -> tuple[str, ...]:
     keep = [f"{count} {name}" for name, count in counts.items() if count]
     if policy.keep_within:
         keep.append(f"within {policy.keep_within}")
+    if policy.logs_schedule:
+        keep.append(f"{policy.keep_logs} days of logs")
     verify_schedules = []
     if policy.verify_schedule:
         verify_schedules.append(policy.verify_schedule)

@@ -35,7 +35,7 @@ from hasteward.scheduling.attention import (
 )
 from hasteward.scheduling.evidence import Fact, Triaged
 from hasteward.scheduling.metrics import Metrics
-from hasteward.scheduling.promise import PATIENCE, POLICY, STATUS
+from hasteward.scheduling.promise import PATIENCE, POLICY, STATUS, PromiseRecord
 from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.tasks import Outcome, Purpose, Subject, Task, TaskKind
 from hasteward_commands.status.leftovers import DeadRuns
@@ -62,6 +62,7 @@ from hasteward_operator.policies.records import (
     LAST_SUCCESS_ANNOTATIONS,
     Records,
     annotation_of,
+    cluster_records,
 )
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_operator.publishing.events import EventWriter
@@ -206,6 +207,8 @@ class Announcer:
         self._dead_runs: dict[ClusterRef, list[Fact]] = {}
         #: the last check of each cluster's point-in-time recovery; its annotations may be older
         self._recovery: dict[ClusterRef, RecoveryCheck] = {}
+        #: the error of each cluster's last run that saved logs, or ""; its annotations may be older
+        self._logs_errors: dict[ClusterRef, str] = {}
         # Start the metric that shows how long ago the leader has last made progress.
         metrics.stepped()
 
@@ -279,6 +282,7 @@ class Announcer:
             self._triage_results,
             self._recent,
             self._recovery,
+            self._logs_errors,
         ):
             by_cluster.pop(cluster, None)
 
@@ -596,10 +600,36 @@ class Announcer:
             self._notify_dropped(managed, str(dropped), task.repository)
         if task.kind in {TaskKind.RESTORE, TaskKind.PLAN}:
             return  # the Events are on the DatabaseRestore
+        if task.kind is TaskKind.LOGS:
+            if managed:
+                self._announce_logs(task, outcome, managed)
+            return
         discovered = managed.found if managed else None
         policy = managed.policy if managed else None
         event = event_of(task, outcome, self._requests.command(task, discovered, policy))
         self.event(task.subject, discovered.declared_by if discovered else None, event)
+
+    def _announce_logs(self, task: Task, outcome: Outcome, managed: ManagedCluster) -> None:
+        """Write an Event if the saving of logs has begun to fail, or fails for another reason.
+
+        It runs every few minutes, so successes and repeated failures get none. A break that the run itself
+        has overcome leaves no broken promise to notify of, and gets a notice.
+        """
+        cluster = managed.found.cluster
+        recorded = cluster_records(managed.found).get(task.promise, PromiseRecord())
+        previous_error = self._logs_errors.get(cluster, recorded.error)
+        code, text = failure_of(task, outcome)
+        self._logs_errors[cluster] = "" if outcome.is_done else code
+        if outcome.succeeded or code == previous_error:
+            return
+        # Tenants read the Event, and must not learn the names of other tenants' databases.
+        policy = replace(managed.policy, logs_may_contain=())
+        command = self._requests.command(task, managed.found, policy)
+        self._cluster_event(managed, event_of(task, outcome, command))
+        if outcome.is_done and self._messenger:
+            show_status = f"hasteward get status {cluster.flags}"
+            part = notice_part(cluster, code, "the saved logs have a hole", text, show_status)
+            self._messenger.notice(part, [policy.policy])
 
     def _notify_dropped(self, managed: ManagedCluster, names: str, repository: str) -> None:
         """Write an Event and notify that a backup to `repository` has found the databases `names` dropped."""

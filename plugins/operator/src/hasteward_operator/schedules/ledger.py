@@ -24,7 +24,7 @@ from hasteward.scheduling.tasks import Outcome, Series, Subject, Task, TaskKind
 from hasteward.scheduling.timers import Timers
 from hasteward_commands.verify.archive_failures import failure_on_object
 from hasteward_operator.clusters import ManagedCluster
-from hasteward_operator.outcomes import failure_of
+from hasteward_operator.outcomes import failure_of, hint_of
 from hasteward_operator.policies.facts import (
     SHOW_RIGHTS,
     cluster_facts,
@@ -83,7 +83,7 @@ class Ledger:
         self._begun: dict[Series, datetime] = {}
         #: the outcomes of clusters that could not be listed yet
         self._unapplied: dict[Subject, list[tuple[Task, Outcome]]] = {}
-        #: verifies that wait for the first backup
+        #: verifies and logs that wait for the first backup
         self._held: dict[Subject, dict[Promise, Task]] = {}
         self._censuses = Censuses()
         #: when the last task of each series was due that has ended
@@ -94,7 +94,7 @@ class Ledger:
         self._marked.update(subjects)
 
     def put(self, task: Task) -> None:
-        """Queue a task that is due. A restore test is held back until the cluster has its first backup."""
+        """Queue a task that is due. Restore tests and logs are held back until there is a first backup."""
         if self._awaits_backup(task.subject, task.promise):
             self._held.setdefault(task.subject, {})[task.promise] = task
         else:
@@ -134,7 +134,16 @@ class Ledger:
         if task.cluster and task.cluster not in self.managed:
             return False
         self._last_due.setdefault(task.subject, {})[task.promise] = task.due
+        if outcome.facts.get("logsBackup") and not outcome.published:
+            self._forget_baseline(task)
         return self._update_record(task, outcome, begun=begun, now=now)
+
+    def _forget_baseline(self, logs: Task) -> None:
+        """Make the next backup list the repository, to find the backup that `logs` made after a break."""
+        records = self._records_of(logs.subject)
+        backup = Promise(TaskKind.BACKUP, logs.repository)
+        if backup in records:
+            records[backup] = replace(records[backup], baseline="")
 
     def _update_record(self, task: Task, outcome: Outcome, *, begun: datetime, now: datetime) -> bool:
         """Add a success or failure to the record of a task's promise; return False if it is not new.
@@ -158,7 +167,7 @@ class Ledger:
             return False
         if not outcome.is_done:
             code, message = failure_of(task, outcome)
-            records[task.promise] = record.after_failure(ended, code, message, outcome.hint)
+            records[task.promise] = record.after_failure(ended, code, message, hint_of(outcome))
             return True
         if task.cluster and task.kind in WRITING_KINDS:
             record = _after_write(record, outcome, self.managed[task.cluster])
@@ -364,7 +373,8 @@ class Ledger:
             due = self._restore_grace_end(cluster, promise, now) or min(due or this_second, this_second)
         if due is None or now < due + _LATE:
             return replace(record, due=due, queued=None, begun=None)
-        if series not in self._queue and record.error not in NOT_RETRIED:
+        waits_for_schedule = record.error in NOT_RETRIED or (record.error and promise.kind is TaskKind.LOGS)
+        if series not in self._queue and not waits_for_schedule:
             # The queue delays the task after a failure. A later minute gives the task a new name.
             self._queue.put(Task(promise.kind, now + _AGAIN, cluster, promise.repository, promise.target))
         if record.error:
@@ -399,7 +409,7 @@ class Ledger:
         return promised
 
     def _awaits_backup(self, subject: Subject, promise: Promise) -> bool:
-        """Whether the task is a restore test that must wait for the cluster's first backup."""
+        """Whether the task must wait for the cluster's first backup."""
         managed = self.managed.get(subject) if isinstance(subject, ClusterRef) else None
         return managed is not None and awaits_first_backup(
             promise, managed.found, managed.policy, self._records_of(subject)
