@@ -89,9 +89,10 @@ spec:
                   pattern: ^([0-9a-f]{4,64}|latest|latest-verified)?$
                 at:
                   description: Recover the data of this moment from the WAL or binlog, instead of a backup. A time
-                    with its zone, such as 2026-12-29T14:31:00+01:00.
+                    with its zone, such as 2026-12-29T14:31:00+01:00, or latest for the end of the saved logs. With
+                    latest, snapshot selects the logs that continue that backup.
                   type: string
-                  pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}(\.[0-9]{1,6})?)?(Z|[+-][0-9]{2}:[0-9]{2})$
+                  pattern: ^([0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}(\.[0-9]{1,6})?)?(Z|[+-][0-9]{2}:[0-9]{2})|latest)$
                 before:
                   description: Recover to just before this transaction. hasteward get changes lists the ids.
                   type: string
@@ -265,6 +266,10 @@ spec:
                 lastCommitPosition:
                   description: The WAL or binlog position of lastCommit.
                   type: string
+                savedUntil:
+                  description: Where the logs end, if the recovery has read them from the repository.
+                  type: string
+                  format: date-time
                 expires:
                   description: When prune may remove the recovered snapshot.
                   type: string

@@ -138,10 +138,11 @@ class FastOperator:
         notify: Path | None = None,
         triages: int = 0,
         backed_up: bool = False,
+        has_logs: bool = False,
         fate: Callable[[TaskKind, Json], Fate] = lambda _kind, _job: Fate(),
         **spec: Any,
     ) -> None:
-        self.toy = ToyWorld()
+        self.toy = ToyWorld().with_logs() if has_logs else ToyWorld()
         self.clock = VirtualClock(start)
         self.api = self.toy.kubernetes
         self.api.clock = None

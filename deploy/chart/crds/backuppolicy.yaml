@@ -78,6 +78,25 @@ spec:
                         '0 2 * * *', or is one of @hourly, @daily, @weekly, @monthly, @yearly, never
                       rule: self.matches('^ *([^ @]+( +[^ ]+){4}|@(hourly|daily|midnight|weekly|monthly|yearly|annually)|never)?
                         *$')
+                logsSchedule:
+                  description: When the new part of the binlog is saved in the first of repositories, for example
+                    H/5 * * * *; never if empty. It does not apply to clusters of other databases.
+                  type: string
+                  maxLength: 100
+                  x-kubernetes-validations:
+                    - message: a schedule has five fields (minute, hour, day of month, month, day of week), as in
+                        '0 2 * * *', or is one of @hourly, @daily, @weekly, @monthly, @yearly, never
+                      rule: self.matches('^ *([^ @]+( +[^ ]+){4}|@(hourly|daily|midnight|weekly|monthly|yearly|annually)|never)?
+                        *$')
+                logsMayContain:
+                  description: The databases and table patterns whose changes may be in the saved logs, although
+                    a cluster's annotations leave them out of its backups. No annotation overrides this.
+                  type: array
+                  items:
+                    type: string
+                    maxLength: 255
+                    minLength: 1
+                  maxItems: 1000
                 triageSchedule:
                   description: When the clusters are triaged; never if empty.
                   type: string

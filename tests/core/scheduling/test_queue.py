@@ -41,7 +41,8 @@ def queue(*tasks: Task, limit: int = 10) -> Queue:
 
 
 def test_the_most_urgent_kind_starts_first() -> None:
-    tasks = [Task(kind, NOW, ClusterRef("cnpg", "shop", f"pg-{kind}"), kind) for kind in TaskKind]
+    kinds = [kind for kind in TaskKind if kind is not TaskKind.LOGS]
+    tasks = [Task(kind, NOW, ClusterRef("cnpg", "shop", f"pg-{kind}"), kind) for kind in kinds]
     waiting = queue(*reversed(tasks), limit=1)
 
     started = []
@@ -49,7 +50,7 @@ def test_the_most_urgent_kind_starts_first() -> None:
         started += found
         waiting.ended(found[0], ended())
 
-    assert [one.kind for one in started] == list(TaskKind)
+    assert [one.kind for one in started] == kinds
     assert (list(waiting.waiting), list(waiting.running)) == ([], [])
 
 

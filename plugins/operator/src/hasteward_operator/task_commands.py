@@ -41,6 +41,26 @@ def _logs_values(policy: ClusterPolicy) -> dict[str, Value]:
     }
 
 
+def _scratch_values(policy: ClusterPolicy) -> dict[str, Value]:
+    """Return the settings for the pod of a scratch server."""
+    return {
+        "scratch_namespace": policy.verify_namespace or None,
+        "scratch_pull_secret": policy.verify_pull_secrets,
+    }
+
+
+def _recovery_values(task: Task, policy: ClusterPolicy) -> dict[str, Value]:
+    """Return the settings that a policy adds to a recovery that replays logs onto a dump.
+
+    The logs have every database of the server. Unless the task names some, it gets those of the cluster.
+    """
+    values = _scratch_values(policy)
+    if not task.values.get("database"):
+        values["database"] = policy.selection.databases
+        values["exclude_database"] = policy.selection.exclude_databases
+    return values
+
+
 @dataclass(frozen=True, slots=True)
 class TaskCommands:
     """Converts tasks to hasteward commands.
@@ -74,6 +94,12 @@ class TaskCommands:
             values |= _backup_values(policy, task.repository)
         if policy and task.kind is TaskKind.LOGS:
             values |= _logs_values(policy)
+        if policy and task.kind is TaskKind.VERIFY:
+            values |= _scratch_values(policy)
+        if policy and policy.saves_logs and task.kind is TaskKind.NATIVE_VERIFY:
+            values |= _scratch_values(policy)
+        if policy and policy.saves_logs and (task.values.get("at") or task.values.get("before")):
+            values |= _recovery_values(task, policy)
         # only ``undo RUN`` has a positional argument
         run_to_undo = task.values.get("undo", "latest")
         arguments = {} if run_to_undo == "latest" else {"run": (str(run_to_undo),)}
@@ -98,7 +124,7 @@ class TaskCommands:
                 values |= task.values
             case TaskKind.NATIVE | TaskKind.NATIVE_VERIFY:
                 command, setting = _NATIVE[task.kind]
-                values = {setting: "native"}
+                values[setting] = "native"
             case TaskKind.LOGS:
                 command = "backup"
                 values |= {"method": "logs", "restart_chain": True, **task.values}
@@ -106,17 +132,13 @@ class TaskCommands:
                 values["unpause"] = task.purpose is Purpose.UNPAUSE
                 # without a repository, a repair cannot save the data (the escrow) before it replaces it
                 values["no_escrow"] = not (task.repository or values["unpause"])
-            case TaskKind.VERIFY:
-                scratch_namespace = policy.verify_namespace if policy else ""
-                values["scratch_namespace"] = scratch_namespace or None
-                values["scratch_pull_secret"] = policy.verify_pull_secrets if policy else ()
             case TaskKind.COPY:
                 values["to"] = (location_of(task.target),)
             case TaskKind.PRUNE:
                 values = {"by_policy": True, "yes": True, "namespace": self.namespace or None} | values
             case TaskKind.STATS:
                 values = {"total": True} | values
-            case TaskKind.BACKUP | TaskKind.CHECK:
+            case TaskKind.BACKUP | TaskKind.VERIFY | TaskKind.CHECK:
                 values |= task.values
             case _:
                 assert_never(task.kind)

@@ -50,7 +50,8 @@ class PointInTimeData(Result):
     def summarize(self) -> dict[str, Any]:
         """Return the summary of this result that a Job reports to the operator."""
         expires = stamp(self.expires) if self.expires else None
-        return {
+        saved = {"savedUntil": stamp(self.saved_until)} if self.saved_until else {}
+        return saved | {
             "lastCommit": self.last_commit,
             "lastCommitPosition": self.last_commit_position,
             "expires": expires,

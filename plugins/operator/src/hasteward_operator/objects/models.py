@@ -80,9 +80,10 @@ class DatabaseRestoreSpec(Spec):
     # never empty: a template with an unset variable would restore the latest backup
     at: str | None = Field(
         None,
-        pattern=f"^{_TIME}$",
+        pattern=f"^({_TIME}|latest)$",
         description="Recover the data of this moment from the WAL or binlog, instead of a backup. A time"
-        " with its zone, such as 2026-12-29T14:31:00+01:00.",
+        " with its zone, such as 2026-12-29T14:31:00+01:00, or latest for the end of the saved logs. With latest,"
+        " snapshot selects the logs that continue that backup.",
     )
     before: str | None = Field(
         None,
@@ -124,7 +125,7 @@ class DatabaseRestoreSpec(Spec):
     @model_validator(mode="after")
     def _moment_is_the_only_source(self) -> Self:
         """Reject ``at`` or ``before`` together with any other source of the data."""
-        has_snapshot = self.snapshot not in {"", SNAPSHOT.default}
+        has_snapshot = self.snapshot not in {"", SNAPSHOT.default} and self.at != "latest"
         if self.recovers and ((self.at and self.before) or has_snapshot or self.from_cluster or self.undo):
             raise ValueError("at and before exclude each other, snapshot, fromCluster and undo")
         return self
@@ -204,4 +205,7 @@ class DatabaseRestoreStatus(Status):
     )
     last_commit: datetime | None = Field(None, description="The newest transaction in the recovered data.")
     last_commit_position: str | None = Field(None, description="The WAL or binlog position of lastCommit.")
+    saved_until: datetime | None = Field(
+        None, description="Where the logs end, if the recovery has read them from the repository."
+    )
     expires: datetime | None = Field(None, description="When prune may remove the recovered snapshot.")

@@ -39,7 +39,7 @@ _FINAL_PHASES = (Phase.SUCCEEDED, Phase.FAILED)
 #: the fields of the status that a plan sets
 _PLAN_FIELDS = ("plan", "token", "snapshot", "repository", "job")
 #: the facts of a run that are fields of the status
-_REPORTED_FACTS = ("size", "restored", "kept", "skipped", "lastCommit", "lastCommitPosition", "expires")
+_REPORTED_FACTS = ("size", "restored", "kept", "skipped", "lastCommit", "lastCommitPosition", "savedUntil", "expires")
 _MAX_MESSAGE = 2000
 _ID_LENGTH = 64
 _PARTIAL_REASONS = {SHRUNK: "Shrunk", "backup.incomplete": "Incomplete", OBJECTS_SKIPPED: "ObjectsSkipped"}
@@ -310,7 +310,11 @@ def _hints(outcome: Outcome) -> Iterator[str]:
     is_veto = outcome.status is ExitCode.REFUSED and not outcome.error.startswith("gate.")
     is_recovery_error = outcome.error.startswith("recovery.")
     for line in outcome.hint.splitlines():
-        if other := re.fullmatch(r"(to .*?): hasteward restore .* --snapshot (\w+)", line):
+        if logs := re.fullmatch(r"(.*?): hasteward restore .* --at latest --snapshot (\w+)", line):
+            yield f"{logs[1]}: a DatabaseRestore with `at: latest` and `snapshot: {logs[2]}`"
+        elif re.search(r"hasteward restore .* --(at|before) .*--snapshot ", line):
+            yield f"on the command line: {line}"
+        elif other := re.fullmatch(r"(to .*?): hasteward restore .* --snapshot (\w+)", line):
             yield f"{other[1]}: a DatabaseRestore with `snapshot: {other[2]}`"
         elif forced := re.fullmatch(r"(to .*?): hasteward restore .* --snapshot (\w+) --force", line):
             if outcome.error == OBJECT_FAILED:

@@ -68,8 +68,8 @@ def _without_unsupported(policy: ClusterPolicy, engine: Engine, cluster: FoundCl
         policy = replace(policy, verify=None)
     if isinstance(engine.info.capability(Capability.RECOVER), Unsupported):
         policy = replace(policy, native_verify=None)
-    if policy.logs and not (engine.supports("logs") and engine.layout(cluster.options).saves_logs):
-        policy = replace(policy, logs=None)
+    saves_logs = engine.supports("logs") and engine.layout(cluster.options).saves_logs
+    policy = replace(policy, saves_logs=saves_logs, logs=policy.logs if saves_logs else None)
     if isinstance(heal, Unsupported) and policy.mode is Mode.REPAIR:
         problem = f"mode: {engine.info.name} clusters are only triaged: {heal.reason}"
         problems = (*policy.problems, problem) if policy.triage else policy.problems

@@ -39,15 +39,11 @@ LAST_SUCCESS_ANNOTATIONS = {
     TaskKind.NATIVE_VERIFY: "last-native-verify",
     TaskKind.REPAIR: "last-repair",
 }
-#: the kind of backup that each of these tasks works on
-_NEEDED_BACKUP_KIND = {
-    TaskKind.LOGS: TaskKind.BACKUP,
-    TaskKind.VERIFY: TaskKind.BACKUP,
-    TaskKind.NATIVE_VERIFY: TaskKind.NATIVE,
-}
-#: A native verify is stored as a verify without a repository, and logs as a verify with this target. An older
-#: release that met an unknown kind would drop all records of the cluster, with its open gaps.
-_LOGS_TARGET = "logs"
+#: these tasks work on a backup: one in their repository, or a native one if they have none
+_NEEDING_BACKUP = (TaskKind.LOGS, TaskKind.VERIFY, TaskKind.NATIVE_VERIFY)
+#: These kinds are stored as a verify with their name as its target, and a native verify without a repository
+#: as a bare verify. An older release that met an unknown kind would drop all records of the cluster.
+_NEWER_KINDS = (TaskKind.LOGS, TaskKind.NATIVE_VERIFY)
 _STORED_NATIVE_VERIFY = Promise(TaskKind.VERIFY)
 _NATIVE_VERIFY = Promise(TaskKind.NATIVE_VERIFY)
 _TIME_FIELDS = ("due", "succeeded", "queued", "begun", "retry")
@@ -60,9 +56,9 @@ def awaits_first_backup(
     promise: Promise, cluster: FoundCluster, policy: ClusterPolicy, records: Records
 ) -> bool:
     """Return whether the promise has no backup to restore or to continue yet, and so is not due."""
-    if promise.kind not in _NEEDED_BACKUP_KIND:
+    if promise.kind not in _NEEDING_BACKUP:
         return False
-    backup = Promise(_NEEDED_BACKUP_KIND[promise.kind], promise.repository)
+    backup = Promise(TaskKind.BACKUP if promise.repository else TaskKind.NATIVE, promise.repository)
     if backup not in dict(promises(policy)):
         return False
     if promise.kind is TaskKind.LOGS:
@@ -198,16 +194,16 @@ def annotation_of(records: Records, cluster: str) -> str:
 
 def _stored_promise(promise: Promise) -> Promise:
     """Return a promise with a kind that older releases know."""
-    if promise.kind is TaskKind.LOGS:
-        return Promise(TaskKind.VERIFY, promise.repository, _LOGS_TARGET)
+    if promise.kind in _NEWER_KINDS and promise.repository:
+        return Promise(TaskKind.VERIFY, promise.repository, promise.kind.value)
     return _STORED_NATIVE_VERIFY if promise == _NATIVE_VERIFY else promise
 
 
 def _parse_promise(row: Json) -> Promise:
     """Parse the promise of a stored row; the reverse of `_stored_promise`."""
     stored = Promise(TaskKind(row["kind"]), str(row.get("repository", "")), str(row.get("target", "")))
-    if stored.kind is TaskKind.VERIFY and stored.target == _LOGS_TARGET:
-        return Promise(TaskKind.LOGS, stored.repository)
+    if stored.kind is TaskKind.VERIFY and stored.target in _NEWER_KINDS:
+        return Promise(TaskKind(stored.target), stored.repository)
     return _NATIVE_VERIFY if stored == _STORED_NATIVE_VERIFY else stored
 
 

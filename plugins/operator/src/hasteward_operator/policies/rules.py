@@ -166,6 +166,8 @@ class ClusterPolicy:
     accepted: tuple[str, ...] = ()
     native_verify: Schedule | None = None
     may_shrink: tuple[str, ...] = ()
+    #: whether the cluster has logs that can be saved; its recoveries then start from a dump
+    saves_logs: bool = False
     logs: Schedule | None = None
     #: only from the BackupPolicy, so that a tenant cannot have the changes of other tenants saved
     logs_may_contain: tuple[str, ...] = ()

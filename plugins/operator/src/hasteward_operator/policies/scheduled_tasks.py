@@ -18,7 +18,7 @@ def promises(policy: ClusterPolicy) -> Iterator[tuple[Promise, Schedule | None]]
         yield Promise(TaskKind.NATIVE), policy.backup
     if policy.repositories and policy.method is not Method.NATIVE:
         yield from _dump_promises(policy)
-    if policy.native_verify:
+    if policy.native_verify and not policy.saves_logs:
         yield Promise(TaskKind.NATIVE_VERIFY), policy.native_verify
     for maintenance in policy.upkeep:
         if maintenance.check:
@@ -28,7 +28,7 @@ def promises(policy: ClusterPolicy) -> Iterator[tuple[Promise, Schedule | None]]
 
 
 def _dump_promises(policy: ClusterPolicy) -> Iterator[tuple[Promise, Schedule | None]]:
-    """Yield a backup to each repository, and the copies, logs and verify, which use the first one."""
+    """Yield a backup to each repository, and the copies, logs and tests, which use the first one."""
     first_repository = policy.repositories[0]
     if policy.backup:
         for repository in policy.repositories:
@@ -39,6 +39,8 @@ def _dump_promises(policy: ClusterPolicy) -> Iterator[tuple[Promise, Schedule | 
         yield Promise(TaskKind.LOGS, first_repository), policy.logs
     if policy.verify:
         yield Promise(TaskKind.VERIFY, first_repository), policy.verify
+    if policy.native_verify and policy.saves_logs:
+        yield Promise(TaskKind.NATIVE_VERIFY, first_repository), policy.native_verify
 
 
 def policy_breaches(

@@ -50,6 +50,7 @@ from hasteward_operator.outcomes import (
     backup_days,
     camel_case,
     event_of,
+    failure_of,
     recent_backups,
     remaining_backups,
     triage_report,
