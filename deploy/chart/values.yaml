@@ -79,6 +79,8 @@ policy:
   # `kubectl explain backuppolicy.spec` has all fields.
   spec:
     backupSchedule: H 2 * * *
+    # For MariaDB and MySQL with log_bin: also save the binlog.
+    # logsSchedule: H/5 * * * *
     triageSchedule: H/15 * * * *
     verifySchedule: H 4 * * 0
     checkSchedule: H 6 * * 6

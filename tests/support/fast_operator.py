@@ -142,8 +142,11 @@ class FastOperator:
         fate: Callable[[TaskKind, Json], Fate] = lambda _kind, _job: Fate(),
         **spec: Any,
     ) -> None:
-        self.toy = ToyWorld().with_logs() if has_logs else ToyWorld()
+        self.toy = ToyWorld()
         self.clock = VirtualClock(start)
+        if has_logs:
+            self.toy.clock = self.clock
+            self.toy.with_logs()
         self.api = self.toy.kubernetes
         self.api.clock = None
         self.entries = [FakeEntryPoint("toy", self.toy.toy)]

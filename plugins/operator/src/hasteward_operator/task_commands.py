@@ -96,9 +96,8 @@ class TaskCommands:
             values |= _logs_values(policy)
         if policy and task.kind is TaskKind.VERIFY:
             values |= _scratch_values(policy)
-        if policy and policy.saves_logs and task.kind is TaskKind.NATIVE_VERIFY:
-            values |= _scratch_values(policy)
-        if policy and policy.saves_logs and (task.values.get("at") or task.values.get("before")):
+        recovers = task.kind is TaskKind.NATIVE_VERIFY or task.values.get("at") or task.values.get("before")
+        if policy and policy.saves_logs and recovers:
             values |= _recovery_values(task, policy)
         # only ``undo RUN`` has a positional argument
         run_to_undo = task.values.get("undo", "latest")

@@ -420,6 +420,31 @@ def test_a_moment_is_planned_confirmed_named_and_undone(site: Site, spec: Json) 
     assert (site.confirm("undo")["phase"], site.servers.live) == ("Succeeded", BAD)
 
 
+@pytest.mark.parametrize("names_backup", [False, True])
+def test_a_lost_server_gets_the_end_of_the_logs_that_its_policy_has_saved(
+    summary: Path, names_backup: bool
+) -> None:
+    site = Site(summary, has_logs=True)
+    site.policy(logsSchedule="*/5 * * * *")
+    for _ in range(2):
+        site.toy.logs.write()
+        site.wait(6)
+    saved = site.servers.live
+    site.toy.logs.replace()
+    site.wait(10)
+    (event,) = site.events("LogsFailed")
+    assert f"--at latest --snapshot {site.snapshot[:8]}" in event
+
+    spec = {"snapshot": site.snapshot[:8]} if names_backup else {}
+    planned = site.done(RESTORES, "back", at="latest", **spec)
+    assert planned["plan"]["notes"][0].startswith("the saved logs end at")
+    done = site.confirm("back")
+
+    assert (done["phase"], "savedUntil" in done, site.servers.live) == ("Succeeded", True, saved)
+    site.wait(12)
+    assert site.status().broken == ()
+
+
 def test_a_recovered_snapshot_is_no_backup_and_not_for_another_tenant(site: Site) -> None:
     def counted() -> list[object]:
         objects = site.api.get(BOXES, "db", "box"), site.api.get(REPOSITORIES, "", "near")

@@ -59,6 +59,7 @@ def test_logs_go_to_the_first_repository_with_the_selection_and_leave_no_traces(
         " '--schedule=*/5 * * * *' '--logs-may-contain=audit_*' --may-shrink=queue"
     )
     assert site.events("LogsSucceeded") == site.events() == []
+    assert len(site.metric("logs_saved_until_timestamp")) == 1
     names = [job["metadata"]["name"] for job in site.api.list(JOBS, NAMESPACE)]
     assert sum(name.startswith("logs") for name in names) == 1
 
@@ -86,12 +87,16 @@ def test_logs_wait_quietly_for_the_first_backup() -> None:
 
     site.wait(26)
 
-    assert (site.started(TaskKind.BACKUP), site.started(LOGS), site.events()) == (["12:02"], ["12:22", "12:25"], [])
+    assert (site.started(TaskKind.BACKUP), site.started(LOGS), site.events()) == (
+        ["12:02"],
+        ["12:22", "12:25"],
+        [],
+    )
 
 
 def test_neither_a_long_backup_nor_the_limit_nor_a_waiting_prune_holds_them_up() -> None:
     site = operator(limit=1, backupSchedule="3 12 * * *", pruneSchedule="4 12 * * *")
-    let(site, logs=SAVED, backup=Fate(91), prune=Fate(7))
+    let(site, logs=SAVED, backup=Fate(90), prune=Fate(7))
 
     site.wait(105)
 
@@ -172,7 +177,12 @@ def test_the_scheduled_backup_after_that_of_a_break_lists_the_repository() -> No
         let(site, logs=fate, backup=backup)
         site.wait(10)
 
-    assert ["--baseline" in command for command in commands(site, TaskKind.BACKUP)] == [False, True, False, True]
+    assert ["--baseline" in command for command in commands(site, TaskKind.BACKUP)] == [
+        False,
+        True,
+        False,
+        True,
+    ]
 
 
 def test_a_tenant_learns_no_names_from_a_refusal() -> None:

@@ -82,8 +82,8 @@ class DatabaseRestoreSpec(Spec):
         None,
         pattern=f"^({_TIME}|latest)$",
         description="Recover the data of this moment from the WAL or binlog, instead of a backup. A time"
-        " with its zone, such as 2026-12-29T14:31:00+01:00, or latest for the end of the saved logs. With latest,"
-        " snapshot selects the logs that continue that backup.",
+        " with its zone, such as 2026-12-29T14:31:00+01:00, or latest for the end of the saved logs."
+        " With latest, snapshot selects the logs that continue that backup.",
     )
     before: str | None = Field(
         None,

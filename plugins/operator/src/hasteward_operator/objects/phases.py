@@ -39,7 +39,16 @@ _FINAL_PHASES = (Phase.SUCCEEDED, Phase.FAILED)
 #: the fields of the status that a plan sets
 _PLAN_FIELDS = ("plan", "token", "snapshot", "repository", "job")
 #: the facts of a run that are fields of the status
-_REPORTED_FACTS = ("size", "restored", "kept", "skipped", "lastCommit", "lastCommitPosition", "savedUntil", "expires")
+_REPORTED_FACTS = (
+    "size",
+    "restored",
+    "kept",
+    "skipped",
+    "lastCommit",
+    "lastCommitPosition",
+    "savedUntil",
+    "expires",
+)
 _MAX_MESSAGE = 2000
 _ID_LENGTH = 64
 _PARTIAL_REASONS = {SHRUNK: "Shrunk", "backup.incomplete": "Incomplete", OBJECTS_SKIPPED: "ObjectsSkipped"}

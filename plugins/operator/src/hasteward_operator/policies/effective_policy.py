@@ -52,7 +52,9 @@ def _for_invalid_cluster(policy: ClusterPolicy, problem: str) -> ClusterPolicy:
     """
     mode = Mode.TRIAGE if policy.mode is Mode.REPAIR else policy.mode
     problems = (*policy.problems, problem)
-    return replace(policy, mode=mode, triage=None, logs=None, verify=None, native_verify=None, problems=problems)
+    return replace(
+        policy, mode=mode, triage=None, logs=None, verify=None, native_verify=None, problems=problems
+    )
 
 
 def _without_unsupported(policy: ClusterPolicy, engine: Engine, cluster: FoundCluster) -> ClusterPolicy:

@@ -33,10 +33,11 @@ from hasteward.scheduling.attention import (
     breaks_promise,
     promise_of,
 )
-from hasteward.scheduling.evidence import Fact, Triaged
+from hasteward.scheduling.evidence import Fact, Promised, Triaged
 from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.promise import PATIENCE, POLICY, STATUS, PromiseRecord
 from hasteward.scheduling.queue import Queue
+from hasteward.scheduling.saved_logs import logs_until
 from hasteward.scheduling.tasks import Outcome, Purpose, Subject, Task, TaskKind
 from hasteward_commands.status.leftovers import DeadRuns
 from hasteward_commands.status.point_in_time import RecoveryCheck, recovery_of_listed, wanted_by
@@ -468,7 +469,7 @@ class Announcer:
         """Store the state of a cluster's scheduled tasks (`records`) in an annotation, if it has changed.
 
         Also set the metric for an overdue backup, from the records' due times and errors, and from the
-        `reasons` why the cluster needs attention.
+        `reasons` why the cluster needs attention, and the metric for its saved logs.
         """
         cluster = managed.found.cluster
         text = annotation_of(records, str(cluster))
@@ -482,6 +483,8 @@ class Announcer:
         if text != written:
             self._annotate(managed.found, {ANNOTATION: text})
         self._metrics.backup_due(cluster, _backup_overdue_since(records, reasons))
+        promised = [Promised(promise, record, next="") for promise, record in records.items()]
+        self._metrics.set_times(cluster, logs_until=logs_until(promised))
 
     def is_recorded(self, managed: ManagedCluster) -> bool:
         """Whether the cluster's annotation shows the state of its scheduled tasks as `recorded` last set it.

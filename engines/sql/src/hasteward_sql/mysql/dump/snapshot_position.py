@@ -25,8 +25,8 @@ from hasteward_sql.mysql.dump.dump_program import as_line
 from hasteward_sql.mysql.dump.write_pause import PAUSE_SECONDS, missing_privileges, paused_writes
 
 BUSY = (
-    "the server committed during every start of the dump; back up with --binlog-lock (binlog_lock = true),"
-    f" which lets writes wait for at most {PAUSE_SECONDS} seconds"
+    "the server committed during every start of the dump; back up with --binlog-lock (binlog_lock = true,"
+    f" spec.binlogLock), which lets writes wait for at most {PAUSE_SECONDS} seconds"
 )
 _STILL_BUSY = "the server committed during every start of the dump, even with --binlog-lock; back up again"
 #: the limits of one round of starts
