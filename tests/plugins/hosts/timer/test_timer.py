@@ -163,3 +163,38 @@ def test_install_and_status_say_what_the_timer_lacks(machine: Machine) -> None:
 
     machine.hasteward("timer", "remove")
     assert not list(machine.home.rglob("alarm"))
+
+
+@needs_systemd
+def test_a_log_job_gets_a_timer_of_its_own(machine: Machine) -> None:
+    cron, folder = machine.etc / "cron.d" / "hasteward", machine.etc / "systemd" / "system"
+    config = machine.etc / "hasteward" / "config.toml"
+    install = ("timer", "install", "--force", "--scheduler")
+    database = '[clusters.shop]\nengine = "standalone"\nvia = "false"\ndb_type = "mariadb"\n'
+    with_logs = f'{CONFIG}{database}[jobs.logs]\ncommand = "backup"\nmethod = "logs"\n'
+
+    def is_outdated() -> bool:
+        return "timer.outdated" in machine.run("hasteward", "get", "status", "--output", "json").stdout
+
+    machine.hasteward(*install, "systemd", status=20)
+    config.write_text(with_logs)
+    assert is_outdated()
+
+    machine.hasteward(*install, "systemd", status=20)
+    assert not is_outdated()
+    assert (folder / "timers.target.wants" / "hasteward-logs.timer").is_symlink()
+    assert " --log-jobs skip " in (folder / "hasteward.service").read_text()
+    assert " --log-jobs only " in (folder / "hasteward-logs.service").read_text()
+    verify = ["systemd-analyze", "verify", *folder.glob("hasteward*")]
+    verified = subprocess.run(verify, capture_output=True, text=True, check=False)
+    assert (verified.returncode, verified.stdout, verified.stderr) == (0, "", "")
+
+    machine.hasteward(*install, "cron", status=20)
+    assert list(folder.rglob("hasteward*")) == []
+    assert re.findall(r"--log-jobs (\w+)", cron.read_text()) == ["skip", "only"]
+    assert cron.read_text().count("alarm.sh") == 1
+
+    machine.hasteward(*install, "systemd", status=20)
+    config.write_text(CONFIG)
+    machine.hasteward(*install, "systemd", status=20)
+    assert list(folder.rglob("hasteward-logs*")) == []

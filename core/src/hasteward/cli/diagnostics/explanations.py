@@ -174,7 +174,7 @@ def _suggest_clusters(typed: TypedCommand, names: list[str]) -> str:
     jobs = [
         name
         for name, job in tables(settings.file, "jobs").items()
-        if job.text("command", name) == typed.asked.command
+        if job.text("command", name) == typed.asked.command and job.values.get("method") != "logs"
     ]
     if jobs and len(names) > 1:
         lines += ["or as the jobs do it", complete_command(settings, shlex.join(["hasteward", "run", *jobs]))]

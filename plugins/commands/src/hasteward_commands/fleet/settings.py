@@ -171,6 +171,7 @@ def _should_have_backups(cluster: Table) -> bool:
     """
     file = cluster.file
     jobs = [job for job in tables(file, "jobs").values() if job.text("command", job.name) == "backup"]
+    jobs = [job for job in jobs if job.values.get("method") != "logs"]  # these make no backups
     if not jobs:
         return True
     for job in jobs:

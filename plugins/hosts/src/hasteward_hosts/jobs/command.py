@@ -8,7 +8,7 @@ from hasteward.cli.command import Argument, Command, Work
 from hasteward.cli.shared import DRY_RUN
 from hasteward.cli.shared.output import QUIET
 from hasteward.domain.errors import ExitCode
-from hasteward_hosts.jobs.settings import DUE, FAILED, ONLY, PARALLEL, TIMING
+from hasteward_hosts.jobs.settings import DUE, FAILED, LOGS, ONLY, PARALLEL, TIMING
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -25,7 +25,7 @@ COMMAND = Command(
     "Runs all [jobs.NAME] sections in the order of the file, or only the jobs that you name. Each job works"
     " on its clusters in parallel. A failure does not stop the other clusters or jobs. To run jobs on their"
     " schedules, use `hasteward timer install`.",
-    settings=(ONLY, DUE, FAILED, PARALLEL, QUIET, *TIMING, DRY_RUN),
+    settings=(ONLY, DUE, FAILED, LOGS, PARALLEL, QUIET, *TIMING, DRY_RUN),
     arguments=(Argument("name", required=False, several=True, completes="jobs"),),
     exit_codes={
         ExitCode.INVALID: "the configuration file is invalid or has no jobs; no job was started",

@@ -25,7 +25,8 @@ class ScheduledJob(Result):
     `last` is when it last ran on this machine, and `exitCode` how that ended. `next` is when it is due, which
     may be in the past; null if it only runs by hand. `zone` is that of the schedule. `clusters` are those
     that it is limited to, as ENGINE/NAMESPACE/NAME. `keeps` is the retention of a prune, in words.
-    `skipped` is why this machine left the job to another one the last time.
+    `skipped` is why this machine left the job to another one the last time, or why logs had to wait. The
+    `command` of a job that saves logs is ``logs``.
     """
 
     name: str
@@ -72,7 +73,7 @@ def scheduled_jobs(inputs: Inputs) -> tuple[ScheduledJob, ...]:
         schedule = planned.job.schedule
         job = ScheduledJob(
             name=planned.job.name,
-            command=planned.job.command,
+            command=planned.job.promise if planned.job.saves_logs else planned.job.command,
             cluster=planned.cluster,
             repository=planned.repository,
             schedule=schedule.text if schedule else NEVER,

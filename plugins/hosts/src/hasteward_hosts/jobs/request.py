@@ -65,6 +65,8 @@ class JobsRequest:
     verbose: bool = False
     shared: Shared | None = None
     alarm: Alarm | None = None
+    #: called with the results of a run that has no observers
+    notify: Callable[[JobsData], None] | None = None
 
     def perform(self, run: Execution) -> JobsData:
         """Run the jobs in order, and return their results. An interruption ends all of them.
@@ -82,8 +84,27 @@ class JobsRequest:
                 if name in refused:
                     runner.refuse(indexes, refused[name], remember=False)
                 elif indexes and not runner.interrupted:
-                    runner.run_job(indexes)
-        return runner.data(range(len(self.jobs)))
+                    self._run_job(run, runner, indexes)
+        data = runner.data(range(len(self.jobs)))
+        if self.notify:
+            self.notify(data)
+        return data
+
+    def _run_job(self, run: Execution, runner: _JobRunner, indexes: Sequence[int]) -> None:
+        """Run one job. A log job is locked only now, so that other runs can save logs before and after."""
+        job = self.jobs[indexes[0]]
+        with ExitStack() as stack:
+            try:
+                if job.saves_logs and self.file and not run.dry_run:
+                    stack.enter_context(self._locks(run).held(job.name))
+            except Refused:
+                for index in indexes:
+                    runner.skip(index, "another run is saving these logs", remember=False)
+            else:
+                runner.run_job(indexes)
+
+    def _locks(self, run: Execution) -> JobLocks:
+        return self.shared.locks if self.shared else JobLocks(run.world.host(), self.file)
 
     @contextmanager
     def _locked(self, run: Execution) -> Iterator[Mapping[str, Refused]]:
@@ -92,8 +113,9 @@ class JobsRequest:
         Raises Refused if other runs have locked all of them.
         """
         refused: dict[str, Refused] = {}
-        names = dict.fromkeys(job.name for job in self.jobs if self.file and not run.dry_run)
-        locks = self.shared.locks if self.shared else JobLocks(run.world.host(), self.file)
+        locked_jobs = self.jobs if self.file and not run.dry_run else ()
+        names = dict.fromkeys(job.name for job in locked_jobs if not job.saves_logs)
+        locks = self._locks(run)
         with ExitStack() as stack:
             for name in names:
                 try:
@@ -173,29 +195,34 @@ class _JobRunner:
         The result of a skipped job is built here without starting a run, which its hooks and observers would
         take for a success.
         """
-        outer = self._run
         remaining = []
         for index in indexes:
             job = self._jobs[index]
             # A misconfigured job is never skipped: it should fail now, not first after a failover.
             is_valid = not isinstance(job.request, HastewardError)
             reason = job.reason_to_skip() if job.reason_to_skip and is_valid else None
-            if not reason:
+            if reason:
+                self.skip(index, reason)
+            else:
                 remaining.append(index)
-                continue
-            outer.recorder.emit(StepDone("job", f"{job.name} is skipped: {reason}"))
-            answer = envelope(
-                command=job.command,
-                run=outer.run.id,
-                exit_code=ExitCode.OK,
-                begun=outer.clock.now(),
-                duration_ms=0,
-                warnings=(),
-                error=None,
-                data=SkippedJob(reason),
-            )
-            self._finish(index, answer)
         return remaining
+
+    def skip(self, index: int, reason: str, *, remember: bool = True) -> None:
+        """Let a job end as skipped. With `remember`, its history records that."""
+        outer = self._run
+        job = self._jobs[index]
+        outer.recorder.emit(StepDone("job", f"{job.name} is skipped: {reason}"))
+        answer = envelope(
+            command=job.command,
+            run=outer.run.id,
+            exit_code=ExitCode.OK,
+            begun=outer.clock.now(),
+            duration_ms=0,
+            warnings=(),
+            error=None,
+            data=SkippedJob(reason),
+        )
+        self._finish(index, answer, remember=remember)
 
     def _run_closing_hooks(self, job: Job, info: RunInfo, data: JobsData) -> None:
         """Run the job's error and post hooks with its outcome. A hook that fails is only a warning."""
@@ -246,7 +273,7 @@ class _JobRunner:
     def _marked_as_running(self, job: Job) -> AbstractContextManager[None]:
         """Return a context that marks the job as running, unless it keeps no history or this is a dry run."""
         remembered = job.key and not self._run.dry_run
-        return JobHistory(job.key).running(job.command, self._run.begun) if remembered else nullcontext()
+        return JobHistory(job.key).running(job.task, self._run.begun) if remembered else nullcontext()
 
     def _run_in_parallel(self, indexes: Sequence[int], limit: int) -> None:
         """Run these jobs through the scheduler, at most `limit` at a time, and wait for them.
@@ -352,16 +379,18 @@ class _JobRunner:
             self._answers[index] = replace(answer, exit_code=ExitCode.INTERRUPTED)
         elif remember and job.key and not outer.dry_run:
             cause = next(errors_of(answer), None)
+            # The logs are saved up to the start of their job, however long it has taken.
+            ended = answer.timestamp if job.saves_logs and answer.success else outer.clock.now()
             try:
                 JobHistory(job.key).add(
-                    job.command,
+                    job.task,
                     status,
                     code_of(answer),
                     begun=outer.begun,
-                    ended=outer.clock.now(),
+                    ended=ended,
                     message=outer.recorder.clean(cause.message) if cause else "",
                     hint=outer.recorder.clean(cause.hint) if cause else "",
-                    skipped=why_skipped(answer),
+                    skipped=outer.recorder.clean(why_skipped(answer)),
                 )
             except DependencyError as error:
                 if outer.asked_by:  # only scheduled runs depend on the history

@@ -12,9 +12,11 @@ from hasteward.app.output.report import error_data
 from hasteward.app.output.results import Envelope, ErrorData
 from hasteward.app.run import Request, run
 from hasteward.domain.errors import ExitCode, HastewardError, RunFailed
+from hasteward.domain.events import StepDone
 from hasteward.domain.run import RunPart
 from hasteward.ports.optional import provides
 from hasteward.ports.request import Confirmation
+from hasteward.scheduling.promise import TaskKind
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -58,9 +60,15 @@ class Job:
     about: tuple[str, str, str] = ("", "", "")
     verifies_natively: bool = False
     reason_to_skip: Callable[[], str | None] | None = None
+    saves_logs: bool = False
 
     def __str__(self) -> str:
         return _title(self.name, self.command, self.cluster_name, self.repository_name)
+
+    @property
+    def task(self) -> str:
+        """What the job counts as for queueing and retries: its command, or "logs"."""
+        return TaskKind.LOGS.value if self.saves_logs else self.command
 
     @property
     def cluster(self) -> Any:
@@ -81,7 +89,15 @@ class Job:
         """Carry out the job's request. If the request could not be built, raise that error now."""
         if isinstance(self.request, HastewardError):
             raise self.request
-        return run.perform(self.request)
+        try:
+            return run.perform(self.request)
+        except HastewardError as error:
+            # Logs wait for the first backup, and for the end of a prune. If that lasts, they become late.
+            must_wait = error.code == "logs.no_base" or error.exit_code is ExitCode.REPOSITORY_LOCKED
+            if not (self.saves_logs and must_wait):
+                raise
+            run.recorder.emit(StepDone("job", f"{self.name} waits: {error.message}"))
+            return SkippedJob(error.message)
 
     def ended(self, answer: Envelope | None) -> JobData:
         """Return the job's result, explained if it failed. `answer` is None if it was not started."""
@@ -100,9 +116,14 @@ class Job:
 
 @dataclass(frozen=True, slots=True)
 class SkippedJob(Result):
-    """The data in the answer of a job that this machine has left to another one."""
+    """The data in the answer of a job that this machine has left to another one, or that has to wait."""
 
     skipped: str
+
+    @property
+    def status(self) -> ExitCode:
+        """Always OK."""
+        return ExitCode.OK
 
 
 def why_skipped(answer: Envelope | None) -> str:
@@ -115,7 +136,7 @@ class JobData(Result):
     """A job for one cluster and one repository. `answer` is the answer of its command, as with ``--output
     json``; null if it was not started. `key` is the same in every run. If it failed, `explanation` has the
     cause and the next command, as lines for people. If this machine has left the job to another one,
-    `skipped` is the reason, and the answer has no data of the command.
+    or logs have to wait, `skipped` is the reason, and the answer has no data of the command.
     """
 
     name: str

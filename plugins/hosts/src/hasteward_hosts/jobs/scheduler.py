@@ -45,7 +45,7 @@ class Scheduler:
         cluster = job.cluster.cluster if isinstance(job.cluster, ClusterRequest) else None
         with self._lock:
             # The number keeps the queue from merging two jobs that back up one cluster into one repository.
-            task = Task(kind_of(job.command), due, cluster, job.repository_name, f"#{next(self._numbers)}")
+            task = Task(kind_of(job.task), due, cluster, job.repository_name, f"#{next(self._numbers)}")
             self._actions[task] = act
             self.queue.put(task)
             self._start_ready_tasks()

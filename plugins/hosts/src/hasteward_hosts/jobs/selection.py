@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -20,7 +20,13 @@ from hasteward_hosts.jobs.config.skip_rules import has_taken_over
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.reporting.alarm import alarm_of, update_alarm
 from hasteward_hosts.jobs.reporting.configuration import blame_configuration
-from hasteward_hosts.jobs.reporting.run_parts import host_parts, job_parts, remind, standing_keys
+from hasteward_hosts.jobs.reporting.run_parts import (
+    host_parts,
+    job_parts,
+    notify_of_logs,
+    remind,
+    standing_keys,
+)
 from hasteward_hosts.jobs.request import JobsRequest, Shared
 from hasteward_hosts.jobs.state.former_clusters import FormerClusters
 from hasteward_hosts.jobs.state.history import KILLED, JobAttempt, JobHistory, next_time
@@ -34,13 +40,15 @@ SCHEDULE = "schedule"
 def work(inputs: Inputs) -> Work:
     """Select the jobs for ``hasteward run`` (all, named, due or failed), and return the work.
 
-    If no job is selected, no run begins, so no hook runs and no ping is sent.
+    If no job is selected, no run begins, so no hook runs and no ping is sent. The same holds if only logs
+    are saved.
     """
     settings = inputs.settings
     run = inputs.execution
     by_schedule = settings.flag("due")
     only = [*settings.items("only"), *inputs.words("name")]
     run.asked_by = SCHEDULE if by_schedule else ""
+    is_log_timer = settings.text("log_jobs") == "only"
     try:
         file, planned = _read_jobs(inputs, only)
         if by_schedule and settings.flag("failed"):
@@ -50,21 +58,33 @@ def work(inputs: Inputs) -> Work:
         if not only and (alarm := alarm_of(settings)):
             update_alarm(alarm, settings, planned)
         locks = JobLocks(run.world.host(), file.path)
+        planned = _with_log_jobs(planned, settings.text("log_jobs"))
         if by_schedule:
             planned = select_due_jobs(planned, run.begun, dry_run=run.dry_run, run=run)
-            # Do nothing while another run is active: our hooks could unmount what it still uses.
-            if planned and not _take_schedule(run, locks, file.names):
-                planned = []
+            # Only save logs while another run is active: our hooks could unmount what it still uses.
+            if not only_saves_logs(planned) and not _take_schedule(run, locks, file.names_without_logs):
+                planned = [entry for entry in planned if entry.job.saves_logs]
         elif settings.flag("failed"):
             planned = [entry for entry in planned if JobHistory(entry.key).has_failed()]
-        if planned and not (by_schedule or run.dry_run):
+        if not (only_saves_logs(planned) or by_schedule or run.dry_run):
             _refuse_if_all_running(inputs, locks, planned)
     except HastewardError:
-        _begin(inputs)  # so that the error hook and the notifications report the error
+        if not is_log_timer:  # the other timer reports what is wrong with the file
+            _begin(inputs)  # so that the error hook and the notifications report the error
         raise
-    if by_schedule and not planned:
+    if by_schedule and only_saves_logs(planned) and not is_log_timer:
         remind(inputs, file)
     return work_on(inputs, file, planned, by_schedule=by_schedule)
+
+
+def _with_log_jobs(planned: Sequence[PlannedJob], choice: str) -> list[PlannedJob]:
+    """Return the jobs that the `choice` of ``--log-jobs`` leaves; all if it is ""."""
+    return [entry for entry in planned if not choice or entry.job.saves_logs == (choice == "only")]
+
+
+def only_saves_logs(planned: Iterable[PlannedJob]) -> bool:
+    """Return whether all of the jobs, if there are any, save logs."""
+    return all(entry.job.saves_logs for entry in planned)
 
 
 def _read_jobs(inputs: Inputs, only: Sequence[str]) -> tuple[Jobs, list[PlannedJob]]:
@@ -102,12 +122,16 @@ def _take_schedule(run: Execution, locks: JobLocks, job_names: Iterable[str]) ->
     The locks of the jobs are not enough: a run takes them only after its `pre_hook`, so two timers that start
     together would both find them free.
     """
-    if not run.dry_run:
+    with ExitStack() as stack:
         try:
-            run.held_locks.enter_context(locks.schedule_held())
+            if not run.dry_run:
+                stack.enter_context(locks.schedule_held())
         except Refused:
             return False
-    return not any(map(locks.is_taken, job_names))
+        if any(map(locks.is_taken, job_names)):
+            return False
+        run.held_locks.enter_context(stack.pop_all())
+    return True
 
 
 def _refuse_if_all_running(inputs: Inputs, locks: JobLocks, planned: Sequence[PlannedJob]) -> None:
@@ -117,7 +141,7 @@ def _refuse_if_all_running(inputs: Inputs, locks: JobLocks, planned: Sequence[Pl
     Beginning a run also starts its `pre_hook`, which could disturb the other process, for example by
     mounting its disk again. So that hook is removed before raising.
     """
-    job_names = dict.fromkeys(entry.job.name for entry in planned)
+    job_names = dict.fromkeys(entry.job.name for entry in planned if not entry.job.saves_logs)
     refusals = [locks.refusal(name) for name in job_names]
     if refusals[0] and all(refusals):
         run = inputs.execution
@@ -176,13 +200,15 @@ def _owes_skipped_backup(entry: PlannedJob, last: JobAttempt | None, run: Execut
     """
     if run is None or last is None or not last.skipped:
         return False
-    return entry.job.command == "backup" and has_taken_over(entry.settings, run)
+    return entry.job.promise == "backup" and has_taken_over(entry.settings, run)
 
 
 def _record_failed_start(planned: Sequence[PlannedJob], error: HastewardError, run: Execution) -> None:
     """Record a run that could not begin as a failure of each job, so that they are not retried at once."""
     code = "hook.refused" if isinstance(error, Refused) else error.code
     for entry in planned:
+        if entry.job.saves_logs:
+            continue  # it stays due, and its own run has no hooks
         with suppress(HastewardError):
             JobHistory(entry.key).add(
                 entry.job.command,
@@ -215,19 +241,22 @@ def work_on(
 ) -> Work:
     """Begin a run for the `planned` jobs, and return the work that carries them out.
 
-    If nothing is planned, no run begins, so no hook runs. `by_schedule` says that the jobs were selected
-    because they are due. `shared` is given by ``serve --local``, whose runs overlap.
+    If nothing is planned, or only logs are saved, no run begins. So there is no hook, no ping and no record,
+    which would come every few minutes. `by_schedule` says that the jobs were selected because they are due.
+    `shared` is given by ``serve --local``, whose runs overlap.
     """
     settings = inputs.settings
     run = inputs.execution
     run.jobs = tuple(dict.fromkeys((entry.job.name, entry.job.command) for entry in planned))
     run.clusters = tuple(dict.fromkeys(name for entry in planned for name in file.full_names(entry)))
-    FormerClusters(file.path, dry_run=run.dry_run).remember(run.clusters)
+    is_observed = not only_saves_logs(planned)
+    if is_observed:
+        FormerClusters(file.path, dry_run=run.dry_run).remember(run.clusters)
     # The run can be cancelled as soon as it has begun, long before its first job starts.
     earlier_attempts = {entry.key: JobHistory(entry.key).last() for entry in planned}
     run.on_interruption = partial(_record_cancellation, planned, earlier_attempts, run)
     try:
-        if planned:
+        if is_observed:
             _begin(inputs)
     except HastewardError as error:
         if not isinstance(error, Refused) and alarm_of(settings):
@@ -239,12 +268,19 @@ def work_on(
         raise
     views = [file.make_runnable(entry, inputs, by_schedule=by_schedule) for entry in planned]
     # When the run ends, these callbacks supply the content of its notifications.
-    run.parts_within = partial(job_parts, inputs, file, list(zip(planned, views, strict=True)))
+    jobs = list(zip(planned, views, strict=True))
+    run.parts_within = partial(job_parts, inputs, file, jobs)
     run.standing = partial(standing_keys, file)
     run.status_parts = partial(host_parts, inputs, file, is_idle=False)
     parallel = settings.integer("parallel") or 1
     verbose = is_verbose(settings)
+    notify = partial(notify_of_logs, inputs, file, jobs) if planned and not is_observed else None
     request = JobsRequest(
-        [view.job for view in views], file.path, parallel, verbose, shared, alarm_of(settings)
+        [view.job for view in views], file.path, parallel, verbose, shared, alarm_of(settings), notify
     )
-    return Work(request, jobs_text(views, quiet=is_quiet(settings)), verbosity=Verbosity.BRIEF)
+    known_errors = {}
+    for entry in planned:
+        if by_schedule and entry.job.saves_logs and (last := earlier_attempts[entry.key]):
+            known_errors[entry.key] = last.error
+    text = jobs_text(views, quiet=is_quiet(settings), known_errors=known_errors)
+    return Work(request, text, verbosity=Verbosity.BRIEF)

@@ -6,6 +6,8 @@ from hasteward.config.setting import Kind, Setting, lasting, per_run
 
 #: the schedule of a job that only runs by hand
 NEVER = "never"
+#: the schedule of a job that saves logs, unless it has its own
+LOGS_SCHEDULE = "*/5 * * * *"
 
 ONLY = Setting(
     "only", Kind.LIST, "Only the jobs with these names.", metavar="NAME...", in_file=False, completes="jobs"
@@ -13,8 +15,15 @@ ONLY = Setting(
 DUE = per_run(
     "due",
     Kind.BOOLEAN,
-    "Run only jobs that are due or need a retry. Do nothing while another run uses the same configuration"
-    " file.",
+    "Run only jobs that are due or need a retry. While another run uses the same configuration file, only"
+    " logs are saved.",
+)
+LOGS = per_run(
+    "log_jobs",
+    Kind.CHOICE,
+    "Run only the jobs that save logs, or skip them. The timers use this, so that logs are saved while other"
+    " jobs run.",
+    choices=("only", "skip"),
 )
 FAILED = per_run("failed", Kind.BOOLEAN, "Run only the jobs that failed last time.")
 PARALLEL = lasting(

@@ -37,17 +37,24 @@ class JobView:
 
 
 def jobs_text(
-    entries: Sequence[JobView], *, quiet: bool = False
+    entries: Sequence[JobView], *, quiet: bool = False, known_errors: Mapping[str, str] | None = None
 ) -> Callable[[JobsData, Paint], Iterable[str]]:
     """Return the function that formats the result of `run`: details, then a table of the jobs.
 
     Details are shown for jobs that failed or have a gap, and for all in a dry run. With `quiet`, the table
-    leaves out the jobs that went well.
+    leaves out the jobs that went well. Nothing is shown then of a job that repeats the code which
+    `known_errors` has for its key, because cron would mail that every few minutes.
     """
+
+    def is_known(done: JobData) -> bool:
+        code = done.answer.errors[0].code if done.answer and done.answer.errors else None
+        return quiet and code == (known_errors or {}).get(done.key, "")
 
     def text(data: JobsData, paint: Paint) -> Iterable[str]:
         for entry, done in zip(entries, data.jobs, strict=True):
-            if done.answer and not done.skipped and (data.dry_run or not _is_well(done.answer)):
+            if done.skipped or is_known(done):
+                continue
+            if done.answer and (data.dry_run or not _is_well(done.answer)):
                 yield paint.bold(str(entry.job))
                 yield from _answer_lines(entry.text, entry.suggest, entry.keys, done.answer, paint)
         rows = [
@@ -59,7 +66,7 @@ def jobs_text(
                 *_status_cells(job, paint, dry_run=data.dry_run),
             )
             for job in data.jobs
-            if not (quiet and job.answer and _is_well(job.answer))
+            if not (quiet and job.answer and _is_well(job.answer)) and not is_known(job)
         ]
         if rows:
             header = ("JOB", "COMMAND", "CLUSTER", "REPOSITORY", "STATUS", "TOOK")

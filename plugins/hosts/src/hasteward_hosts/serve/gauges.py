@@ -22,8 +22,9 @@ from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
 from hasteward_commands.status.point_in_time import recovery_of_named
 from hasteward_hosts.jobs.reporting.configuration import reload_evidence
-from hasteward_hosts.jobs.reporting.evidence import job_evidence
-from hasteward_hosts.jobs.results import why_skipped
+from hasteward_hosts.jobs.reporting.evidence import JobRecord, job_evidence
+from hasteward_hosts.jobs.reporting.log_jobs import scheduled_logs
+from hasteward_hosts.jobs.results import code_of, why_skipped
 from hasteward_hosts.jobs.state.history import JobAttempt, JobHistory, kind_of, next_time
 
 if TYPE_CHECKING:
@@ -50,6 +51,8 @@ class Gauges:
         self._last_reading: tuple[datetime, Sequence[Evidence]] = clock.now(), ()
         #: when they are read again; None means at once
         self._next_reading: datetime | None = None
+        #: by the key of a log job, the error code of its last run
+        self._log_errors: dict[str, str] = {}
         self._reader = threading.Thread()  # a placeholder until the first reading; never started
 
     def read_repositories(self, inputs: Inputs, now: datetime) -> None:
@@ -82,13 +85,17 @@ class Gauges:
         """
         if why_skipped(answer):
             return
-        kind = kind_of(job.command)
+        kind = kind_of(job.task)
         seconds = answer.duration_ms / 1000
         succeeded = answer.success
         kind = TaskKind.NATIVE_VERIFY if job.verifies_natively else kind
         at = answer.timestamp + timedelta(seconds=seconds)
         self._metrics.task_ended(kind, succeeded=succeeded)
-        self._next_reading = None
+        # Logs are saved every few minutes, so only a change of their result is worth a reading.
+        if not job.saves_logs or self._log_errors.get(job.key) != code_of(answer):
+            self._next_reading = None
+        if job.saves_logs:
+            self._log_errors[job.key] = code_of(answer)
         if not isinstance(job.cluster, ClusterRequest):
             return
         cluster = job.cluster.cluster
@@ -115,6 +122,9 @@ class Gauges:
         changing: set[Subject] = set()
         for entry in planned:
             subject = _subject_of(entry, file)
+            if entry.job.saves_logs:
+                facts[subject] += _log_facts(entry, now)
+                continue
             kind = kind_of(entry.job.promise)
             last = JobHistory(entry.key).last() or JobAttempt(now, ExitCode.OK)
             due = next_time(entry.job.schedule, last, now)
@@ -172,6 +182,13 @@ def _valid_clusters(inputs: Inputs) -> dict[str, Inputs]:
     return {}
 
 
+def _log_facts(entry: PlannedJob, now: datetime) -> Iterator[Fact]:
+    """Yield what the history of a log job says. Until it has succeeded, the repository tells if it is due."""
+    last = JobHistory(entry.key).last()
+    yield from JobRecord(entry, last, entry.repository, now).failure()
+    yield from scheduled_logs(entry, last, entry.repository, backed_up=None, now=now)
+
+
 def _subject_of(entry: PlannedJob, file: Jobs) -> Subject:
     """Return the job's cluster, or its repository if it is not about one known cluster."""
     if entry.job.verb.about_cluster:
@@ -191,6 +208,9 @@ def _repository_facts_to_publish(facts: Sequence[Fact], *, is_reading_current: b
             # One exception: if somebody has deleted the last backup, the history still shows a success.
             # Only the due time from the repository then reveals that the backup is late.
             if fact.command == TaskKind.BACKUP and is_reading_current:
+                yield fact
+            # Nor does the history show whether logs that were never saved have a backup to start from.
+            if fact.command == TaskKind.LOGS and fact.last is None and is_reading_current:
                 yield fact
         elif not isinstance(fact, FailedRun):
             yield fact

@@ -1,7 +1,8 @@
 """``serve --local``: start a run whenever jobs of the configuration file are due.
 
 Each is what ``hasteward run --due`` would be, with hooks, record and message. But they overlap, so a long one
-holds up nothing else, and one queue decides which of their clusters is worked on.
+holds up nothing else, and one queue decides which of their clusters is worked on. Logs are saved in runs of
+their own, which do not wait in that queue.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ from hasteward_hosts.jobs.reporting.run_parts import host_parts, remind
 from hasteward_hosts.jobs.request import Shared
 from hasteward_hosts.jobs.results import Job
 from hasteward_hosts.jobs.scheduler import Scheduler
-from hasteward_hosts.jobs.selection import SCHEDULE, select_due_jobs, work_on
+from hasteward_hosts.jobs.selection import SCHEDULE, only_saves_logs, select_due_jobs, work_on
 from hasteward_hosts.jobs.state.history import JobHistory, next_time
 from hasteward_hosts.jobs.state.locks import JobLocks
 from hasteward_hosts.serve.gauges import Gauges
@@ -80,6 +81,7 @@ class _ActiveRun(NamedTuple):
 
     unfinished_keys: set[str]
     jobs_with_hooks: set[str]
+    saves_logs: bool
 
 
 class _Service:
@@ -107,6 +109,9 @@ class _Service:
         # Each `_step` replaces this limit with the setting `parallel`.
         scheduler = Scheduler(limit=1, clock=run.clock, on_queue_change=self.gauges.queue)
         self._shared = Shared(scheduler, self.locks, self._job_ended)
+        log_scheduler = Scheduler(limit=1, clock=run.clock)
+        log_scheduler.stopping = scheduler.stopping
+        self._shared_by_logs = Shared(log_scheduler, self.locks, self._job_ended)
         self._runs: dict[threading.Thread, _ActiveRun] = {}
         self._reminder = threading.Thread()  # a placeholder until the first reminder; never started
 
@@ -169,14 +174,18 @@ class _Service:
         """Start the due jobs, or else send reminders. Return the seconds to sleep until the next step."""
         run_pending_hooks(self._run)
         self._runs = {thread: active for thread, active in self._runs.items() if thread.is_alive()}
-        self._shared.scheduler.queue.limit = self._settings.integer("parallel") or 1
+        for shared in (self._shared, self._shared_by_logs):
+            shared.scheduler.queue.limit = self._settings.integer("parallel") or 1
         busy: set[str] = set()
         for active in self._runs.values():
             busy.update(tuple(active.unfinished_keys))  # a copy, because other threads remove keys
         self.gauges.update(self._file, self._planned, busy, now)
         free = [entry for entry in self._planned if entry.key not in busy]
-        if chosen := self._startable(select_due_jobs(free, now, run=self._run)):
-            self._start_run(chosen)
+        startable = self._startable(select_due_jobs(free, now, run=self._run))
+        if logs := [entry for entry in startable if entry.job.saves_logs]:
+            self._start_run(logs, self._shared_by_logs)
+        if others := [entry for entry in startable if not entry.job.saves_logs]:
+            self._start_run(others, self._shared)
         elif not self._reminder.is_alive():
             # in a thread, because no job may wait for a repository that does not answer
             send_reminders = partial(remind, Inputs(self._settings, self._run), self._file)
@@ -189,30 +198,32 @@ class _Service:
     def _startable(self, planned: Sequence[PlannedJob]) -> list[PlannedJob]:
         """Return the jobs that no other process has locked, and whose hooks are not in use.
 
-        Hooks come in pairs, such as mount and umount, so two runs with the same hooks must not overlap.
+        Hooks come in pairs, such as mount and umount, so two runs with the same hooks must not overlap. A run
+        that saves logs has only the hooks of its jobs.
         """
         locks = self._shared.locks
         taken = {name for name in self._file.names if planned and locks.is_taken(name)}
         global_hooks = (
             self._settings.items(name) for name in ("pre_hook", "post_hook") if name in self._settings
         )
-        if (self._runs or taken) and any(global_hooks):
-            return []
+        is_active = any(not active.saves_logs for active in self._runs.values())
+        if (is_active or not taken.isdisjoint(self._file.names_without_logs)) and any(global_hooks):
+            planned = [entry for entry in planned if entry.job.saves_logs]
         for active in self._runs.values():
             taken |= active.jobs_with_hooks
         return [entry for entry in planned if entry.job.name not in taken]
 
-    def _start_run(self, planned: Sequence[PlannedJob]) -> None:
+    def _start_run(self, planned: Sequence[PlannedJob], shared: Shared) -> None:
         """Start one run of these jobs in a new thread, and register it as active."""
         file = self._file
-        shared = self._shared
 
         def work(session: Session) -> Work:
             return work_on(session, file, planned, by_schedule=True, shared=shared)
 
         thread = threading.Thread(target=self._carry_out, args=(work,), name="run", daemon=True)
         jobs_with_hooks = {entry.job.name for entry in planned if entry.job.programs}
-        self._runs[thread] = _ActiveRun({entry.key for entry in planned}, jobs_with_hooks)
+        keys = {entry.key for entry in planned}
+        self._runs[thread] = _ActiveRun(keys, jobs_with_hooks, only_saves_logs(planned))
         thread.start()
 
     def _carry_out(self, work: Callable[[Session], Work]) -> None:

@@ -37,17 +37,18 @@ _DATA = "hasteward_hosts.timer.request:TimerData"
 _FOREIGN = "Also replace or remove units and cron files that hasteward has not written."
 
 
-def _timer_call(file: Path, inputs: Inputs) -> TimerCall:
+def _timer_call(file: Path, inputs: Inputs, *, has_log_job: bool) -> TimerCall:
     """Return the command and environment with which the timer runs the due jobs of `file`."""
     from hasteward_hosts.alarm.folder import Alarm
-    from hasteward_hosts.timer.units import TimerCall
+    from hasteward_hosts.timer.units import LOG_JOBS, TimerCall
 
     environment = {name: os.environ[name] for name in _KEPT_VARIABLES if os.environ.get(name)}
     folders = (folder for folder in os.get_exec_path() if folder.startswith("/"))
     environment["PATH"] = ":".join(dict.fromkeys(folders))
     # -P: no module of the current directory is imported
     program = (sys.executable, "-P", "-m", "hasteward")
-    argv = (*program, "run", "--due", "--quiet", "--config", str(file))
+    log_flags = (LOG_JOBS, "skip") if has_log_job else ()
+    argv = (*program, "run", "--due", "--quiet", *log_flags, "--config", str(file))
     alarm = Alarm.own()
     after: list[str] = []
     for engine in inputs.execution.plugins.engines.values():
@@ -66,7 +67,10 @@ def _warn_of_lost_variables(inputs: Inputs) -> None:
         )
         inputs.execution.warn("timer.variables", text)
     if lost := sorted(name for name in os.environ if re.fullmatch(_SHELL_VARIABLES, name)):
-        where = "set them with `systemctl edit hasteward.service`, or for cron in /etc/environment"
+        where = (
+            "set them with `systemctl edit hasteward.service` (for a log job also hasteward-logs.service), or"
+            " for cron in /etc/environment"
+        )
         text = f"the timer will not have {', '.join(lost)}: if the jobs need them, {where}"
         inputs.execution.warn("timer.variables", text)
 
@@ -90,11 +94,12 @@ def _install_work(inputs: Inputs) -> Work:
             hint="write one: hasteward config init --help",
             code="config.missing",
         )
-    planned = Jobs(inputs).planned()  # a mistake in the file shows now, not at night
+    jobs = Jobs(inputs)
+    planned = jobs.planned()  # a mistake in the file shows now, not at night
     _warn_of_lost_variables(inputs)
     warn_of_notify_problems(inputs)
     file = settings.file.path.absolute()
-    call = _timer_call(file, inputs)
+    call = _timer_call(file, inputs, has_log_job=len(jobs.names_without_logs) < len(jobs.names))
     run_settings = Catalog(lambda: inputs.execution.plugins).settings_of("run")
     update = partial(update_alarm, settings=resolve_job(run_settings, {}, {}, settings.file), planned=planned)
     # whoever can change one of these paths decides what the timer runs, so root's timer checks their owners
@@ -127,7 +132,8 @@ INSTALL = Command(
     "The timer runs `hasteward run --due --quiet` every five minutes. The schedules stay in the"
     " configuration file, and jobs missed during downtime run afterwards. For root, the command writes units"
     " to /etc/systemd/system, or /etc/cron.d/hasteward. Other users get user units or a crontab entry. If"
-    " hasteward cannot start or is killed, a shell script sends an alert to `notify` and `ping_url`.",
+    " hasteward cannot start or is killed, a shell script sends an alert to `notify` and `ping_url`. Jobs"
+    " that save logs get a second timer, so that they wait for no other job.",
     settings=(SCHEDULER, DRY_RUN, FORCE),
     exit_codes={
         ExitCode.INVALID: "the configuration file is missing or invalid",

@@ -13,7 +13,7 @@ from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.scheduling.evidence import Evidence, Obstacle
 from hasteward_hosts.alarm.folder import DEATHS, Alarm
 from hasteward_hosts.jobs.state.locks import JobLocks
-from hasteward_hosts.timer.schedulers import SystemScheduler, schedulers
+from hasteward_hosts.timer.schedulers import Systemd, SystemScheduler, schedulers
 from hasteward_hosts.timer.units import TimerCall, installed_call
 
 if TYPE_CHECKING:
@@ -59,6 +59,7 @@ def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) 
                 command = "hasteward timer status"
                 summary = DEATHS.get(_recorded_failure(call), "timer does not work")
                 yield Evidence("", (Obstacle("timer", "timer.dead", summary, text, command),))
+            yield from _log_timer_evidence(inputs, scheduler, call)
     if file.tables.get("jobs") and not has_timer:
         from hasteward_hosts.timer.unstarted_jobs import unstarted_evidence
 
@@ -67,6 +68,21 @@ def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) 
         scheduler_name = "the timer" if has_timer else "serve --local"
         text = f"{file.path} has no jobs, but {scheduler_name} runs it"
         yield _unusable_file("config.no_jobs", text, "hasteward config show")
+
+
+def _log_timer_evidence(inputs: Inputs, scheduler: SystemScheduler, call: TimerCall) -> Iterator[Evidence]:
+    """Report a log job that was added after the timer was installed.
+
+    The timer starts that job too. But unlike cron, systemd does not while another job runs.
+    """
+    if call.for_logs or not isinstance(scheduler, Systemd) or not inputs.settings.file.tables.get("jobs"):
+        return
+    from hasteward_hosts.jobs.config.tables import Jobs
+
+    if any(planned.job.saves_logs and planned.job.schedule for planned in Jobs(inputs).planned()):
+        text = "the timer was installed without a log job, so no logs are saved while another job runs"
+        command = command_for("timer install", call)
+        yield Evidence("", (Obstacle("timer", "timer.outdated", "logs have no timer", text, command),))
 
 
 def _is_gone(path: str) -> bool:

@@ -11,6 +11,7 @@ import shutil
 import signal
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 from typing import Protocol
 
@@ -22,6 +23,9 @@ from hasteward_hosts.timer import units
 _TIMEOUT = 120
 _SERVICE = "hasteward.service"
 _TIMER = "hasteward.timer"
+#: systemd starts no service that is still running, so logs need units of their own
+_LOG_SERVICE = "hasteward-logs.service"
+_LOG_TIMER = "hasteward-logs.timer"
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +86,8 @@ class Systemd:
         folder = Path("/etc/systemd/system") if self._is_root else user_folder
         self._service = folder / _SERVICE
         self._timer = folder / _TIMER
+        self._log_service = folder / _LOG_SERVICE
+        self._log_timer = folder / _LOG_TIMER
         self._systemctl = ["systemctl"] if self._is_root else ["systemctl", "--user"]
 
     def is_running(self) -> bool:
@@ -90,12 +96,16 @@ class Systemd:
         return reachable and Path("/run/systemd/system").is_dir()
 
     def texts(self, call: units.TimerCall) -> dict[str, str]:
-        """Return the service unit and the timer unit, by path."""
-        return {str(self._service): units.service(call, system=self._is_root), str(self._timer): units.TIMER}
+        """Return the service unit and the timer unit by path, and those for the logs if `call` has them."""
+        texts = {self._service: units.service(call, system=self._is_root), self._timer: units.TIMER}
+        if call.for_logs:
+            texts[self._log_service] = units.service(call.for_logs, system=self._is_root)
+            texts[self._log_timer] = units.LOG_TIMER
+        return {str(path): text for path, text in texts.items()}
 
     def installed(self) -> dict[str, str]:
-        """Return the text of each of our two units that exists, by path."""
-        return _read_existing(self._service, self._timer)
+        """Return the text of each of our units that exists, by path."""
+        return _read_existing(self._service, self._timer, self._log_service, self._log_timer)
 
     def install(self, texts: Mapping[str, str]) -> None:
         """Write the units, and enable and start the timer.
@@ -104,29 +114,42 @@ class Systemd:
         """
         _require_program("systemctl", "systemd")
         _write(texts)
-        self._run_checked("enable", _TIMER)
+        timers = [_TIMER]
+        if str(self._log_timer) in texts:
+            timers.append(_LOG_TIMER)
+        else:
+            self._remove_units(self._log_timer, self._log_service)
+        self._run_checked("enable", *timers)
         if self.is_running():
             self._run_checked("daemon-reload")
             self._run_unchecked("reset-failed", _SERVICE)
-            self._run_checked("restart", _TIMER)
+            self._run_checked("restart", *timers)
 
     def remove(self) -> None:
-        """Disable the timer and delete both units. The timer goes first, so it never lacks its service."""
-        if self._timer.exists():
-            flags = ["--now"] if self.is_running() else []
-            self._run_checked("disable", *flags, _TIMER)
-        _unlink(self._timer, self._service)
+        """Disable the timers and delete all units."""
+        self._remove_units(self._log_timer, self._log_service)
+        self._remove_units(self._timer, self._service)
         if self.is_running():
-            self._run_unchecked("reset-failed", _SERVICE)
             self._run_checked("daemon-reload")
+
+    def _remove_units(self, timer: Path, service: Path) -> None:
+        """Disable a timer and delete it with its service. It goes first, so it never lacks the service."""
+        had_service = service.exists()
+        if timer.exists():
+            flags = ["--now"] if self.is_running() else []
+            self._run_checked("disable", *flags, timer.name)
+        _unlink(timer, service)
+        if had_service and self.is_running():
+            self._run_unchecked("reset-failed", service.name)
 
     def obstacle(self) -> tuple[str, str] | None:
         """Return why the timer would not start, and the remedy, or None. A user's timer needs lingering."""
         if not self.is_running():
             return "systemd is not running, or not for this user", "the timer starts with systemd"
-        for state in ("enabled", "active"):
-            if self._run_unchecked(f"is-{state}", _TIMER).status != 0:
-                return f"{_TIMER} is not {state}", shlex.join([*self._systemctl, "enable", "--now", _TIMER])
+        timers = (_TIMER, _LOG_TIMER) if self._log_timer.exists() else (_TIMER,)
+        for timer, state in product(timers, ("enabled", "active")):
+            if self._run_unchecked(f"is-{state}", timer).status != 0:
+                return f"{timer} is not {state}", shlex.join([*self._systemctl, "enable", "--now", timer])
         if not self._is_root and not Path("/var/lib/systemd/linger", getpass.getuser()).exists():
             return "the timer runs only while this user is logged in", "loginctl enable-linger"
         return None
@@ -187,7 +210,7 @@ class CronFile(_Cron):
 
     def texts(self, call: units.TimerCall) -> dict[str, str]:
         """Return the text of the cron file that runs `call` as root, by path."""
-        return {str(self._FILE): units.cron_line(call, "root")}
+        return {str(self._FILE): units.cron_lines(call, "root")}
 
     def installed(self) -> dict[str, str]:
         """Return the text of the cron file by path; nothing if it does not exist."""
@@ -203,14 +226,14 @@ class CronFile(_Cron):
 
 
 class Crontab(_Cron):
-    """One line of a user's crontab. The other lines stay as they are."""
+    """Our lines of a user's crontab. The other lines stay as they are."""
 
     def __init__(self, environment: Mapping[str, str]) -> None:
         self._environment = {**environment, "LC_ALL": "C"}
 
     def texts(self, call: units.TimerCall) -> dict[str, str]:
         """Return the line that starts `call`, under the place ``crontab``."""
-        return {"crontab": units.cron_line(call)}
+        return {"crontab": units.cron_lines(call)}
 
     def installed(self) -> dict[str, str]:
         """Return hasteward's line in the crontab; nothing if it is missing or commented out."""

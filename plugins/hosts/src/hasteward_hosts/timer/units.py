@@ -19,6 +19,9 @@ _LONGEST_COMMAND = 990
 _UNFIT = re.compile(r"[\x00-\x1f\x7f\\\ud800-\udfff]")
 _AFTER = ("network-online.target", "remote-fs.target", "docker.service", "podman-restart.service")
 
+#: With ``skip`` after this flag, the jobs that save logs have a timer of their own.
+LOG_JOBS = "--log-jobs"
+
 TIMER = f"""\
 {MARK}
 [Unit]
@@ -32,6 +35,7 @@ Persistent=true
 [Install]
 WantedBy=timers.target
 """
+LOG_TIMER = TIMER.replace("the jobs of", "the log jobs of")
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +54,15 @@ class TimerCall:
     def config(self) -> str:
         """The path of the configuration file. The command ends with ``--config FILE``."""
         return self.argv[-1]
+
+    @property
+    def for_logs(self) -> TimerCall | None:
+        """The call of the second timer, which saves logs while other jobs run; None if there is none."""
+        if LOG_JOBS not in self.argv:
+            return None
+        argv = list(self.argv)
+        argv[argv.index(LOG_JOBS) + 1] = "only"
+        return replace(self, argv=tuple(argv), alarm="")
 
     def __post_init__(self) -> None:
         """Raise InvalidInput for characters that a unit or a cron line cannot hold safely."""
@@ -105,6 +118,11 @@ def _quoted(word: str) -> str:
     """Quote a word for a systemd unit, in which ``%`` would begin a specifier."""
     escaped = word.replace("%", "%%").replace('"', '\\"')
     return escaped if re.fullmatch(r"[\w@%+=:,./-]+", word, re.ASCII) else f'"{escaped}"'
+
+
+def cron_lines(call: TimerCall, user: str = "") -> str:
+    """Return the cron line of `call`, and the line for its logs if it has one."""
+    return cron_line(call, user) + (cron_line(call.for_logs, user) if call.for_logs else "")
 
 
 def cron_line(call: TimerCall, user: str = "") -> str:

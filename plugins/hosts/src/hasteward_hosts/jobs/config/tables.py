@@ -33,11 +33,12 @@ from hasteward.config.tables import Table, tables
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.text import without_passwords
+from hasteward.scheduling.promise import TaskKind
 from hasteward.scheduling.schedule import Schedule
 from hasteward_hosts.jobs.config.schedules import schedule_of
 from hasteward_hosts.jobs.config.skip_rules import reason_to_skip
 from hasteward_hosts.jobs.results import Job, Limits
-from hasteward_hosts.jobs.settings import JOB_SETTINGS, TIMING
+from hasteward_hosts.jobs.settings import JOB_SETTINGS, LOGS_SCHEDULE, TIMING
 from hasteward_hosts.jobs.state.former_clusters import FormerClusters
 from hasteward_hosts.jobs.state.history import job_key
 from hasteward_hosts.jobs.text import JobView, explanation
@@ -47,7 +48,7 @@ _JOB_KEYS = ("command", "clusters", "repositories")
 _PATH = REPOSITORY_SETTINGS["backups_path"]
 #: settings that a job cannot have: those of clusters, repositories and single runs, and --yes, which is set
 _NOT_IN_JOBS = {setting.name for setting in (*CLUSTER, *BACKUP_HOOKS, *REPOSITORY, YES, CONFIRM)}
-_NOT_IN_JOBS |= {"schedule_name", "usual_size", "baseline", "accepted", "point_in_time"}
+_NOT_IN_JOBS |= {"schedule_name", "usual_size", "baseline", "accepted", "last_piece", "point_in_time"}
 #: for commands on a repository: ignore the cluster at the top of the file, the job selects the clusters
 _ANY_CLUSTER = {setting.name: Resolved(setting, "", Origin.TABLE) for setting in (ENGINE, NAME, NAMESPACE)}
 
@@ -76,10 +77,16 @@ class _JobTable:
     hook_seconds: float
     verifies_natively: bool = False
     all_clusters: bool = False
+    saves_logs: bool = False
 
     @property
     def promise(self) -> str:
-        """The kind of task that the job's runs count as in the status: its command, or "native-verify"."""
+        """What the job's runs count as in the status: its command, "native-verify" or "logs".
+
+        A job that saves logs has the command ``backup``, but must never count as a backup.
+        """
+        if self.saves_logs:
+            return TaskKind.LOGS.value
         return "native-verify" if self.verifies_natively else self.command
 
 
@@ -149,6 +156,16 @@ class Jobs:
                 entries += self._entries_of(table)
         return entries
 
+    @cached_property
+    def names_without_logs(self) -> list[str]:
+        """The names of the jobs that do not save logs. An invalid job is among them."""
+        names = list(self._jobs)
+        for name, table in self._jobs.items():
+            with suppress(HastewardError):
+                if self._parse_job(table)[0].saves_logs:
+                    names.remove(name)
+        return names
+
     def covering(self, job: Table, location: str) -> tuple[Settings, tuple[ClusterRef, ...]] | None:
         """Return a job's settings and clusters if it works on the repository at `location`, otherwise None.
 
@@ -188,6 +205,8 @@ class Jobs:
         verb = job.verb
         # NAME is the setting --cluster. A command without it gets no clusters.
         clusters = self._clusters_of(table) if NAME in verb.settings and not job.all_clusters else []
+        if job.saves_logs:
+            clusters = [cluster for cluster in clusters if self._gets_log_job(cluster, table, job)]
         groups = [[cluster] for cluster in clusters] if verb.about_cluster else [clusters]
         repositories = self._repositories_of(table, settings) if verb.opens_repository(settings) else [None]
         if job.verifies_natively and (self._repositories or "repositories" in table.values):
@@ -197,6 +216,20 @@ class Jobs:
         for group in groups:
             for repository in repositories:
                 yield self._plan_entry(job, group, repository)
+
+    def _gets_log_job(self, cluster: Table, table: Table, job: _JobTable) -> bool:
+        """Return whether a log job covers the cluster: its data has such logs, or the job's `table` names it.
+
+        The job then fails for a named cluster without logs, and says why.
+        """
+        named = table.values.get("clusters", [])
+        if cluster.name in (named if isinstance(named, list) else [named]):
+            return True
+        try:
+            settings = self._plan_entry(job, [cluster], repository=None).settings
+            return self._run.plugins.engine(settings.text("engine")).layout(settings.options()).saves_logs
+        except HastewardError:
+            return False  # its backup job reports what is wrong with it
 
     def _parse_job(self, table: Table) -> tuple[_JobTable, Settings]:
         """Parse a job's table. Return the job, and its command's settings without a cluster or repository."""
@@ -218,7 +251,11 @@ class Jobs:
         job = self._build_job(table, command, verb, table.resolved(known, beside=extra_keys))
         settings = resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)
         native = command == "verify" and settings.text("verify_method") == "native"
-        return replace(job, verifies_natively=native), settings
+        saves_logs = command == "backup" and settings.text("method") == "logs"
+        if saves_logs and "schedule" not in table.values:
+            every_tick = Resolved(JOB_SETTINGS["schedule"], LOGS_SCHEDULE, Origin.DEFAULT)
+            job = replace(job, schedule=schedule_of(table, every_tick, self._defaults))
+        return replace(job, verifies_natively=native, saves_logs=saves_logs), settings
 
     def _options(self, command: str, verb: Command) -> dict[str, Setting]:
         """Return the settings of the command and of its engines that a job's table may have."""
@@ -318,8 +355,8 @@ class Jobs:
         settings.of_repository = resolve_job(REPOSITORY, of_repository, os.environ, self._file)
         names = [table.name or settings.text("cluster") for table in clusters]
         cluster = f"{len(names)} clusters" if len(names) > 1 else "".join(names)
-        # a native verify does not share its history with the restore tests of dumps
-        variant = job.promise if job.verifies_natively else ""
+        # a native verify does not share its history with the restore tests of dumps, nor logs with backups
+        variant = job.promise if job.promise != job.command else ""
         cluster_in_key = cluster if job.verb.about_cluster else ""
         key = job_key(self.path, job.name, cluster_in_key, repository_name, variant=variant)
         return PlannedJob(job, clusters, settings, cluster, repository_name, key)
@@ -383,6 +420,7 @@ class Jobs:
             explain=partial(explanation, text, suggest, keys, retry_command),
             about=(refs[0].engine, refs[0].namespace, refs[0].name) if len(refs) == 1 else ("", "", ""),
             verifies_natively=job.verifies_natively,
+            saves_logs=job.saves_logs,
             reason_to_skip=partial(reason_to_skip, self._deciding_clusters(planned), run),
         )
         return JobView(runnable, text, complete, suggest, keys)
@@ -444,7 +482,7 @@ class Jobs:
             with suppress(HastewardError):
                 if table.text("command", table.name) == "backup":
                     backups += [planned for planned in self._entries_of(table) if planned.repository]
-        return backups
+        return [backup for backup in backups if not backup.job.saves_logs]
 
     def full_names(self, planned: PlannedJob) -> Iterator[str]:
         """Yield ENGINE/NAMESPACE/NAME for each of the job's clusters that the file fully identifies."""
@@ -473,16 +511,19 @@ def _with_schedule(planned: PlannedJob, *, is_kept: bool) -> Settings:
     """Return the job's settings with its name and schedule, which a backup records in its tags.
 
     From them, other machines can tell when a backup is late. `is_kept` says that the job really runs by this
-    schedule; otherwise only the name is recorded. Commands that record nothing are unaffected.
+    schedule; otherwise only the name is recorded. Commands that record nothing are unaffected. A log job also
+    gets `restart_chain`, unless its table sets that.
     """
     job = planned.job
     settings = planned.settings
-    if job.schedule is None or "schedule_name" not in settings:
+    overrides: dict[str, str | bool] = {}
+    if job.schedule and "schedule_name" in settings:
+        overrides["schedule"] = job.schedule.text if is_kept else ""
+        overrides["schedule_name"] = f"{job.name}/{planned.cluster}"
+    if job.saves_logs and "restart_chain" not in job.options:
+        overrides["restart_chain"] = True
+    if not overrides:
         return settings
-    overrides = {
-        "schedule": job.schedule.text if is_kept else "",
-        "schedule_name": f"{job.name}/{planned.cluster}",
-    }
     values = (
         replace(resolved, value=overrides.get(resolved.setting.name, resolved.value))
         for resolved in settings.all()

@@ -24,6 +24,7 @@ from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Obstacle, S
 from hasteward.scheduling.promise import PATIENCE
 from hasteward_commands.fleet import rules
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
+from hasteward_hosts.jobs.reporting.log_jobs import scheduled_logs
 from hasteward_hosts.jobs.state.former_clusters import FormerClusters
 from hasteward_hosts.jobs.state.history import JobAttempt, JobHistory
 
@@ -170,7 +171,7 @@ def _scope(file: Jobs, planned: PlannedJob, inputs: Inputs) -> _JobScope:
     if repositories and job.command == "copy" and job_inputs.settings.text("type") != SnapshotType.DIVERGED:
         repositories += [named_repository(job_inputs, name) for name in job_inputs.settings.items("to")]
     is_dump = (
-        job.command == "backup" and planned.repository and job_inputs.settings.integer("instance") is None
+        job.promise == "backup" and planned.repository and job_inputs.settings.integer("instance") is None
     )
     selection = file.selection_of(planned) if is_dump and not planned.clusters[0].problem else None
     return _JobScope(planned, file.refs(planned.clusters), repositories, selection)
@@ -202,7 +203,11 @@ class _JobSurvey:
         command = planned.job.promise
         subject = scope.clusters[0] if planned.job.verb.about_cluster else name
         facts: list[Fact] = [*job.failure()]
-        if contents is None or contents.unread:
+        if planned.job.saves_logs:
+            backups = contents.backups.get(str(subject), ()) if contents else ()
+            backed_up = max((entry.snapshot.ended or entry.snapshot.time for entry in backups), default=None)
+            facts += scheduled_logs(planned, job.last, name, backed_up=backed_up, now=self._now)
+        elif contents is None or contents.unread:
             # Another machine may have done the job, which only the unreadable repository would show.
             # "Due now" keeps the job from being reported as missing or late.
             may_have_run = contents is not None and (job.last is None or bool(job.last.skipped))

@@ -23,6 +23,7 @@ from hasteward.ports.request import Confirmation
 from hasteward.scheduling.attention import RECOVERY, RECOVERY_UNREAD
 from hasteward.scheduling.evidence import Evidence, Obstacle
 from hasteward.scheduling.point_in_time import NO_POSITION
+from hasteward.scheduling.promise import TaskKind
 from hasteward_commands.status.command import COMMAND as STATUS_COMMAND
 from hasteward_commands.status.machine import LocalMachine
 from hasteward_commands.status.reasons import ReasonData, reasons_of
@@ -33,7 +34,7 @@ from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.reporting.configuration import reload_evidence
 from hasteward_hosts.jobs.reporting.status_parts import UNREAD, StatusParts
 from hasteward_hosts.jobs.state.history import KILLED, JobHistory, next_time
-from hasteward_hosts.jobs.state.watch_state import WatchState, configuration_digest, watch_key
+from hasteward_hosts.jobs.state.watch_state import NEXT_START, WatchState, configuration_digest, watch_key
 
 #: how long a reason waits for a job that is running or due; a first backup may take many hours
 _WAIT_FOR_JOBS = timedelta(days=1)
@@ -84,7 +85,9 @@ class HostWatch:
             first_seen[part.key] = last_check.since.get(part.key, self._now)
             # a run may be putting it right, or may have stopped a service for its backup; a server restarts
             may_end_soon = is_busy or self._is_about_to_run(reason) or reason.code == RECOVERY_UNREAD
-            if may_end_soon and self._now - first_seen[part.key] < _WAIT_FOR_JOBS:
+            # Logs wait for no other job. But after a downtime, their timer starts together with this one.
+            wait = NEXT_START if reason.about == TaskKind.LOGS else _WAIT_FOR_JOBS
+            if may_end_soon and self._now - first_seen[part.key] < wait:
                 undecided.add(part.scope)
             else:
                 parts.append(part)
@@ -130,7 +133,9 @@ class HostWatch:
         return replace(part, text=text, job=watch_key(self._path))
 
     def _is_job_running(self) -> bool:
-        return any(JobHistory(planned.key).is_running() for planned in self._jobs)
+        """Return whether a job runs that may put something right. A log job runs too often to count."""
+        jobs = (planned for planned in self._jobs if not planned.job.saves_logs)
+        return any(JobHistory(planned.key).is_running() for planned in jobs)
 
     def _is_about_to_run(self, reason: ReasonData) -> bool:
         """Return whether the reason, such as a late or missing backup, is about to be fixed by a due job."""
@@ -151,7 +156,7 @@ class HostWatch:
         """
         if reason.code == "timer.dead" and reason.summary in DEATHS.values():
             return True  # by the timer's alarm
-        if reason.code == KILLED:
+        if reason.code == KILLED and reason.about != TaskKind.LOGS:
             alarm = Alarm.own()
             return alarm is not None and alarm.watches(self._settings.file.path) and not alarm.why_silent()
         if reason.code in SAVED_WITH_GAP:

@@ -19,6 +19,7 @@ from hasteward.domain.run import RunPart
 from hasteward.scheduling.evidence import Uncovered
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.reporting.configuration import fixed_part
+from hasteward_hosts.jobs.reporting.log_jobs import has_stopped_log_job
 from hasteward_hosts.jobs.results import JobsData
 from hasteward_hosts.jobs.state.history import JobHistory
 from hasteward_hosts.jobs.state.watch_state import WatchState, configuration_digest, watch_key
@@ -37,12 +38,15 @@ def job_parts(
     findings = []
     for (planned, view), done in zip(jobs, data.jobs, strict=True):
         if done.answer and done.answer.exit_code != ExitCode.INTERRUPTED and not done.skipped:
-            job_part, *job_findings = parts_of(_assignment(planned, view, inputs), done.answer)
+            # a message about logs must not speak of a backup
+            answer = replace(done.answer, command=view.job.task) if view.job.saves_logs else done.answer
+            job_part, *job_findings = parts_of(_assignment(planned, view, inputs), answer)
             parts.append(job_part)
             findings += job_findings
     parts += findings
     ran_to_end = not data.dry_run and data.status is not ExitCode.INTERRUPTED
-    if ran_to_end and sends_messages(inputs.settings) and any(job.command == "backup" for job in data.jobs):
+    has_backup = any(planned.job.promise == "backup" for planned, _view in jobs)
+    if ran_to_end and sends_messages(inputs.settings) and has_backup:
         from hasteward_hosts.jobs.reporting.status_parts import uncovered_part
 
         uncovered = (*_clusters_without_job(inputs, file), *uncovered_data(inputs))
@@ -50,11 +54,26 @@ def job_parts(
     return parts
 
 
+def notify_of_logs(
+    inputs: Inputs, file: Jobs, jobs: Sequence[tuple[PlannedJob, JobView]], data: JobsData
+) -> None:
+    """Let the plugins notify of what has changed for the log jobs, whose run has no observers."""
+    run = inputs.execution
+    if run.dry_run or not sends_messages(inputs.settings):
+        return
+    clean = run.recorder.clean
+    parts = [
+        replace(part, title=clean(part.title), topic=clean(part.topic), text=tuple(map(clean, part.text)))
+        for part in job_parts(inputs, file, jobs, data)
+    ]
+    run.plugins.collect("remind", inputs=inputs, standing=standing_keys(file), parts=parts)
+
+
 def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
     """Return the problems that ``get status`` finds on this host, if notifications or pings are configured.
 
-    That reads the repositories. So if no job has run (`is_idle`), it is done only once an hour, and when
-    the configuration has changed.
+    That reads the repositories. So if no job has run (`is_idle`), it is done only once an hour, when
+    the configuration has changed, and while a log job has stopped.
     """
     settings = inputs.settings
     run = inputs.execution
@@ -64,7 +83,9 @@ def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
     jobs = _all_jobs(file)
     fixed = [fixed_part(file.path)] if jobs and not file.reload_error else []
     configuration = configuration_digest(settings.file.text, file.reload_error)
-    if is_idle and not WatchState.load(file.path).is_due(run.clock.now(), configuration):
+    now = run.clock.now()
+    is_urgent = has_stopped_log_job(jobs, now)
+    if is_idle and not WatchState.load(file.path).is_due(now, configuration, is_urgent=is_urgent):
         return fixed
     # imported only here, because most starts of the timer return above
     from hasteward_hosts.jobs.reporting.host_watch import HostWatch
@@ -133,7 +154,7 @@ def standing_keys(file: Jobs) -> frozenset[str]:
 
 def _clusters_without_job(inputs: Inputs, file: Jobs) -> Iterator[Uncovered]:
     """Yield the file's clusters that no backup job includes; nothing if it has no backup job at all."""
-    covered = {planned.cluster for planned in _all_jobs(file) if planned.job.command == "backup"}
+    covered = {planned.cluster for planned in _all_jobs(file) if planned.job.promise == "backup"}
     if not covered:
         return
     for name in tables(inputs.settings.file, "clusters"):

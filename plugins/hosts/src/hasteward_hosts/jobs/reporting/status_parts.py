@@ -60,7 +60,7 @@ class StatusParts:
 
     def notices(self) -> Iterator[RunPart]:
         """Yield a notice for each cluster of the file that neither a job nor another machine backs up."""
-        with_job = {planned.cluster for planned in self._jobs if planned.job.command == "backup"}
+        with_job = {planned.cluster for planned in self._jobs if planned.job.promise == "backup"}
         # from a cluster's full name to its name in the configuration file
         tables = {
             f"{cluster.engine}/{cluster.namespace}/{cluster.name}": table

@@ -12,6 +12,8 @@ from hasteward.domain.errors import DependencyError
 from hasteward.domain.run import STATUS_SCOPE
 
 _INTERVAL = timedelta(hours=1)
+#: a little less than the time between two starts of the timer
+NEXT_START = timedelta(minutes=4)
 
 
 def watch_key(file: str) -> str:
@@ -57,11 +59,13 @@ class WatchState:
         with suppress(DependencyError):
             StateFile("status", file).write(self)
 
-    def is_due(self, now: datetime, configuration: int | None = None) -> bool:
+    def is_due(self, now: datetime, configuration: int | None = None, *, is_urgent: bool = False) -> bool:
         """Return whether it is time for the hourly status check, also if the clock was set back that far.
 
-        A changed `configuration` is checked at once, while the person who has edited it is still there.
+        A changed `configuration` is checked at once, while the person who has edited it is still there. If
+        it `is_urgent`, every start of the timer checks.
         """
         if configuration not in {None, self.configuration}:
             return True
-        return self.checked is None or abs(now - self.checked) >= _INTERVAL
+        interval = NEXT_START if is_urgent else _INTERVAL
+        return self.checked is None or abs(now - self.checked) >= interval
