@@ -25,6 +25,7 @@ from hasteward.kit.processes.questions import capture
 from hasteward.kit.processes.streaming import download, stream_mark, upload
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.host import HostRef
+from hasteward.ports.kubernetes import Channel, Output, StreamStalled
 from hasteward.streams.proof import Algorithm
 from hasteward.streams.wrapper import STREAM_MARK
 from hasteward.testing.clock import VirtualClock
@@ -57,10 +58,10 @@ def place(request: pytest.FixtureRequest, tmp_path: Path) -> HostRef:
     return host
 
 
-def ssh(folder: Path) -> str:
-    """A fake ssh that joins its arguments with spaces and passes them to a shell."""
+def ssh(folder: Path, start_up: str = "") -> str:
+    """A fake ssh that joins its arguments with spaces and passes them to a shell, after `start_up`."""
     program = folder / "ssh"
-    program.write_text('#!/bin/sh\nshift\nexec sh -c "$*"\n')
+    program.write_text(f'#!/bin/sh\nshift\n{start_up}\nexec sh -c "$*"\n')
     program.chmod(0o755)
     return str(program)
 
@@ -226,6 +227,58 @@ def test_arguments_survive_any_number_of_ssh_hops(
     script = r'for w in "$@"; do printf "<%s>" "$w"; done'
     answer = capture(context, HostRef(prefix), ["sh", "-c", script, "sh", *HARD])
     assert answer.stdout.decode() == "".join(f"<{word}>" for word in HARD)
+
+
+@pytest.mark.parametrize(
+    "start_up", ["read -r answer", "timeout --foreground .2 cat >/dev/null", "printf 'Welcome\\nto db1'"]
+)
+def test_a_login_that_reads_or_prints_changes_no_stream(
+    context: EngineContext, tmp_path: Path, start_up: str
+) -> None:
+    place = HostRef((ssh(tmp_path, start_up), "host"))
+    feed = "first\n" + "more\n" * 1000
+    output = bytearray()
+
+    download(context, place, ["cat"], output.extend, what="x", algorithm=SHA, feed=feed)
+    argv = ["cat", "/dev/fd/7", "-"]
+    proof = upload(context, place, argv, [b"data\n"], what="x", algorithm=SHA, feed="secret")
+
+    assert (output.decode(), proof.said) == (feed, "secret\ndata\n")
+
+
+def test_only_the_first_command_waits_for_a_quiet_login(context: EngineContext, tmp_path: Path) -> None:
+    place = HostRef((ssh(tmp_path), "host"))
+    capture(context, place, ["true"])
+    ssh(tmp_path, "read -r answer; exit")
+
+    with (
+        context.host.run(place, ["sh", "-c", ":"], stall_seconds=0.1) as stream,
+        pytest.raises(StreamStalled, match=r"^no data"),
+    ):
+        stream.receive()
+
+
+def test_a_prefix_that_ends_with_a_program_gets_only_its_arguments(
+    context: EngineContext, tmp_path: Path
+) -> None:
+    with context.host.run(HostRef((ssh(tmp_path), "host", "echo")), ["ps"], stall_seconds=10) as stream:
+        assert stream.receive() == Output(Channel.STDOUT, memoryview(b"ps\n"))
+
+
+def test_a_login_that_waits_for_the_end_of_its_input_is_named(context: EngineContext, tmp_path: Path) -> None:
+    place = HostRef((ssh(tmp_path, "cat >/dev/null"), "host"), "db1")
+
+    with pytest.raises(StreamStalled, match="the login to db1 has not started the command") as stalled:
+        capture(replace(context, tuning=Tuning(stall_seconds=1)), place, ["true"])
+
+    assert "~/.bashrc" in stalled.value.hint
+
+
+def test_a_shell_of_sudo_is_refused_with_a_prefix_that_works(context: EngineContext) -> None:
+    with pytest.raises(InvalidInput, match="sudo with -i or -s") as refused:
+        capture(context, HostRef(("sudo", "-i", "-u", "postgres")), ["true"])
+
+    assert "--via 'sudo -u postgres'" in refused.value.hint
 
 
 def test_arguments_after_the_ssh_host_are_passed_unchanged() -> None:

@@ -8,6 +8,7 @@ import pytest
 
 from hasteward.domain.hosts.prefix import (
     command_line,
+    has_sudo_shell,
     host_name,
     is_place,
     is_this_machine,
@@ -149,3 +150,20 @@ def test_env_sudo_and_runuser_keep_the_pipes(prefix: str) -> None:
 )
 def test_any_other_word_may_lead_elsewhere(prefix: str) -> None:
     assert not keeps_pipes(shlex.split(prefix))
+
+
+@pytest.mark.parametrize(
+    ("prefix", "has_shell"),
+    [
+        ("sudo -i -u x", True),
+        ("/usr/bin/sudo -niu x", True),
+        ("sudo -u x -s", True),
+        ("ssh db1 'sudo --user=x --login'", True),
+        ("sudo -uis", False),
+        ("sudo -u x ssh -i key db1", False),
+        ("sudo docker exec -i db", False),
+        ("pseudosudo -i", False),
+    ],
+)
+def test_a_shell_of_sudo_is_told_from_the_options_of_other_programs(prefix: str, has_shell: bool) -> None:
+    assert has_sudo_shell(shlex.split(prefix)) is has_shell

@@ -133,6 +133,20 @@ def test_a_postgresql_comes_back_by_content(app: Any, keeper: Any, ssh: Ssh) -> 
     assert app.content("app") == before
 
 
+def test_a_bashrc_that_reads_and_prints_does_not_disturb_a_dump(app: Any, keeper: Any, ssh: Ssh) -> None:
+    far = through(keeper, *ssh.prefix("shared"))
+    bashrc = ssh.folder / ".bashrc"
+    bashrc.write_text('echo Welcome; read -r -t 0.2 answer; touch "$HOME/greeted"\n')
+    try:
+        far.backup()
+    finally:
+        bashrc.unlink()
+
+    assert far.repository.listed
+    if not (ssh.folder / "greeted").exists():
+        pytest.skip("the login shell of this user reads no ~/.bashrc")
+
+
 def test_a_connection_that_is_cut_makes_no_backup_and_leaves_no_process_there(
     shop: Any, steward: Any, ssh: Ssh
 ) -> None:

@@ -10,10 +10,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from hasteward.adapters.files import try_lock
+from hasteward.adapters.host.login import gated_argv, pass_gate
 from hasteward.adapters.host.stream import ProcessStream
-from hasteward.domain.errors import DependencyError, Refused
+from hasteward.domain.errors import DependencyError, InvalidInput, Refused
 from hasteward.domain.hosts.command_secrets import masked_text
-from hasteward.domain.hosts.prefix import command_line
+from hasteward.domain.hosts.prefix import command_line, has_ssh, has_sudo_shell
 from hasteward.domain.lock_holder import describe_holder
 from hasteward.ports.host import HostRef
 
@@ -51,14 +52,30 @@ class HostProcesses:
     def __init__(self, environment: Mapping[str, str], locks: Path) -> None:
         self._environment = child_environment(environment)
         self.locks = locks
+        #: the prefixes whose SSH login was seen to neither read nor print
+        self._quiet_logins: set[tuple[str, ...]] = set()
 
     @contextlib.contextmanager
     def run(self, host: HostRef, argv: Sequence[str], *, stall_seconds: float) -> Iterator[ProcessStream]:
-        """Run `argv` behind the host's command prefix, and yield its stream.
+        """Run `argv` behind the host's command prefix, and yield its stream."""
+        # Other arguments continue a prefix such as ``ssh db1 docker``, which can start no shell.
+        is_script = argv[0] == "sh"
+        if is_script and has_sudo_shell(host.prefix):
+            raise InvalidInput(
+                "the command prefix has sudo with -i or -s, whose shell garbles the commands",
+                hint="omit that option, as in --via 'sudo -u postgres'; if the programs are then not found,"
+                " append env PATH=FOLDER:/usr/bin:/bin to the prefix",
+                code="via.sudo_shell",
+            )
+        is_gated = is_script and has_ssh(host.prefix) and host.prefix not in self._quiet_logins
+        command = command_line(host.prefix, gated_argv(argv) if is_gated else argv)
+        with contextlib.closing(self._start(command, stall_seconds)) as stream:
+            if is_gated and pass_gate(stream, str(host)):
+                self._quiet_logins.add(host.prefix)
+            yield stream
 
-        The process gets its own session, because its wrapper may kill the whole process group.
-        """
-        command = command_line(host.prefix, argv)
+    def _start(self, command: Sequence[str], stall_seconds: float) -> ProcessStream:
+        """Start a process in a session of its own, because its wrapper may kill the whole process group."""
         stdin_reader, stdin_writer = os.pipe()
         stdout_reader, stdout_writer = os.pipe()
         # open to all: the process may run as another user, and open them by name (/dev/stdin, /dev/stdout)
@@ -85,9 +102,7 @@ class HostProcesses:
         finally:
             os.close(stdin_reader)
             os.close(stdout_writer)
-        stream = ProcessStream(child, stdin_writer, stdout_reader, stall_seconds=stall_seconds)
-        with contextlib.closing(stream):
-            yield stream
+        return ProcessStream(child, stdin_writer, stdout_reader, stall_seconds=stall_seconds)
 
     @contextlib.contextmanager
     def lock(self, host: HostRef) -> Iterator[None]:

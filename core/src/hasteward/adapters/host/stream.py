@@ -130,6 +130,31 @@ class ProcessStream:
             self._child.stderr.close()
         self._child.wait()
 
+    # -- before the command has started ---------------------------------------------------------------------
+
+    def send_line(self, line: str) -> None:
+        """Write a short line, for which the pipe has room, whatever the process has printed."""
+        if self._stdin is not None:
+            with contextlib.suppress(BrokenPipeError):
+                os.write(self._stdin, f"{line}\n".encode())
+
+    def receive_line(self) -> str | None:
+        """Return the next line of stdout, or None at its end. All other output is left for `receive`."""
+        line = bytearray()
+        deadline = self._stall_deadline()
+        while self._stdout in self._open_pipes:
+            for descriptor, _ in self._poll(deadline, to_write=False):
+                if descriptor != self._stdout:
+                    self._buffer_output(descriptor)
+                    continue
+                byte = os.read(descriptor, 1)
+                if not byte:
+                    return None
+                if byte == b"\n":
+                    return line.decode(errors="replace").rstrip()
+                line += byte
+        return None
+
     # -- internals -------------------------------------------------------------------------------------------
 
     def _pause(self) -> None:

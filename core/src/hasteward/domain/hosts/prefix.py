@@ -35,6 +35,7 @@ _SUDO_OPTION = (
 _SUDO = rf"sudo ({_SUDO_OPTION})*{_ASSIGNMENTS}(-- )?"
 _RUNUSER = r"runuser (-u ?|--user[= ])\S+ (-[gG] \S+ |-[mp] |--preserve-environment )*(-- )?"
 _PIPES_ONLY = rf"((/(\S*/)?)?({_ENV}|{_SUDO}|{_RUNUSER}))*"
+_SUDO_SHELL = re.compile(rf"(^|[ /])sudo ({_SUDO_OPTION})*(-[EHnP]*[is]|--login |--shell )")
 
 
 def command_line(prefix: Sequence[str], argv: Sequence[str]) -> list[str]:
@@ -122,6 +123,19 @@ def keeps_pipes(prefix: Sequence[str]) -> bool:
     """
     words = [re.sub(r"\s", "?", word) or "?" for word in prefix]
     return bool(re.fullmatch(_PIPES_ONLY, "".join(f"{word} " for word in words)))
+
+
+def has_ssh(prefix: Sequence[str]) -> bool:
+    """Return whether a prefix logs in to a host with ssh."""
+    return bool(_ssh_destination(prefix))
+
+
+def has_sudo_shell(prefix: Sequence[str]) -> bool:
+    """Return whether a prefix has ``sudo -i`` or ``sudo -s``.
+
+    These pass the command to a shell, quoted in a way that drops newlines and expands variables.
+    """
+    return bool(_SUDO_SHELL.search("".join(f"{word} " for word in prefix)))
 
 
 def container_name(prefix: Sequence[str]) -> str:

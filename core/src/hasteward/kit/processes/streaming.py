@@ -371,8 +371,8 @@ def require_same_digest(what: str, pod: Place, theirs: str, ours: str) -> None:
     if theirs != ours:
         raise Unproven(
             f"{what}: the digest made in {pod} ({theirs[:12]}) is not the one here ({ours[:12]})",
-            hint="nothing was kept; run the same command again. If this repeats through ssh, check that the"
-            " login shell prints nothing",
+            hint="nothing was kept; run the same command again. If this repeats, check that the command"
+            " prefix prints nothing and allocates no terminal",
             code="proof.digest",
         )
 
