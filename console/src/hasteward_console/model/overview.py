@@ -86,6 +86,7 @@ class Protection(hw.Result):
     `due` is the time of the next run that is scheduled. The first of `repositories` has the newest backup.
 
     `days` are the last 30 days in UTC, oldest first: damaged, differs, verified, proven, none or unknown.
+    The saved logs have every commit before `logsUntil`, and the newest are in `logsRepository`, if known.
     """
 
     state: str = "pending"
@@ -96,6 +97,8 @@ class Protection(hw.Result):
     due: datetime | None = None
     repositories: tuple[str, ...] = ()
     last_native_verified: datetime | None = None
+    logs_until: datetime | None = None
+    logs_repository: str = ""
 
     @property
     def first_repository(self) -> str:
@@ -248,6 +251,8 @@ def protection(rows: Sequence[hw.Json]) -> Protection:
         day_state = "none" if worst["state"] == "missing" else "unknown"
         days = (day_state,) * DAYS
     rows = sorted(rows, key=_freshness, reverse=True)
+    logged = [row for row in rows if row.get("logsUntil")]
+    newest_logs = max(logged, key=lambda row: datetime.fromisoformat(row["logsUntil"]), default={})
     return Protection(
         state=worst["state"],
         reason=worst["reason"],
@@ -256,6 +261,8 @@ def protection(rows: Sequence[hw.Json]) -> Protection:
         days=days,
         due=min(_times_in(rows, "due"), default=None),
         repositories=tuple(dict.fromkeys(row["repository"] for row in rows if row["repository"])),
+        logs_until=parse_time(newest_logs.get("logsUntil")),
+        logs_repository=newest_logs.get("repository", ""),
     )
 
 

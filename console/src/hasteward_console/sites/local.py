@@ -23,6 +23,7 @@ from hasteward_console.model.overview import (
     ScheduledTask,
     Uncovered,
     full_name,
+    parse_time,
 )
 from hasteward_console.model.problem import Problem, refused, unknown
 from hasteward_console.sites.base import SURVEY_TIMEOUT, Draft, Listing, Site, status_words
@@ -337,7 +338,8 @@ class LocalSite(Site):
 
         `key` is the cluster's key in the overview, and `name` its ENGINE/NAMESPACE/NAME.
         """
-        policy = self._status_rows.get(key, {}).get("policy")
+        row = self._status_rows.get(key, {})
+        policy = row.get("policy")
         promised = assessment.protection_by_policy(policy, reasons)
         stored = self._backed_up[name][1] if name in self._backed_up else None
         protection = stored or promised or self._unprotected(key)
@@ -353,7 +355,9 @@ class LocalSite(Site):
             due = promised.due
         due = due or protection.due
         native = promised.last_native_verified if promised else None
-        return replace(protection, due=due, last_native_verified=native)
+        # `get status` also knows of the runs that had nothing to save
+        logs_until = parse_time(row.get("logsUntil")) or protection.logs_until
+        return replace(protection, due=due, last_native_verified=native, logs_until=logs_until)
 
     def _unprotected(self, key: str) -> Protection:
         """Return the backup state of a cluster for which neither a backup nor a schedule was found."""

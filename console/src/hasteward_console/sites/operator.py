@@ -357,7 +357,9 @@ def _cluster(key: str, row: hw.Json, reasons: Sequence[Reason], today: date) -> 
     protection = assessment.protection_by_policy(row["policy"], reasons) or _NO_POLICY
     days = _parse_days(row["annotations"].get("backup-days", ""), today)
     repositories = tuple(dict.fromkeys(backup.repository for backup in _recent_backups(row["annotations"])))
-    protection = replace(protection, days=days, repositories=repositories)
+    protection = replace(
+        protection, days=days, repositories=repositories, logs_until=parse_time(row["logsUntil"])
+    )
     health = Health(row["state"], row["reason"], parse_time(row["triaged"]))
     cluster = Cluster(
         key, *overview.name_parts(row["cluster"]), row["reachable"], health, protection, tuple(reasons)

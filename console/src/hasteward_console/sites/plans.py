@@ -22,6 +22,8 @@ from hasteward_console.sites.backup_contents import Contents, place_of
 from hasteward_console.sites.base import Draft, Site, require_reachable
 from hasteward_console.sites.lost_data import LostData
 
+#: the value of `at` for the end of the logs
+LATEST = "latest"
 MAX_PLANS = 100
 MAX_RUNS = 4
 MAX_STREAMS = 32
@@ -44,6 +46,7 @@ class Plan(hw.Result):
 
     `givesUp` will no longer be live afterwards. If `nameToType` is not empty, the confirmation has to repeat
     it. `commandLine` does the same in a shell. `at` is the point in time that is restored, if one was given.
+    With `atLatest`, it is the end of the logs.
     `files` are the paths that are restored, if the restore is limited to a part of a directory.
     """
 
@@ -60,6 +63,7 @@ class Plan(hw.Result):
     expires: datetime
     at: datetime | None = None
     files: tuple[str, ...] = ()
+    at_latest: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +108,7 @@ class Plans:
         replaces_data = plan_json["givesUp"] or command == "repair"
         if patterns := order.values.get("include_path"):
             plan_json = plan_by_file(plan_json, patterns)
+        at_latest = order.values.get("at") == LATEST
         plan = Plan(
             id=secrets.token_hex(16),
             command=command,
@@ -116,8 +121,9 @@ class Plans:
             name_to_type=order.cluster.title if replaces_data else "",
             command_line=draft.command_line,
             expires=datetime.now(UTC) + _PLAN_LIFETIME,
-            at=parse_time(order.values.get("at")),
+            at=None if at_latest else parse_time(order.values.get("at")),
             files=order.names if patterns else (),
+            at_latest=at_latest,
         )
         self._pending[plan.id] = _PendingPlan(
             plan, order, draft, user, asyncio.create_task(self._expire(plan.id))
@@ -145,7 +151,10 @@ class Plans:
             values["from_cluster"] = source.full_name
             repository = repository or source.protection.first_repository
         zone = values.pop("zone", "")
-        if "at" in values:
+        if command == "restore" and values.get("at", "").strip().lower() == LATEST:
+            values["at"] = LATEST
+            repository = repository or source.protection.logs_repository
+        elif "at" in values:
             # resolve it now: `10 minutes ago` is another moment by the time of the confirmation
             values["at"] = hw.parse_moment(
                 values["at"], datetime.now(UTC), _parse_zone(zone), "--at"

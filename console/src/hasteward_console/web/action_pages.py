@@ -42,8 +42,10 @@ def _add_form_routes(routes: APIRouter, site: Site, declarations: Declarations) 
         return await restore_form(request, site, declarations, fields)
 
     @routes.get("/restore/time")
-    async def restore_to_a_time(request: Request, source: str) -> Response:
-        return await restore_form(request, site, declarations, {"fromCluster": source, "zone": "UTC"})
+    async def restore_to_a_time(request: Request, source: str, at: str = "") -> Response:
+        repository = site.cluster(source).protection.logs_repository
+        fields = {"fromCluster": source, "zone": "UTC", "at": at, "repository": repository}
+        return await restore_form(request, site, declarations, fields)
 
     @routes.get("/compare")
     async def compare(request: Request, source: str) -> Response:

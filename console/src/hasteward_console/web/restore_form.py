@@ -45,6 +45,7 @@ async def restore_form(
         fields=fields | {"repository": lists.repository},
         offers=offers,
         moment=site.recovers(source) if "zone" in fields else [],
+        logs_until=source.protection.logs_until if site.recovers(source) else None,
         changes=site.processes.line(site.words("get changes", source)),
         targets=sorted(targets, key=lambda cluster: cluster.title),
         local="ls" in site.reads,

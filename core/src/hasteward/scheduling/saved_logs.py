@@ -6,7 +6,7 @@ The repository shows breaks to any machine. The scheduler is fresher, because an
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from hasteward.scheduling.evidence import Fact, FailedRun, Promised, SavedLogs, Scheduled
 from hasteward.scheduling.promise import TaskKind
@@ -54,7 +54,8 @@ def _last_success(fact: Fact) -> datetime | None:
     match fact:
         case Scheduled() if fact.command == TaskKind.LOGS:
             return fact.last
-        case Promised() if fact.promise.kind is TaskKind.LOGS:
-            return fact.record.succeeded
+        case Promised() if fact.promise.kind is TaskKind.LOGS and fact.record.succeeded:
+            # A run saves what was committed before it began.
+            return fact.record.succeeded - timedelta(seconds=fact.record.seconds or 0)
         case _:
             return None

@@ -85,7 +85,8 @@ def _timetable(facts: Sequence[Scheduled]) -> ClusterPolicyData:
     def last_success(command: str) -> datetime | None:
         return max((fact.last for fact in facts if fact.last and fact.command == command), default=None)
 
-    upcoming = [(fact.due, fact.command) for fact in facts if fact.due]
+    # Logs are saved every few minutes, and would always be next.
+    upcoming = [(fact.due, fact.command) for fact in facts if fact.due and fact.command != "logs"]
     next_run, next_command = min(upcoming, default=(None, ""))
     return ClusterPolicyData(
         managed=True,
