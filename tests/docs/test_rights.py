@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 import yaml
 
-from hasteward.app.permissions import SCRATCH, missing_permissions, required_permissions
+from hasteward.app.permissions import required_permissions
 from hasteward.domain.capability import Capability, Right
+from hasteward.kit.kubernetes.permissions import SCRATCH, missing_permissions
 from hasteward.ports.kubernetes import Resource
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_cnpg.plugin import plugin

@@ -206,6 +206,7 @@ from .domain.backups.inventory import DumpObject as DumpObject
 from .kit.scratch.drill import ServerKind as ServerKind
 from .kit.scratch.drill import on_this_machine as on_this_machine
 from .kit.scratch.drill import in_a_pod as in_a_pod
+from .kit.scratch.drill import ScratchPod as ScratchPod
 from .kit.scratch.drill import helper_like as helper_like
 from .kit.scratch.folder import ScratchLocation as ScratchLocation
 from .kit.scratch.folder import scratch_folder as scratch_folder

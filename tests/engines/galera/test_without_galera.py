@@ -79,7 +79,8 @@ def pod(number: int) -> dict[str, Any]:
         "securityContext": {"runAsUser": 999},
         "env": [{"name": "MARIADB_ROOT_PASSWORD", "value": "word"}],
     }
-    return {"metadata": {"name": f"db-{number}"}, "spec": {"containers": [container]}}
+    labels = {"app.kubernetes.io/instance": "db", "app.kubernetes.io/name": "mariadb"}
+    return {"metadata": {"name": f"db-{number}", "labels": labels}, "spec": {"containers": [container]}}
 
 
 def says(lab: Lab, member: str, sql: str, wanted: str) -> None:
@@ -168,6 +169,60 @@ def test_the_primary_is_backed_up_and_restored_and_the_replica_follows(pair: Lab
         "replication-stopped": "db-0 has stopped its SQL thread: error 1062 (duplicate key)",
         "replication-writable": "db-0 is not the primary, but accepts writes",
     }
+
+
+@pytest.mark.servers
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_the_log_of_the_primary_is_saved_and_a_switchover_is_a_break(pair: Lab, tmp_path: Path) -> None:
+    hasteward = Hasteward.on(pair, tmp_path)
+    cheap_repository(hasteward.repository)
+    where = ("-c", "db", "-n", "db")
+    logs = ("backup", *where, "--method", "logs")
+    name_primary(pair, "db-1")
+    hasteward.json("backup", *where)
+    pair.mariadb("db-1", "INSERT INTO shop.t VALUES (3); DROP TABLE shop.t")
+    assert hasteward.json(*logs)["member"] == "db-1"
+    assert "point-in-time recovery from" in hasteward("doctor", *where).stdout
+
+    (accident,) = hasteward.json("get", "changes", *where)["changes"]
+    hasteward.json("restore", *where, "--before", accident["id"], "--scratch-namespace", "db", "--yes")
+    says(pair, "db-0", STATE, "1,2,3")
+
+    pair.mariadb("db-0", "STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only = 0")
+    name_primary(pair, "db-0")
+    broken = hasteward.answer(*logs, status=5)["data"]["logs"]["broken"]
+    assert "add log_slave_updates=ON, sync_binlog=1 to spec.myCnf" in broken["obstacle"]
+    assert "log_slave_updates=ON" in hasteward.answer("triage", *where, status=20)["data"]["recoveryHint"]
+
+
+@pytest.mark.servers
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_a_single_server_on_a_new_volume_starts_no_chain(pair: Lab, tmp_path: Path) -> None:
+    hasteward = Hasteward.on(pair, tmp_path)
+    cheap_repository(hasteward.repository)
+    where = ("-c", "db", "-n", "db")
+    logs = ("backup", *where, "--method", "logs", "--restart-chain")
+    pair.client.call("PATCH", f"{MARIADBS}/db", {"spec": {"replicas": 1, "replication": None}})
+
+    def replace_server() -> None:
+        pair.delete_pod("db-0", grace=0)
+        pair.wait(lambda: "db-0" not in pair.pods)
+        pair.client.call("POST", "/api/v1/namespaces/db/pods", pod(0))
+        says(pair, "db-0", "SELECT 1", "1")
+
+    replace_server()
+    pair.mariadb("db-0", SHOP)
+    hasteward.json("backup", *where)
+    pair.mariadb("db-0", "INSERT INTO shop.t VALUES (3)")
+    hasteward.json(*logs)
+
+    replace_server()
+    pair.mariadb("db-0", "CREATE DATABASE app; CREATE TABLE app.migrations SELECT 1 AS n")
+    assert hasteward.answer(*logs, status=5)["data"]["logs"]["backup"] == ""
+    hasteward.json("restore", *where, "--at", "latest", "--scratch-namespace", "db", "--yes", "--force")
+    assert pair.mariadb("db-0", STATE) == "1,2,3"
 
 
 def findings(hasteward: Hasteward) -> dict[str, str]:

@@ -11,7 +11,6 @@ import pytest
 import scratch_folders
 
 from hasteward import (
-    Capability,
     ClusterRef,
     EngineContext,
     HastewardError,
@@ -20,14 +19,12 @@ from hasteward import (
     RecoveryOptions,
     RecoveryTarget,
     Refused,
-    Unsupported,
     Value,
     Warned,
     keep_scratch,
     scratch_folder,
 )
 from hasteward.testing import RecordingReporter
-from hasteward_galera.plugin import plugin as galera
 from hasteward_standalone.plugin import plugin
 
 CLUSTER = ClusterRef("standalone", "office", f"shop-{secrets.token_hex(4)}")
@@ -55,13 +52,6 @@ def test_postgresql_is_recovered_to_a_time_and_on_a_host(tmp_path: Path) -> None
         plugin.recover(context, CLUSTER, RecoveryOptions(RecoveryTarget(before="7")))
     with pytest.raises(Refused, match="only under CloudNativePG"):
         plugin.recovery_window(replace(context, via=None), CLUSTER, RecoveryOptions())
-
-
-def test_galera_says_why_it_has_none() -> None:
-    declared = galera.info().capability(Capability.RECOVER)
-
-    assert isinstance(declared, Unsupported)
-    assert "no point-in-time recovery" in declared.reason
 
 
 def test_a_kept_server_is_listed_and_discarded_while_the_live_one_is_down(tmp_path: Path) -> None:

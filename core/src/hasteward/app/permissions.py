@@ -6,22 +6,13 @@ that it could not read.
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from hasteward.app.storage.error_order import repository_errors_first
 from hasteward.domain.capability import Capability, EngineInfo, Right
 from hasteward.domain.errors import PermissionDenied
-from hasteward.ports.kubernetes import (
-    CONFIG_MAPS,
-    LEASES,
-    NETWORK_POLICIES,
-    PODS,
-    ApiForbidden,
-    Kubernetes,
-    Resource,
-)
+from hasteward.kit.kubernetes.permissions import missing_permissions, require_scratch_permissions
+from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PODS, ApiForbidden, Kubernetes
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -34,12 +25,6 @@ GRANT = "grant them (see the Role in docs/operate/security.md)"
 #: core holds a Lease on the cluster while one of these is used
 _LEASED = (Capability.DUMP, Capability.RESTORE, Capability.HEAL, Capability.NATIVE)
 _LEASE_VERBS = ("get", "create", "update")
-#: the permissions for a scratch server in its own namespace; deploy/verify grants them
-SCRATCH = (
-    *(Right(verb, "", "pods") for verb in ("list", "get", "create", "delete")),
-    *(Right(verb, "", "pods", "exec") for verb in ("get", "create")),
-    *(Right(verb, NETWORK_POLICIES.group, NETWORK_POLICIES.plural) for verb in ("get", "create")),
-)
 #: core writes a journal for HEAL
 _JOURNAL_VERBS = ("get", "create", "update", "delete")
 
@@ -59,16 +44,6 @@ def required_permissions(
     if Capability.HEAL in capabilities:
         needed += [Right(verb, CONFIG_MAPS.group, CONFIG_MAPS.plural) for verb in _JOURNAL_VERBS]
     return tuple(dict.fromkeys(needed))
-
-
-def missing_permissions(kubernetes: Kubernetes, namespace: str, wanted: Iterable[Right]) -> list[str]:
-    """Return the `wanted` permissions that we lack in `namespace`, as text. Raises the Api* errors."""
-    missing = []
-    for right in wanted:
-        resource = Resource(right.group, "", right.resource)  # RBAC does not distinguish versions
-        if not kubernetes.may(right.verb, resource, namespace, right.subresource):
-            missing.append(str(right))
-    return missing
 
 
 def connect(kubernetes: Kubernetes, namespace: str) -> None:
@@ -133,14 +108,5 @@ def require(
 
 def require_scratch(run: Execution, request: ClusterRequest, namespace: str) -> None:
     """Raise PermissionDenied if we may not run a scratch server in `namespace`; "" skips the check."""
-    if not namespace:
-        return
-    with contextlib.suppress(ApiForbidden):  # we may have the permissions without being allowed to ask
-        missing = missing_permissions(run.kubernetes(request.access), namespace, SCRATCH)
-        if missing:
-            raise PermissionDenied(
-                f"not allowed in namespace {namespace}: {', '.join(missing)}",
-                hint="kubectl apply -k deploy/verify   (a namespace for restore tests,"
-                " with these privileges)",
-                code="permission.missing",
-            )
+    if namespace:
+        require_scratch_permissions(run.kubernetes(request.access), namespace)

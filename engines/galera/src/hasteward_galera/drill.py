@@ -10,12 +10,10 @@ from hasteward import (
     EngineContext,
     Manifest,
     ScratchServer,
-    helper_like,
     in_a_pod,
     on_this_machine,
 )
-from hasteward_galera.collect.clusters import member_pods
-from hasteward_galera.resources import CONTAINER
+from hasteward_galera.collect.scratch_pod import describe_scratch_pod
 from hasteward_sql.mysql.scratch import MYSQL
 
 
@@ -25,7 +23,5 @@ def drill(
     """Start the scratch server of a restore test: on this machine with ``--programs``, else in a pod."""
     if options.programs:
         return on_this_machine(MYSQL, context, cluster, manifest, options)
-    pods = member_pods(context, cluster)
-    member_pod = pods[0] if pods else None
-    helper = helper_like(member_pod, CONTAINER, options)
-    return in_a_pod(MYSQL, context, cluster, manifest, options, helper=helper, pods=pods)
+    pod = describe_scratch_pod(context, cluster, options)
+    return in_a_pod(MYSQL, context, cluster, manifest, options, helper=pod.helper, pods=pod.pods)

@@ -11,13 +11,13 @@ from hasteward import (
     EngineSpec,
     Feature,
     Right,
-    Unsupported,
     hookimpl,
 )
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from contextlib import AbstractContextManager
+    from datetime import datetime
 
     from hasteward import (
         Captures,
@@ -35,9 +35,14 @@ if TYPE_CHECKING:
         HealRequest,
         Identity,
         KeptData,
+        LoggedChange,
+        LogSource,
         Manifest,
+        PlannedRecovery,
         PutBack,
         Reading,
+        RecoveryOptions,
+        RecoveryWindow,
         RepairPlan,
         RestoreOptions,
         RestoreOutcome,
@@ -104,16 +109,11 @@ class GaleraEngine(EngineSpec):
             ignores=frozenset({"as_superuser"}),
             capture=DumpLayout("datadir.tar", "mariadb-datadir-tar-1"),
             prefers_dump=True,
-            capabilities={
-                Capability.RECOVER: Unsupported(
-                    "Galera has no point-in-time recovery here, because a member's binary log may lack the"
-                    " writes of the others; restore a backup instead"
-                )
-            },
             rights={
                 Capability.TRIAGE: _BASE_PERMISSIONS,
                 Capability.DUMP: _BASE_PERMISSIONS,
                 Capability.RESTORE: _BASE_PERMISSIONS,
+                Capability.RECOVER: _BASE_PERMISSIONS,
                 Capability.CHECKS: _BASE_PERMISSIONS,
                 Capability.HEAL: (*_BASE_PERMISSIONS, *_REPAIR_PERMISSIONS),
                 Capability.EXTRACT: _EXTRACT_PERMISSIONS,
@@ -227,6 +227,46 @@ class GaleraEngine(EngineSpec):
         from hasteward_galera.restore import restore
 
         return restore(context, cluster, source, options)
+
+    @hookimpl
+    def logs(self, context: EngineContext, cluster: ClusterRef, member: str) -> LogSource:
+        """List the binary logs of `member`, or of another member if it is gone."""
+        from hasteward_galera.recover.log_source import logs
+
+        return logs(context, cluster, member)
+
+    @hookimpl
+    def recover(
+        self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
+    ) -> PlannedRecovery:
+        """Plan a point-in-time recovery from a backup and the binary logs of the same member."""
+        from hasteward_galera.recover.run import recover
+
+        return recover(context, cluster, options)
+
+    @hookimpl
+    def recovery_window(
+        self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
+    ) -> RecoveryWindow | None:
+        """Return the period that a member's binary logs cover."""
+        from hasteward_galera.recover.window import window
+
+        return window(context, cluster, options)
+
+    @hookimpl
+    def changes(
+        self,
+        context: EngineContext,
+        cluster: ClusterRef,
+        since: datetime,
+        rows: int,
+        *,
+        options: RecoveryOptions | None = None,
+    ) -> tuple[LoggedChange, ...]:
+        """List the drops, and the changes of at least `rows` rows, in the binary logs from `since` on."""
+        from hasteward_galera.recover.run import changes
+
+        return changes(context, cluster, since, rows, options)
 
     @hookimpl
     def compare_rows(

@@ -42,9 +42,7 @@ class Database:
     bitnami_logins: LoginVariables = ()
 
 
-_MYSQL_LAYOUT = DumpLayout(
-    "mysqldump.sql", "mysql-sections-1", features=frozenset(Feature), recovers_in_pods=False, saves_logs=True
-)
+_MYSQL_LAYOUT = DumpLayout("mysqldump.sql", "mysql-sections-1", features=frozenset(Feature), saves_logs=True)
 _MYSQL_LOGINS = (
     ("", "MARIADB_ROOT_PASSWORD"),
     ("", "MYSQL_ROOT_PASSWORD"),

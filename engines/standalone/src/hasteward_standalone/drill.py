@@ -13,6 +13,7 @@ from hasteward import (
     Manifest,
     Place,
     PodRef,
+    ScratchPod,
     ScratchServer,
     helper_like,
     in_a_pod,
@@ -36,19 +37,30 @@ def drill(
     check_superuser(wanted, as_superuser=options.as_superuser)
     if options.programs or context.via is not None or manifest.tree:
         return on_this_machine(kind, context, cluster, manifest, options)
+    pod = describe_scratch_pod(context, cluster, options, kind.port)
+    return in_a_pod(
+        kind, context, cluster, manifest, options, helper=pod.helper, pods=pod.pods, hosts=pod.hosts
+    )
+
+
+def describe_scratch_pod(
+    context: EngineContext, cluster: ClusterRef, options: DrillOptions, port: int
+) -> ScratchPod:
+    """Describe a pod like the database's. `port` is the default port of its servers."""
+    wanted = parse_settings(context.options)
     if wanted.selector:
         pods = selected_pods(context, cluster, wanted.selector)
         where: Place = _any_member(cluster, wanted, pods)
     else:
         where = find_place(context, cluster, wanted)
         pods = context.kubernetes.list(PODS, cluster.namespace)
-    assert isinstance(where, PodRef)  # noqa: S101  a host was handled above; for the type checker
+    assert isinstance(where, PodRef)  # noqa: S101  the caller handles a host; for the type checker
     model = [pod for pod in pods if pod["metadata"]["name"] == where.name]
     helper = helper_like(model[0], where.container, options)
     addresses = [member.address for member in wanted.each_host()]
-    hosts = [f"{address.host}:{address.port or kind.port}" for address in addresses if address.remote]
+    hosts = [f"{address.host}:{address.port or port}" for address in addresses if address.remote]
     sources = pods if wanted.selector else model
-    return in_a_pod(kind, context, cluster, manifest, options, helper=helper, pods=sources, hosts=hosts)
+    return ScratchPod(context, cluster, options, helper, pods=sources, port=port, hosts=hosts)
 
 
 def _any_member(cluster: ClusterRef, wanted: StandaloneSettings, pods: list[Json]) -> PodRef:

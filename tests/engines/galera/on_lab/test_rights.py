@@ -46,7 +46,7 @@ def test_the_roles_that_are_shipped_are_what_is_used_and_no_more(site: Site) -> 
     assert site.tool is not None
     checks = site.tool.answer("doctor", "-n", "db", HASTEWARD_CONTEXT="repair")["data"]["checks"]
     ready = {one["name"]: one["state"] for one in checks if one["cluster"]}
-    assert ready == dict.fromkeys(("operator", "volumes", "login", "programs", "restore"), "ok")
+    assert ready == dict.fromkeys(("operator", "volumes", "login", "programs", "restore", "recovery"), "ok")
 
     seen, secret = granted("galera/role.yaml"), granted("galera/secret-role.yaml")
     for role, own in (("view", seen), ("backup", seen | secret), ("repair", seen | secret)):

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import KW_ONLY, dataclass, replace
 from typing import Any
 
 from hasteward.domain.cluster import ClusterRef
@@ -14,6 +14,7 @@ from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.units import size
 from hasteward.kit.kubernetes.admission import Provisions, find_container
 from hasteward.kit.kubernetes.helper_pods import Helper
+from hasteward.kit.kubernetes.permissions import require_scratch_permissions
 from hasteward.kit.scratch.folder import ScratchLocation, scratch_folder
 from hasteward.kit.scratch.pod import scratch_namespace, scratch_pod
 from hasteward.ports.context import EngineContext
@@ -101,6 +102,56 @@ def on_this_machine(
         yield kind.start(context, cluster, manifest, options, location)
 
 
+@dataclass(frozen=True, slots=True)
+class ScratchPod:
+    """An isolated pod for a scratch server of `cluster`, as `helper` and `options` describe it.
+
+    It must not be able to reach the `port` of the cluster's `pods`, nor its other `hosts` (HOST:PORT). All
+    members raise InvalidInput if `options` name no namespace.
+    """
+
+    context: EngineContext
+    cluster: ClusterRef
+    options: DrillOptions
+    helper: Helper
+    _: KW_ONLY
+    pods: Sequence[Json]
+    port: int
+    hosts: Sequence[str] = ()
+
+    @property
+    def where(self) -> str:
+        """The place in a plan: the namespace and the image."""
+        return f"in a pod in {scratch_namespace(self.options)}, from {self._image}"
+
+    @property
+    def _image(self) -> str:
+        return self.options.image or self.helper.image
+
+    def require_permissions(self) -> None:
+        """Raise PermissionDenied if we may not run the pod."""
+        require_scratch_permissions(self.context.kubernetes, scratch_namespace(self.options))
+
+    def open(self, room: int) -> AbstractContextManager[ScratchLocation]:
+        """Run the pod with a volume of `room` bytes, for the duration of the block."""
+        options = self.options
+        # A pod can use only the pull secrets of its own namespace.
+        is_beside_cluster = scratch_namespace(options) == self.cluster.namespace
+        inherited_secrets = self.helper.pull_secrets if is_beside_cluster else ()
+        helper = replace(
+            self.helper,
+            name=f"hasteward-{self.cluster.name}-drill-{self.context.run.id[-8:]}",
+            image=self._image,
+            cluster=self.cluster,
+            pull_secrets=options.pull_secrets or inherited_secrets,
+        )
+        if options.user is not None:
+            helper = replace(helper, user=options.user)
+        addresses = [(pod.get("status") or {}).get("podIP") for pod in self.pods]
+        sources = [f"{address}:{self.port}" for address in addresses if address and self.port]
+        return scratch_pod(self.context, options, helper, room, [*sources, *self.hosts])
+
+
 @contextmanager
 def in_a_pod(
     kind: ServerKind,
@@ -121,25 +172,11 @@ def in_a_pod(
     kind.check(options)
     # The pod's volume gets exactly the estimated size, so even a small server needs the full margin.
     kind = replace(kind, empty_size=max(kind.empty_size, _MIN_SPACE))
-    namespace = scratch_namespace(options)
-    image = options.image or helper.image
-    if not context.approve(kind.plan(cluster, manifest, f"in a pod in {namespace}, from {image}")):
+    pod = ScratchPod(context, cluster, options, helper, pods=pods, port=kind.port, hosts=hosts)
+    if not context.approve(kind.plan(cluster, manifest, pod.where)):
         yield None
         return
-    # A pod can use only the pull secrets of its own namespace.
-    inherited_secrets = helper.pull_secrets if namespace == cluster.namespace else ()
-    helper = replace(
-        helper,
-        name=f"hasteward-{cluster.name}-drill-{context.run.id[-8:]}",
-        image=image,
-        cluster=cluster,
-        pull_secrets=options.pull_secrets or inherited_secrets,
-    )
-    if options.user is not None:
-        helper = replace(helper, user=options.user)
-    addresses = [(pod.get("status") or {}).get("podIP") for pod in pods]
-    sources = [f"{address}:{kind.port}" for address in addresses if address and kind.port]
-    with scratch_pod(context, options, helper, kind.room(manifest), [*sources, *hosts]) as location:
+    with pod.open(kind.room(manifest)) as location:
         yield kind.start(context, cluster, manifest, options, location)
 
 

@@ -49,7 +49,7 @@ def scratch_namespace(options: DrillOptions) -> str:
     if not options.namespace:
         raise InvalidInput(
             "the scratch server needs a namespace for its pod, preferably a separate one",
-            hint="--scratch-namespace NAME",
+            hint="--scratch-namespace NAME   # verifyNamespace in a BackupPolicy; deploy/verify creates one",
             code="setting.missing",
         )
     return options.namespace
@@ -80,8 +80,8 @@ def scratch_pod(
         labels={**helper.labels, **_LABEL},
         seconds=_POD_SECONDS,
         idle=_IDLE_SECONDS,
-        # clients must not find configuration of another server in HOME
-        environment={**helper.environment, "HOME": _FOLDER},
+        # Clients must not find configuration of another server in HOME, and nothing else is writable.
+        environment={**helper.environment, "HOME": _FOLDER, "TMPDIR": _FOLDER},
         purpose=f"starting a scratch server in {namespace}",
     )
     with helper_pod(context, namespace, helper) as pod:

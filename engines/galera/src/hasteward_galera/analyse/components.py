@@ -124,7 +124,7 @@ def possible_writers(evidence: Evidence) -> tuple[str, ...]:
     )
 
 
-def _component_key(server: ServerFacts) -> tuple[object, ...]:
+def component_key(server: ServerFacts) -> tuple[object, ...]:
     """Return a value that is equal for all servers in the same component."""
     if server.view is not None:
         return (server.uuid, server.view.nodes)
@@ -138,7 +138,7 @@ def components(evidence: Evidence) -> tuple[Component, ...]:
     for member in evidence.members:
         server = server_of(member)
         if server is not None and server.primary and server.position is not None:
-            groups.setdefault(_component_key(server), []).append(member)
+            groups.setdefault(component_key(server), []).append(member)
     unsorted = [_build_component(tuple(group)) for group in groups.values()]
     return tuple(sorted(unsorted, key=lambda component: (-component.size, component.members)))
 

@@ -13,9 +13,10 @@ from hasteward import (
 )
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.triage import read_cluster
+from hasteward_galera.evidence import ClusterFacts
 from hasteward_galera.resources import MARIADBS, ZERO, pod_of
 from hasteward_sql import mysql
-from hasteward_sql.mysql.collect.identity import holds_data
+from hasteward_sql.mysql.collect.identity import holds_data, read_identifiers
 from hasteward_sql.mysql.collect.look import read_look
 
 OBJECT = "mariadb-uid"
@@ -28,32 +29,41 @@ def identify(context: EngineContext, cluster: ClusterRef) -> Identity:
     Raises InvalidInput if the cluster does not exist.
     """
     facts = read_cluster(context, cluster)
-    uid = context.kubernetes.get(MARIADBS, cluster.namespace, cluster.name)["metadata"].get("uid")
-    object_identifiers = {OBJECT: str(uid)} if uid else {}
+    of_object = object_identifiers(context, cluster)
     members = [f"{cluster.name}-{ordinal}" for ordinal in range(facts.replicas)]
     failures = []
     primary = facts.primary or members[0]
     primary_first = dict.fromkeys((primary, *members))
     for member in primary_first:
         try:
-            root_password = require_password(context, cluster, facts)
-            return _identity_from(short(context), cluster, member, root_password, object_identifiers)
+            return _identity_from(short(context), cluster, facts, member, of_object)
         except HastewardError as error:
             failures.append(f"{member}: {error.message}")
-    return Identity(object_identifiers, Unread("; ".join(failures)))
+    return Identity(of_object, Unread("; ".join(failures)))
+
+
+def object_identifiers(context: EngineContext, cluster: ClusterRef) -> dict[str, str]:
+    """Return the UID of the MariaDB object, as an identifier."""
+    uid = context.kubernetes.get(MARIADBS, cluster.namespace, cluster.name)["metadata"].get("uid")
+    return {OBJECT: str(uid)} if uid else {}
+
+
+def volume_identifiers(context: EngineContext, facts: ClusterFacts, server: mysql.Server) -> dict[str, str]:
+    """Return the UUID of a single server's data directory, which tells it from a replacement.
+
+    Members of a cluster have none in common.
+    """
+    return {} if facts.galera or facts.replication else read_identifiers(context, server)
 
 
 def _identity_from(
-    context: EngineContext,
-    cluster: ClusterRef,
-    member: str,
-    root_password: str,
-    object_identifiers: dict[str, str],
+    context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, member: str, of_object: dict[str, str]
 ) -> Identity:
     """Ask one member for Galera's cluster UUID and whether it holds data, and return the identity."""
+    root_password = require_password(context, cluster, facts)
     server = mysql.connect(context, pod_of(cluster, member), user="root", password=root_password)
     cluster_uuid = read_look(context, server).galera_uuid
-    identifiers = dict(object_identifiers)
+    identifiers = of_object | volume_identifiers(context, facts, server)
     if cluster_uuid and cluster_uuid != ZERO:
         identifiers[HISTORY] = cluster_uuid
     return Identity(identifiers, attempt(f"the tables of {member}", lambda: holds_data(context, server)))

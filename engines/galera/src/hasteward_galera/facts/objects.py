@@ -274,6 +274,15 @@ def parse_pod(body: Mapping[str, Any]) -> PodFacts:
     )
 
 
+def unready_seconds(pod: Mapping[str, Any], now: datetime) -> float:
+    """Return for how long a pod has not been ready; 0 if it is ready."""
+    for row in mapping(pod.get("status")).get("conditions") or ():
+        if row.get("type") == "Ready":
+            return 0.0 if row["status"] == "True" else _parse_condition(row, now).seconds
+    # A pod that was never scheduled has no such condition.
+    return _seconds_since(str(pod["metadata"].get("creationTimestamp") or ""), now)
+
+
 def pvcs_in_use(body: Mapping[str, Any]) -> frozenset[str]:
     """Return the names of the PVCs that a pod uses; none if it has ended or waits at the scheduling gate."""
     spec = mapping(body.get("spec"))

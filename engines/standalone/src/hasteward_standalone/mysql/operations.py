@@ -7,7 +7,7 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hasteward import Check, HastewardError, InvalidInput, Warned
+from hasteward import Check, HastewardError, Warned
 from hasteward_standalone.operations import DatabaseOperations, KeptDataOperations
 
 if TYPE_CHECKING:
@@ -34,6 +34,7 @@ if TYPE_CHECKING:
         ServerKind,
     )
     from hasteward_sql.mysql import Server
+    from hasteward_sql.mysql.recovery.scratch_site import ScratchSite
 
 
 class Operations(DatabaseOperations):
@@ -137,12 +138,17 @@ class Operations(DatabaseOperations):
         from hasteward_standalone.facts import check_superuser
 
         check_superuser(self.wanted, as_superuser=bool(options.restore and options.restore.as_superuser))
-        if options.keep and self.context.via is None:
-            raise InvalidInput(
-                "--keep-server needs a host (--via)", hint="omit it", code="option.not_offered"
-            )
+        site = self._scratch_site(options)
         server = self._server(self.place()) if options.restore else self._server_if_needed(options)
-        return recovery.recover(self.context, self.cluster, server, options)
+        return recovery.recover(self.context, self.cluster, server, options, site=site)
+
+    def _scratch_site(self, options: RecoveryOptions) -> ScratchSite:
+        from hasteward_sql.mysql.recovery.scratch_site import choose_site
+        from hasteward_sql.mysql.scratch import MYSQL
+        from hasteward_standalone.drill import describe_scratch_pod
+
+        describe = partial(describe_scratch_pod, self.context, self.cluster, options.scratch, MYSQL.port)
+        return choose_site(self.context, options, describe)
 
     def _server_if_needed(self, options: RecoveryOptions) -> Server | None:
         """Log in. Return None if that fails, and the repository has logs that need no server."""
@@ -160,7 +166,8 @@ class Operations(DatabaseOperations):
         """Return the period that the binary logs cover."""
         from hasteward_sql.mysql import recovery
 
-        return recovery.window(self.context, self.cluster, self._server(self.place()), options)
+        server = self._server(self.place())
+        return recovery.window(self.context, self.cluster, server, options, site=self._scratch_site(options))
 
     def changes(
         self, since: datetime, rows: int, options: RecoveryOptions | None = None

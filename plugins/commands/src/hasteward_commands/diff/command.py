@@ -12,12 +12,7 @@ from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward_commands.export.command import FILE, takes_stdout
 from hasteward_commands.restore.command import AT, BEFORE, recovery_target
-from hasteward_commands.restore.scratch import (
-    PROGRAMS,
-    SCRATCH_SETTING,
-    SCRATCH_STORAGE_CLASS,
-    scratch_options,
-)
+from hasteward_commands.restore.scratch import SCRATCH, scratch_options
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -118,7 +113,7 @@ COMMAND = Command(
     " data or a second snapshot. The live server is only read.",
     settings=(
         *(ROWS, *PART, TABLES, FILE, CHANGED, TRUST_KEY, AT, BEFORE, SNAPSHOT_IDS),
-        *(SCRATCH_STORAGE_CLASS, SCRATCH_SETTING, PROGRAMS, *CLUSTER, *REPOSITORY),
+        *(*SCRATCH, *CLUSTER, *REPOSITORY),
     ),
     arguments=_MANIFESTS.arguments,
     exit_codes={
@@ -136,6 +131,8 @@ COMMAND = Command(
         "instance": "Compare the `diverged` snapshot of member N. The environment variable is ignored.",
         "force": "Overwrite the output file, and override the recovery checks that allow it. The environment"
         " variable is ignored.",
+        "scratch_namespace": "With --at or --before, for MariaDB or MySQL in a pod: namespace for the pod of"
+        " the scratch server.",
         "programs": "With --at or --before: directory of the database binaries on the host of the scratch"
         " server.",
     },

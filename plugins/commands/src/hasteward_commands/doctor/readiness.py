@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING
 
 from hasteward.app.clusters import Search, discovering_engines
 from hasteward.app.output.report import as_hasteward_error
-from hasteward.app.permissions import GRANT, missing_permissions, required_permissions
+from hasteward.app.permissions import GRANT, required_permissions
 from hasteward.app.recovery import check_window
 from hasteward.app.threads import map_in_threads
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.check import Check, CheckStatus
 from hasteward.domain.errors import HastewardError
+from hasteward.kit.kubernetes.permissions import missing_permissions
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -15,12 +15,7 @@ from hasteward.cli.shared.output import is_verbose
 from hasteward.config.setting import Kind, Setting, lasting, per_run
 from hasteward.domain.errors import ExitCode
 from hasteward_commands.backup.command import METHOD, require_dump
-from hasteward_commands.restore.scratch import (
-    PROGRAMS,
-    SCRATCH_SETTING,
-    SCRATCH_STORAGE_CLASS,
-    scratch_options,
-)
+from hasteward_commands.restore.scratch import SCRATCH, scratch_options
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -252,9 +247,7 @@ COMMAND = Command(
         AS_SUPERUSER,
         SKIP_BROKEN,
         PARALLEL,
-        SCRATCH_STORAGE_CLASS,
-        SCRATCH_SETTING,
-        PROGRAMS,
+        *SCRATCH,
         METHOD,
         YES,
         CONFIRM,
@@ -273,6 +266,8 @@ COMMAND = Command(
         "snapshot": "Snapshot id, `latest`, or `latest-verified` (the newest that passed a restore test).",
         "programs": "With --at or --before: directory of the database binaries on the host of the scratch"
         " server.",
+        "scratch_namespace": "With --at or --before, for MariaDB or MySQL in a pod: namespace for the pod of"
+        " the scratch server.",
         "dry_run": "Check and print the plan, but change nothing.",
         "force": "Override the safety checks that allow it. The flag, unlike the variable, also implies"
         " --skip-broken and --replace-table.",

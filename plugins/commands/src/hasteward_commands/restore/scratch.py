@@ -12,6 +12,27 @@ if TYPE_CHECKING:
     from hasteward.config.resolve import Settings
     from hasteward.ports.drill import DrillOptions
 
+SCRATCH_NAMESPACE = lasting(
+    "scratch_namespace", Kind.TEXT, "Namespace for the pod of the scratch server.", metavar="NAME"
+)
+SCRATCH_IMAGE = lasting(
+    "scratch_image",
+    Kind.TEXT,
+    "Image of the scratch server. Default: the cluster's image.",
+    metavar="IMAGE",
+)
+SCRATCH_PULL_SECRET = lasting(
+    "scratch_pull_secret",
+    Kind.LIST,
+    "Image pull Secret in the scratch namespace; may be repeated.",
+    metavar="NAME",
+)
+SCRATCH_USER = lasting(
+    "scratch_user",
+    Kind.INTEGER,
+    "User id of the scratch server's pod. Default: the same as in the cluster's pods.",
+    metavar="UID",
+)
 SCRATCH_STORAGE_CLASS = lasting(
     "scratch_storage_class", Kind.TEXT, "Storage class of the scratch server's volume.", metavar="NAME"
 )
@@ -29,6 +50,15 @@ PROGRAMS = lasting(
     metavar="DIR",
     is_path=True,
 )
+SCRATCH = (
+    SCRATCH_NAMESPACE,
+    SCRATCH_IMAGE,
+    SCRATCH_PULL_SECRET,
+    SCRATCH_STORAGE_CLASS,
+    SCRATCH_USER,
+    SCRATCH_SETTING,
+    PROGRAMS,
+)
 
 
 def scratch_options(settings: Settings) -> DrillOptions:
@@ -36,6 +66,10 @@ def scratch_options(settings: Settings) -> DrillOptions:
     from hasteward.ports.drill import DrillOptions
 
     return DrillOptions(
+        namespace=settings.text(SCRATCH_NAMESPACE.name),
+        image=settings.text(SCRATCH_IMAGE.name),
+        user=settings.integer(SCRATCH_USER.name),
+        pull_secrets=settings.items(SCRATCH_PULL_SECRET.name),
         storage_class=settings.text(SCRATCH_STORAGE_CLASS.name),
         programs=settings.text(PROGRAMS.name),
         as_superuser="as_superuser" in settings and settings.flag("as_superuser"),

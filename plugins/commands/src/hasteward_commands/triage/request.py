@@ -10,6 +10,7 @@ from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.app.recovery import check_window
 from hasteward.domain.capability import Capability
+from hasteward.domain.check import CheckStatus
 from hasteward.domain.errors import ExitCode
 from hasteward.pipelines.repair.advice import with_advice
 from hasteward.pipelines.triage.run import triage_once
@@ -134,6 +135,10 @@ class TriageRequest:
             report = with_advice(engine, context, report)
         data = replace(triage_data(report), plan=run.recorder.plan if run.dry_run else None)
         window = check_window(run, self.cluster) if self.warn else None
+        # Logs that are replayed onto a backup are optional, and a triage reads no repository.
+        needs_backups = engine.layout(self.cluster.options).saves_logs
+        if window and needs_backups and window.verdict is not CheckStatus.WARNING:
+            window = None
         return replace(data, recovery=window.what, recovery_hint=window.remedy) if window else data
 
 

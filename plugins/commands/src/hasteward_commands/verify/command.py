@@ -3,47 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import WORK_CODES, Command, Verbosity, Work
 from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION, SNAPSHOT
-from hasteward.config.setting import Kind, Setting, lasting
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward_commands.restore.command import AS_SUPERUSER, PARALLEL
-from hasteward_commands.restore.scratch import (
-    PROGRAMS,
-    SCRATCH_SETTING,
-    SCRATCH_STORAGE_CLASS,
-    scratch_options,
-)
+from hasteward_commands.restore.scratch import SCRATCH, scratch_options
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.paint import Paint
     from hasteward_commands.verify.request import VerifyData
 
-SCRATCH_NAMESPACE = lasting(
-    "scratch_namespace", Kind.TEXT, "Namespace for the pod of the scratch server.", metavar="NAME"
-)
-SCRATCH_IMAGE = lasting(
-    "scratch_image",
-    Kind.TEXT,
-    "Image of the scratch server. Default: the cluster's image.",
-    metavar="IMAGE",
-)
-SCRATCH_PULL_SECRET = lasting(
-    "scratch_pull_secret",
-    Kind.LIST,
-    "Image pull Secret in the scratch namespace; may be repeated.",
-    metavar="NAME",
-)
-SCRATCH_USER = lasting(
-    "scratch_user",
-    Kind.INTEGER,
-    "User id of the scratch server's pod. Default: the same as in the cluster's pods.",
-    metavar="UID",
-)
 #: this setting has no variable, because that would also change what the Jobs of a policy verify
 VERIFY_METHOD = Setting(
     "verify_method",
@@ -92,13 +65,7 @@ def _work(inputs: Inputs) -> Work:
     from hasteward_commands.verify.request import VerifyRequest
 
     settings = inputs.settings
-    options = replace(
-        scratch_options(settings),
-        namespace=settings.text("scratch_namespace"),
-        image=settings.text("scratch_image"),
-        user=settings.integer("scratch_user"),
-        pull_secrets=settings.items("scratch_pull_secret"),
-    )
+    options = scratch_options(settings)
     snapshot = settings.text("snapshot")
     instance = settings.integer("instance")
     if settings.text(VERIFY_METHOD.name) == "native":
@@ -126,13 +93,7 @@ COMMAND = Command(
     settings=(
         SNAPSHOT,
         VERIFY_METHOD,
-        SCRATCH_NAMESPACE,
-        SCRATCH_IMAGE,
-        SCRATCH_PULL_SECRET,
-        SCRATCH_STORAGE_CLASS,
-        SCRATCH_USER,
-        SCRATCH_SETTING,
-        PROGRAMS,
+        *SCRATCH,
         AS_SUPERUSER,
         PARALLEL,
         *SELECTION,

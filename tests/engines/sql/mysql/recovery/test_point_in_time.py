@@ -260,18 +260,23 @@ def test_an_event_that_has_ended_since_the_backup_is_replayed() -> None:
 
 
 @pytest.mark.long
-def test_a_server_in_a_pod_is_recovered_with_the_programs_of_this_machine(tmp_path: Path) -> None:
+def test_a_server_in_a_pod_is_recovered_in_a_pod_or_with_the_programs_of_this_machine(tmp_path: Path) -> None:
     manifest = copy.deepcopy(dict(MariaDBPod.manifest))
     manifest["spec"]["containers"][0]["args"] = ["mariadbd", *LOGGING]
+    manifest["spec"]["containers"][0]["env"].append({"name": "TZ", "value": "Asia/Tokyo"})
     with bare(manifest, MariaDBPod.key, MariaDBPod.knock) as lab:
         pod = MariaDBPod(lab)
         pod.fill()
-        run = Drills(lab, tmp_path, *pod.where).saved().hasteward
+        drills = Drills(lab, tmp_path, *pod.where).saved()
+        run = drills.hasteward
         pod.sql("INSERT INTO ledger.l VALUES (1); DROP DATABASE ledger")
         (accident,) = run("get", "changes", *pod.where)["data"]["changes"]
         asked = ("restore", *pod.where, "--before", accident["id"], "--database", "ledger", "--yes")
 
-        assert "--programs" in str(run(*asked, status=4))
+        assert "--scratch-namespace" in str(run(*asked, status=3))
+        assert "needs a host" in str(run(*asked, "--keep-server", status=3))
+        run(*asked, "--as", "copy", "--scratch-namespace", "drills")
+        lab.wait(lambda: not drills.left())
         run(*asked, "--programs", "/usr/sbin")
 
-        assert pod.sql("SELECT n FROM ledger.l").split() == ["1"]
+        assert pod.sql("SELECT n FROM ledger.l; SELECT n FROM copy.l").split() == ["1", "1"]

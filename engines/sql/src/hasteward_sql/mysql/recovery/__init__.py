@@ -14,6 +14,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from itertools import islice
+from typing import Protocol
 
 from hasteward import (
     ClusterRef,
@@ -73,7 +74,7 @@ from hasteward_sql.mysql.recovery.scratch_server import (
     load_base,
     start_scratch_like,
 )
-from hasteward_sql.mysql.recovery.scratch_site import HostSite, ScratchSite, default_site
+from hasteward_sql.mysql.recovery.scratch_site import ScratchSite, host_site
 from hasteward_sql.mysql.restore.preflight.plan import preview
 from hasteward_sql.mysql.scratch import MYSQL
 
@@ -81,6 +82,12 @@ __all__ = ["changes", "recover", "window"]
 
 #: How many dumps `window` examines. Each costs a read of the repository; the real window may begin earlier.
 _WINDOW_DUMPS = 14
+
+
+class RestorePreview(Protocol):
+    """Checks and plans the restore of `schemas` that follows a recovery from the backup `source`."""
+
+    def __call__(self, source: RestoreSource, options: RestoreOptions, *, schemas: Sequence[str]) -> Plan: ...
 
 
 def window(
@@ -122,7 +129,7 @@ def window(
             " non-transactional table to other tables; binlog_format=ROW prevents that"
         )
     try:
-        site = site or HostSite(context, context.via or HostRef(), options.scratch.programs)
+        site = site or host_site(context, options)
         site.require_programs(logs.flavour, _scratch_version(logs, server))
     except Untried as error:
         notes.append(f"a recovery cannot start without --programs DIR: {error.message}")
@@ -142,14 +149,17 @@ def recover(
     *,
     member: str = "",
     site: ScratchSite | None = None,
+    preview_restore: RestorePreview | None = None,
 ) -> PlannedRecovery:
     """Plan a recovery: choose a backup and the transactions to replay onto it in a scratch server.
 
     Nothing is started yet. `server` is `member` of its cluster, and may be None if there are saved logs and
     no restore follows. By default, the `site` of the scratch server is where the client programs run.
+    A cluster gives `preview_restore`, since its restore need not go through `server`.
     """
     choices = log_choices(context, server, options, member)
-    site = site or default_site(context, options.scratch.programs)
+    site = site or host_site(context, options)
+    site.require_access()
     target = options.target
     restore = options.restore
     if restore:
@@ -162,10 +172,12 @@ def recover(
     plan = Plan("", ())
     if options.saves:
         names = _schemas_at_target(base, route, options)
-    if restore and server:
+    if server and not preview_restore:
+        preview_restore = partial(preview, context, cluster, server)
+    if restore and preview_restore:
         names = [name for name in names if options.selection.holds(name)]
         check_doubts(selected_doubts(route, options), restore)
-        plan = preview(context, cluster, server, base, restore, schemas=names)
+        plan = preview_restore(base, restore, schemas=names)
     needed_bytes = _scratch_bytes(base, route)
     version = _scratch_version(logs, server)
     site.require_programs(logs.flavour, version)
@@ -312,18 +324,21 @@ def _run_recovery(
     catalog = catalog_of(base.manifest)
     # the server may have been upgraded since the dump, and its programs with it
     manifest = replace(base.manifest, server_version=version)
-    with site.open(_scratch_bytes(base, route)) as location:
+    settings = logs.replay_settings()
+    with site.open(_scratch_bytes(base, route), settings.host_zone) as location:
         try:
             scratch = start_scratch_like(
                 context,
                 cluster,
-                logs.replay_settings(),
+                settings,
                 manifest=manifest,
                 options=options.scratch,
                 location=location,
             )
         except DependencyError as error:
-            raise Untried(error.message, hint=error.hint.partition("   #")[0]) from error
+            is_on_host = isinstance(location.place, HostRef)
+            hint = error.hint.partition("   #")[0] if is_on_host else error.hint
+            raise Untried(error.message, hint=hint) from error
         _store_logs(logs, base, route, scratch.server)
         started = dump_time(base.manifest, logs.ahead)["started"]
         if options.target.time:  # the time of the dump may be an estimate
@@ -353,4 +368,4 @@ def _run_recovery(
         for lacking in skipped_objects(unreported, RestoreOptions()):
             context.reporter.emit(Warned("recovery.doubt", f"the recovered server lacks: {lacking.sql}"))
         zone = logs.live.zone if logs.live else catalog.get("time_zone", "")
-        yield RecoveredMariadb(scratch, location, last, zone, tables)
+        yield RecoveredMariadb(scratch, location, last, zone, tables, catalog.get("events", {}))

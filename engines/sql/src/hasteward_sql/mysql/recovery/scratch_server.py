@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from hasteward import (
     ClusterRef,
@@ -12,7 +12,6 @@ from hasteward import (
     DumpProof,
     DumpSink,
     EngineContext,
-    HostRef,
     KeptServer,
     LastCommit,
     Manifest,
@@ -64,10 +63,6 @@ def start_scratch_like(
 
     It has no account but hasteward's, so that all others, including root, come from the backup.
     """
-    zone = settings.host_zone
-    place = location.place
-    if zone and isinstance(place, HostRef):
-        location = replace(location, place=replace(place, prefix=(*place.prefix, "env", f"TZ={zone}")))
     files = f"{location.folder}/tmp"  # noqa: S108 - inside the scratch folder
     variables = {**settings.variables, **_LENIENT[Flavour(catalog_of(manifest)["flavour"])]}
     options = replace(options, settings=(*variables.items(), *options.settings, ("secure_file_priv", files)))
@@ -132,6 +127,8 @@ class RecoveredMariadb:
     #: the time zone of the server that wrote the logs
     zone: str
     doubts: Sequence[DoubtEntry] = ()
+    #: whether each event was enabled at the backup; a member's dump hides that for those of other members
+    events: Mapping[str, Mapping[str, bool]] = field(default_factory=dict)
 
     def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
         """Dump the recovered server, recording its source's time zone and the tables in doubt."""
@@ -139,6 +136,8 @@ class RecoveredMariadb:
         proof = dump(
             scratch.context, scratch.cluster, server, sink, options.selection, announce=options.announce
         )
+        if self.events:
+            proof = replace(proof, catalog=proof.catalog | {"events": self.events})
         doubts = [doubt for doubt in self.doubts if options.selection.holds(doubt["schema"])]
         return replace(proof, catalog=proof.catalog | {"doubts": doubts}) if doubts else proof
 

@@ -57,6 +57,8 @@ exit "$s"
 """
 #: MySQL counts this header in the size of an encrypted file, but not in positions
 _ENCRYPTION_HEADER = 512
+#: A Galera member logs the commits of the others a little later. This waits for those made so far.
+_CATCH_UP = "SET SESSION wsrep_sync_wait = 1; SELECT 1 INTO @applied;"
 _SWITCH_ON = "in the server's option file, restart it, and make a backup"
 
 
@@ -273,8 +275,9 @@ def list_logs(context: EngineContext, server: Server, *, is_readable: bool = Fal
     """List the server's binary logs, which may not be readable here. Raise unless they record all changes."""
     _require_logs(server)
     is_mysql = server.flavour is Flavour.MYSQL
+    catch_up = _CATCH_UP if server.galera else ""
     (now,), status, *files = server.table(
-        context, f"SELECT UNIX_TIMESTAMP(); {status_sql(server)}; SHOW BINARY LOGS"
+        context, f"SELECT UNIX_TIMESTAMP(); {catch_up} {status_sql(server)}; SHOW BINARY LOGS"
     )
     if option := filter_option(status):
         raise Refused(

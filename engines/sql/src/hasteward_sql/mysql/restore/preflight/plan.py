@@ -375,13 +375,14 @@ def preview(
     options: RestoreOptions,
     *,
     schemas: Sequence[str],
+    grouped: bool = False,
 ) -> Plan:
     """Check and plan the last step of a point-in-time recovery: the restore of `schemas` into `server`.
 
     The recovery has yet to make the snapshot for that step, from the backup `source`. So this covers only the
-    parts of `prepare` that do not depend on the snapshot's content.
+    parts of `prepare` that do not depend on the snapshot's content. `grouped` is as there.
     """
-    look = look_before_writing(context, server)
+    look = look_before_writing(context, server, grouped=grouped)
     require_idle(context, server)
     blank = SchemaEntry(charset="", collation="", bytes=0, tables={options.table: ""}, counts=None)
     survey = read_survey(context, server)

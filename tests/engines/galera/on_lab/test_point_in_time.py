@@ -1,0 +1,200 @@
+"""Points in time on three real members: the saved logs through each kind of loss, and what a replay meets."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, nullcontext
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+from local_servers import mariadb_11_8
+
+from hasteward_lab.conformance import cheap_repository
+from hasteward_lab.mariadb import hand
+
+from tests.engines.galera.support.galera_logs import (
+    ADVISED,
+    LEDGER,
+    REQUIRED,
+    SCRATCH,
+    LoggedSite,
+    logged_site,
+)
+from tests.engines.galera.support.galera_site import MEMBERS, member_down
+
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(1200)]
+LATEST = ("--at", "latest")
+#: whether it is MariaDB 11.8, and the lines of spec.myCnf
+SETUPS = {"11.8": (True, ADVISED), "own-gtids": (False, REQUIRED)}
+
+
+@pytest.fixture
+def site(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[LoggedSite]:
+    """db-2 was backed up while the others took writes, and its log is saved."""
+    is_new, settings = SETUPS[getattr(request, "param", "11.8")]
+    with ExitStack() as stack:
+        with mariadb_11_8() if is_new else nullcontext():
+            made = stack.enter_context(logged_site(tmp_path, settings))
+        assert made.tool is not None
+        cheap_repository(made.tool.repository)
+        made.sql("db-0", f"{LEDGER}; CREATE EVENT ledger.e ON SCHEDULE EVERY 1 DAY DO SELECT 1")
+        with made.writing():
+            made.hasteward("backup", "-i", "2")
+        assert made.save_logs()["data"]["member"] == "db-2"
+        yield made
+
+
+def moment() -> str:
+    """Return a time after all earlier commits and before all later ones. The log has whole seconds."""
+    second = int(time.time()) + 1
+    while time.time() < second + 1:
+        time.sleep(0.05)
+    return f"{datetime.fromtimestamp(second, UTC):%Y-%m-%d %H:%M:%S} UTC"
+
+
+def break_of(site: LoggedSite, *flags: str) -> str:
+    return str(site.save_logs(*flags, status=5)["data"]["logs"]["broken"]["reason"])
+
+
+def replace_cluster(site: LoggedSite, saved: range) -> None:
+    """Lose all volumes. The replacement must count up to a number in `saved`, and go on from there."""
+    site.lab.down()
+    assert site.tool is not None
+    folder = site.tool.folder / "replacement"
+    folder.mkdir()
+    (folder / "repository").symlink_to(site.tool.repository)
+    with mariadb_11_8(), logged_site(folder) as empty:
+        for _ in range(2):
+            assert "another server" in break_of(empty, "--restart-chain")
+        empty.recover(*LATEST)
+        events = "SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'"
+        assert [name for pod in MEMBERS for name in empty.sql(pod, events).split()] == ["e"]
+        empty.count = empty.last_number()
+        assert empty.count in saved
+        empty.write(*MEMBERS)
+        assert [empty.last_number(pod=pod) for pod in MEMBERS] == [empty.count] * 3
+        empty.lab.wait(lambda: not empty.scratch_pods())
+
+
+def test_the_saved_logs_outlast_a_state_transfer_and_the_loss_of_all_volumes(site: LoggedSite) -> None:
+    site.lab.chaos.lose_pvc("db-2")
+    site.write("db-0")
+    site.settle()
+    assert "as after a state transfer" in break_of(site, "--restart-chain")
+
+    with site.writing():
+        site.lab.wait(lambda: site.count > 200, 120)
+        committed = site.count
+        site.save_logs("--restart-chain")
+        saved = range(committed, site.count + 21)
+    site.write(*MEMBERS)
+    replace_cluster(site, saved)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("site", SETUPS, indirect=True)
+def test_an_incremental_transfer_continues_the_chain_and_a_full_one_breaks_it(site: LoggedSite) -> None:
+    site.lab.shut_down("db-2")
+    site.write("db-0", "db-1")
+    assert site.save_logs(status=21)["errors"][0]["code"] == "logs.member_away"
+    site.lab.start("db-2")
+    site.settle()
+    site.save_logs()
+    saved = site.count
+
+    site.lab.shut_down("db-2")
+    site.write("db-0")
+    site.lab.chaos.lose("db-2", "grastate.dat")
+    site.lab.start("db-2")
+    site.settle()
+    assert "as after a state transfer" in break_of(site)
+    assert site.recover("--at", moment(), status=21)["errors"][0]["code"] == "recovery.logs_end"
+    assert site.recovered_number(*LATEST) == saved
+
+
+@pytest.mark.long
+def test_the_chain_starts_again_on_another_member_if_its_own_stays_away(site: LoggedSite) -> None:
+    site.lab.chaos.isolate("db-2")
+    site.lab.wait(lambda: hand.told(site.lab, "db-0") == "Synced 2", 60)
+    site.write("db-0")
+    assert site.save_logs(status=21)["errors"][0]["code"] == "logs.member_away"
+    site.lab.chaos.heal()
+    site.settle()
+
+    with member_down(site):
+        site.lab.wait(lambda: hand.told(site.lab, "db-0") == "Synced 2", 60)
+        status = site.lab.pod("db-2")["status"]
+        for condition in status["conditions"]:
+            condition["lastTransitionTime"] = f"{datetime.now(UTC) - timedelta(minutes=11):%FT%TZ}"
+        site.lab.client.call("PATCH", "/api/v1/namespaces/db/pods/db-2/status", {"status": status})
+        assert "they are of db-2" in break_of(site, "--restart-chain")
+        site.write("db-0", "db-1")
+        site.save_logs("--restart-chain")
+        saved = site.count
+        site.write("db-0")
+    replace_cluster(site, range(saved, saved + 1))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("site", ["own-gtids"], indirect=True)
+def test_a_backup_of_another_member_moves_the_chain_without_a_hole(site: LoggedSite) -> None:
+    site.write(*MEMBERS)
+    early = (moment(), site.count)
+    with site.writing(("db-0", "db-2")):
+        site.hasteward("backup", "-i", "1")
+    assert site.save_logs()["data"]["member"] == "db-1"
+    site.write(*MEMBERS)
+    site.sql("db-0", "DELETE FROM ledger.l")
+    site.save_logs()
+    assert site.recovered_number("--at", early[0]) == early[1]
+    assert site.hasteward("verify", "--method", "native", *SCRATCH)["data"]["verdict"] == "verified"
+
+    site.lab.operator_down()
+    for pod in MEMBERS:
+        site.lab.stop(pod)
+    listed = site.hasteward("get", "changes", "--min-rows", "1")
+    assert [change["rows"] for change in listed["data"]["changes"]] == [site.count]
+    assert {warning["code"] for warning in listed["warnings"]} >= {"recovery.no_server", "changes.saved"}
+    compare = ("diff", "--rows", "--database", "ledger", "--at", early[0], *SCRATCH)
+    assert site.hasteward(*compare, "latest")["data"]["databases"][0]["tables"]
+
+
+@pytest.mark.parametrize("site", ["11.8", pytest.param("own-gtids", marks=pytest.mark.long)], indirect=True)
+def test_a_dropped_table_comes_back_after_all_that_galera_logs_in_its_own_way(site: LoggedSite) -> None:
+    site.sql(
+        "db-0",
+        "SET wsrep_trx_fragment_unit = rows, wsrep_trx_fragment_size = 3; USE ledger;"
+        "CREATE TABLE t (n INT PRIMARY KEY) SELECT seq AS n FROM seq_1_to_5;"
+        "BEGIN; INSERT INTO t SELECT seq FROM seq_6_to_20; COMMIT;"
+        "BEGIN; INSERT INTO t SELECT seq FROM seq_21_to_40; ROLLBACK",
+    )
+    for pod in MEMBERS:
+        site.sql(pod, f"ALTER TABLE ledger.t ADD c{pod[-1]} INT DEFAULT 7")
+        assert site.lab.exec(pod, _as_root("ALTER TABLE ledger.t ADD c0 INT")).returncode == 1
+        assert site.lab.exec(pod, _as_root("ALTER TABLE ledger.t ADD UNIQUE (c0)")).returncode == 1
+        site.sql(pod, "FLUSH BINARY LOGS")
+    site.sql(
+        "db-2", "SET wsrep_trx_fragment_unit = rows, wsrep_trx_fragment_size = 3; UPDATE ledger.t SET c2 = n"
+    )
+    site.hasteward("restore", "--database", "ledger", "--as", "copy", "--yes")
+    site.sql("db-1", "INSERT INTO ledger.t (n) SELECT 100 + COUNT(*) FROM copy.l")
+    site.save_logs()
+    site.sql("db-2", "INSERT INTO ledger.t (n) VALUES (99)")
+    content = "SET wsrep_sync_wait = 15; SELECT * FROM ledger.t"
+    before = site.sql("db-0", content)
+    site.sql("db-1", "DROP TABLE ledger.t")
+
+    accident = site.hasteward("get", "changes")["data"]["changes"][-1]
+    assert (accident["action"], accident["subject"]) == ("DROP TABLE", "ledger.t")
+    asked = ("--before", accident["id"], "--database", "ledger", "--table", "t")
+    assert "--scratch-namespace" in site.hasteward("restore", *asked, status=3)["errors"][0]["hint"]
+    refusal = site.hasteward("restore", *asked, "--scratch-namespace", "default", status=4)["errors"][0]
+    assert refusal["code"] == "permission.missing"
+    site.recover(*asked)
+    assert [site.sql(pod, content) for pod in MEMBERS] == [before] * 3
+
+
+def _as_root(sql: str) -> list[str]:
+    return ["sh", "-c", 'MYSQL_PWD=$MARIADB_ROOT_PASSWORD exec mariadb -uroot -e "$0"', sql]
