@@ -29,6 +29,7 @@ BESIDE_CAPABILITIES = {
     "named_clusters",
     "options",
     "layout",
+    "logs",
     "in_container",
     "put_back",
     "kept",

@@ -15,7 +15,7 @@ from hasteward.domain.snapshots.damage import known_damage, shorten_id
 from hasteward.domain.snapshots.identity import may_be_same
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_pieces import BreakRecord, ChainBase, ChainId, LogPiece, LogPosition
-from hasteward.domain.snapshots.tags import Snapshot
+from hasteward.domain.snapshots.tags import Snapshot, SnapshotType
 
 #: the `reason` tag of a backup that was made only to start a new chain
 NEW_CHAIN = "logs"
@@ -41,7 +41,7 @@ class StoredBreak(NamedTuple):
 class LogChain:
     """One chain of `cluster`, which is ``ENGINE/NAMESPACE/NAME``.
 
-    `pieces` are in the order of the log, and never empty. They may overlap, and have holes if some were
+    `pieces` are in the order of their ends, and never empty. They may overlap, and have holes if some were
     removed or damaged. `superseded` are the snapshots whose bytes one of the `pieces` has too. `breaks` are
     oldest first.
     """
@@ -66,6 +66,11 @@ class LogChain:
     def until(self) -> datetime:
         """The time before which the chain has every commit, by the server's clock."""
         return self.last.until
+
+    @property
+    def reached(self) -> datetime:
+        """When the chain was last up to date, by the clock that dates the backups if that is known."""
+        return self.until if self.last.is_partial else made_at(self.last_snapshot)
 
     def is_of(self, identifiers: Mapping[str, str]) -> bool:
         """Return whether the chain may be of the server with these identifiers."""
@@ -104,29 +109,52 @@ class LogChain:
     def parts(self) -> list[LogChain]:
         """Split the chain at its holes, and return the parts, newest first."""
         parts: list[list[StoredPiece]] = []
-        for stored in self.pieces:
-            if not parts or stored.piece.offset > parts[-1][-1].piece.end_offset:
+        start = 0
+        # From the end, because a piece of an overlapping run may begin before a shorter one.
+        for stored in reversed(self.pieces):
+            if not parts or stored.piece.end_offset < start:
                 parts.append([])
+                start = stored.piece.offset
             parts[-1].append(stored)
-        return [replace(self, pieces=tuple(pieces)) for pieces in reversed(parts)]
+            start = min(start, stored.piece.offset)
+        return [replace(self, pieces=tuple(reversed(pieces))) for pieces in parts]
+
+    def pieces_to_read(self) -> list[StoredPiece]:
+        """Return the pieces in the order of both their starts and ends, without those within a later one."""
+        needed = [self.pieces[-1]]
+        for stored in reversed(self.pieces[:-1]):
+            if stored.piece.offset <= needed[-1].piece.offset:
+                needed.append(stored)
+        return needed[::-1]
+
+    def base_of(self, backup: Snapshot) -> ChainBase | None:
+        """Return the base that stands for this backup, or None if no piece names it."""
+        if not _is_backup(backup):
+            return None
+        return next((base for base in self.named_bases if base.run == backup.tags.run), None)
 
     def precedes(self, backup: Snapshot) -> bool:
-        """Return whether the backup was begun after the last piece, and so has newer data than the chain."""
-        is_named = any(base.run == backup.tags.run for base in self.named_bases)
-        return not is_named and made_at(backup) > made_at(self.last_snapshot)
+        """Return whether the backup was begun after the chain's end, and so has newer data."""
+        return not self.base_of(backup) and made_at(backup) > self.reached
 
     def bases(self, listing: Iterable[SnapshotEntry]) -> list[tuple[ChainBase, SnapshotEntry]]:
         """Return the `named_bases` that can still be restored, newest first, each with its entry."""
         usable = {
             entry.snapshot.tags.run: entry
             for entry in listing
-            if entry.proven and not entry.damaged and cluster_of(entry.snapshot) == self.cluster
+            if entry.proven and not entry.damaged
+            if _is_backup(entry.snapshot) and cluster_of(entry.snapshot) == self.cluster
         }
         return [(base, usable[base.run]) for base in self.named_bases if base.run in usable]
 
     def base_of_end(self, listing: Iterable[SnapshotEntry]) -> SnapshotEntry | None:
         """Return the newest backup from which the end of the chain can be recovered, or None."""
         return next((entry for base, entry in self.bases(listing) if self.is_whole_from(base.position)), None)
+
+
+def _is_backup(snapshot: Snapshot) -> bool:
+    """Return whether a snapshot can be a base. A repair saves a backup and diverged members in one run."""
+    return snapshot.tags.type == SnapshotType.BACKUP
 
 
 def cluster_of(backup: Snapshot) -> str:
@@ -159,13 +187,28 @@ def log_chains(snapshots: Sequence[Snapshot], cluster: str = "") -> list[LogChai
 
 
 def newer_logs(snapshots: Sequence[Snapshot], backup: Snapshot) -> LogChain | None:
-    """Return the chain that has changes from after a backup, if one continues it."""
+    """Return the chain that goes on after a backup, if one does."""
     for chain in log_chains(snapshots, cluster_of(backup)):
-        for base in chain.named_bases:
-            if base.run == backup.tags.run:
-                saved = chain.last.range
-                return chain if base.position != (saved.file, saved.end) else None
+        if base := chain.base_of(backup):
+            saved = chain.last.range
+            return chain if base.position != (saved.file, saved.end) else None
+        # A chain passes over a backup that has no position, or that its runs have not listed yet.
+        is_within = chain.named_bases[-1].time < backup.time and not chain.precedes(backup)
+        if is_within and _is_backup(backup) and chain.is_of(backup.identifiers):
+            return chain
     return None
+
+
+def furthest_chain(chains: Sequence[LogChain]) -> LogChain:
+    """Return the chain with the newest data among those of one server, which are given newest first.
+
+    That is the first, unless the logs have just moved to another member and have not caught up there.
+    """
+    furthest = chains[0]
+    for chain in chains[1:]:
+        if not chain.own_break and chain.until > furthest.until and chain.reached > furthest.reached:
+            furthest = chain
+    return furthest
 
 
 def made_at(snapshot: Snapshot) -> datetime:

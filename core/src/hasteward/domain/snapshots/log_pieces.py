@@ -82,7 +82,9 @@ class LogPiece:
     begun, and `seen` is the run of the newest backup that was examined as a base.
 
     `crash` is the file that the server has opened after a crash, if no base follows it: the log may lack
-    changes before that file. `digest` is the SHA-256 of the stored bytes.
+    changes before that file. `tried` is when a run last set out to make a backup after a crash.
+
+    `digest` is the SHA-256 of the stored bytes. `is_partial` means that the log had more than this piece.
     """
 
     chain: ChainId
@@ -94,6 +96,8 @@ class LogPiece:
     seen: str
     crash: str = ""
     digest: str = ""
+    tried: datetime | None = None
+    is_partial: bool = False
 
     @property
     def end_offset(self) -> int:
@@ -120,6 +124,8 @@ class LogPiece:
                 "seen": self.seen,
                 "crash": self.crash,
                 "sha256": self.digest,
+                "tried": int(self.tried.timestamp()) if self.tried else "",
+                "partial": int(self.is_partial),
             }
         )
 
@@ -149,6 +155,8 @@ class LogPiece:
                 seen=values["seen"],
                 crash=values["crash"],
                 digest=values["sha256"],
+                tried=_time(values["tried"]) if values["tried"] else None,
+                is_partial=values["partial"] == "1",
             )
         except (KeyError, ValueError, OverflowError, OSError):
             return None
@@ -158,17 +166,29 @@ class LogPiece:
 class BreakRecord:
     """The record that a run has found that the server's log does not continue a chain.
 
-    With `tries_backup`, that run went on to make the backup for a new chain.
+    With `tries_backup`, that run went on to make the backup for a new chain. `has_lost_data` means that
+    the server lacked saved transactions. `spoiled` is the run of the newest backup while the log was off or
+    filtered: the log lacks changes after that backup and all earlier ones, but will not show that.
     """
 
     chain: ChainId
     reason: str
     tries_backup: bool = False
+    has_lost_data: bool = False
+    spoiled: str = ""
 
     @property
     def tag(self) -> str:
         """The value of the snapshot's tag ``logs``."""
-        return urlencode({"chain": self.chain, "reason": self.reason, "backup": int(self.tries_backup)})
+        return urlencode(
+            {
+                "chain": self.chain,
+                "reason": self.reason,
+                "backup": int(self.tries_backup),
+                "lost": int(self.has_lost_data),
+                "spoiled": self.spoiled,
+            }
+        )
 
     @classmethod
     def of(cls, snapshot: Snapshot) -> BreakRecord | None:
@@ -177,7 +197,13 @@ class BreakRecord:
             return None
         values = _decoded(snapshot.tags.logs)
         try:
-            return cls(ChainId.parse(values["chain"]), values["reason"], values["backup"] == "1")
+            return cls(
+                ChainId.parse(values["chain"]),
+                values["reason"],
+                tries_backup=values["backup"] == "1",
+                has_lost_data=values["lost"] == "1",
+                spoiled=values["spoiled"],
+            )
         except (KeyError, ValueError):
             return None
 

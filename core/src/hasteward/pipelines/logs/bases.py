@@ -5,19 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import islice, takewhile
 from typing import NamedTuple
 
 from hasteward.domain.backups.history import has_ended
 from hasteward.domain.errors import Refused
 from hasteward.domain.snapshots.listing import SnapshotEntry
-from hasteward.domain.snapshots.log_chains import LogChain
+from hasteward.domain.snapshots.log_chains import LogChain, made_at
 from hasteward.domain.snapshots.log_pieces import ChainBase
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.logs.exclusions import exclusion_error, unallowed
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.ports.context import EngineContext
-from hasteward.ports.logs import LogSource
+from hasteward.ports.logs import LogBreak, LogSource
 from hasteward.ports.repository import Repository
 
 #: how many backups a run examines; each costs a read of the repository
@@ -36,8 +37,10 @@ class BaseSearch:
     """Looks for a base among `backups`, the intact backups of a server, newest first.
 
     `source_of` returns the log of a member, or of the member that has taken its place. `allowed` is what the
-    logs may contain although a backup leaves it out. `follows_chain` means that logs were saved under the
-    cluster's name before. After `find`, `reason` says why the newest backup that was examined cannot serve.
+    logs may contain although a backup leaves it out. `spoiled` are those of the server's `BreakRecord`s.
+    `follows_chain` means that logs were saved under the cluster's name before.
+
+    After a search, `reason` says why the newest backup that was examined cannot serve.
     """
 
     context: EngineContext
@@ -45,22 +48,43 @@ class BaseSearch:
     backups: Sequence[SnapshotEntry]
     source_of: Callable[[str], LogSource]
     allowed: Collection[str]
+    spoiled: Collection[str]
     follows_chain: bool
     reason: str = ""
 
-    def find(self, source: LogSource, chain: LogChain | None, *, is_broken: bool) -> FoundBase | None:
+    def first_base(self, source: LogSource) -> FoundBase | None:
+        """Return the newest backup from which a server without a chain can start one.
+
+        Raise Refused if all backups leave out what the logs would contain.
+        """
+        self._require_fit(self.backups, source)
+        return self._newest_base(self.backups, source)
+
+    def next_base(self, source: LogSource, chain: LogChain, broken: LogBreak | None) -> FoundBase | None:
         """Return the newest backup that can serve, and that the server's `chain` does not name yet.
 
         Raise Refused if the backups have come to leave out what the logs would contain.
         """
-        candidates = _after_base(self.backups, chain) if chain else self.backups
-        fit = [entry for entry in candidates if not self._unallowed(entry, source)]
-        if candidates and not fit and (chain is None or is_broken or _has_left_series(self.backups, chain)):
+        candidates = _after_base(self.backups, chain)
+        if _has_left_series(self.backups, chain):
+            self._require_fit(candidates, source)
+        last_run = made_at(chain.last_snapshot)
+        if broken is None:
+            unseen = _newer_than(self.backups, {chain.last.seen})
+            candidates = [entry for entry in candidates if entry in unseen]
+        elif broken.has_data is False and chain.last_snapshot.time <= self.context.clock.now():
+            # An earlier backup may fit what is left of the log. Its chain would hide the lost transactions.
+            candidates = [entry for entry in candidates if made_at(entry.snapshot) > last_run]
+        return self._newest_base(candidates, source)
+
+    def _require_fit(self, candidates: Sequence[SnapshotEntry], source: LogSource) -> None:
+        if candidates and all(self._unallowed(entry, source) for entry in candidates):
             raise exclusion_error(self._unallowed(candidates[0], source))
-        if chain and not is_broken:
-            unseen = _newer_than(self.backups, chain.last.seen)
-            fit = [entry for entry in fit if entry in unseen]
-        for entry in fit[:_MAX_EXAMINED]:
+
+    def _newest_base(self, candidates: Sequence[SnapshotEntry], source: LogSource) -> FoundBase | None:
+        unspoiled = _newer_than(self.backups, self.spoiled)
+        fit = (entry for entry in candidates if entry in unspoiled and not self._unallowed(entry, source))
+        for entry in islice(fit, _MAX_EXAMINED):
             try:
                 return self._examine(entry)
             except Refused as refusal:
@@ -93,14 +117,13 @@ def _after_base(backups: Sequence[SnapshotEntry], chain: LogChain) -> list[Snaps
     """
     base = chain.last.base
     if any(entry.snapshot.tags.run == base.run for entry in backups):
-        return _newer_than(backups, base.run)
+        return _newer_than(backups, {base.run})
     return [entry for entry in backups if entry.snapshot.time >= base.time]
 
 
-def _newer_than(backups: Sequence[SnapshotEntry], run: str) -> list[SnapshotEntry]:
-    """Return the backups that are newer than the one of `run`; all, if that is not among them."""
-    runs = [entry.snapshot.tags.run for entry in backups]
-    return list(backups[: runs.index(run)] if run in runs else backups)
+def _newer_than(backups: Sequence[SnapshotEntry], runs: Collection[str]) -> list[SnapshotEntry]:
+    """Return the backups that are newer than those of the `runs`; all, if none of these is among them."""
+    return list(takewhile(lambda entry: entry.snapshot.tags.run not in runs, backups))
 
 
 def _has_left_series(backups: Sequence[SnapshotEntry], chain: LogChain) -> bool:

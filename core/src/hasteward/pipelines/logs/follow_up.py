@@ -12,26 +12,36 @@ from hasteward.domain.reading import Known
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, match_identity
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN, LogChain, made_at
+from hasteward.domain.snapshots.log_pieces import ChainBase
 from hasteward.domain.snapshots.selection import Selection
+from hasteward.pipelines.logs.stored import StoredLogs
+from hasteward.pipelines.logs.survey import ServerFacts
 from hasteward.ports.logs import LogBreak, LogSource
 
 #: the least time between two such backups
 PAUSE = timedelta(hours=1)
 
 
-def may_help(backups: Sequence[SnapshotEntry], chain: LogChain, now: datetime) -> bool:
-    """Return whether another backup is worth its cost. `backups` are the server's, newest first.
+def is_pausing(stored: StoredLogs, server: ServerFacts, now: datetime) -> bool:
+    """Return whether a backup of the server was tried within the `PAUSE`, with or without success."""
+    breaks = stored.breaks_found_on(server.identifiers)
+    attempts = [found.snapshot.time for found in breaks if found.record.tries_backup]
+    attempts += [chain.last.tried for chain in stored.chains_of(server.identifiers) if chain.last.tried]
+    attempts += [entry.snapshot.time for entry in server.backups if entry.snapshot.tags.reason == NEW_CHAIN]
+    return any(abs(now - attempt) < PAUSE for attempt in attempts)
 
-    It is not if one was tried within the `PAUSE`, or if the last such backup could not start a chain.
-    """
-    attempts = [found.snapshot for found in chain.breaks if found.record.tries_backup]
-    attempts += [entry.snapshot for entry in backups if entry.snapshot.tags.reason == NEW_CHAIN]
-    if any(abs(now - attempt.time) < PAUSE for attempt in attempts):
+
+def was_in_vain(server: ServerFacts, base: ChainBase) -> bool:
+    """Return whether the newest backup was made for the logs, and yet has not become their `base`."""
+    if not server.backups:
         return False
-    return not any(
-        entry.snapshot.tags.reason == NEW_CHAIN and entry.snapshot.tags.run != chain.last.base.run
-        for entry in backups[:1]
-    )
+    newest = server.backups[0].snapshot.tags
+    return newest.reason == NEW_CHAIN and newest.run != base.run
+
+
+def holds_data(identity: Identity | None) -> bool:
+    """Return whether the server is known to hold any data of a user."""
+    return identity is not None and isinstance(identity.data, Known) and identity.data.value
 
 
 def base_selection(chain: LogChain, listing: Iterable[SnapshotEntry], default: Selection) -> Selection:
@@ -41,15 +51,9 @@ def base_selection(chain: LogChain, listing: Iterable[SnapshotEntry], default: S
 
 
 def has_data_of(
-    chain: LogChain,
-    broken: LogBreak,
-    source: LogSource,
-    identity: Identity | None,
-    listing: Sequence[SnapshotEntry],
+    chain: LogChain, broken: LogBreak, source: LogSource, listing: Sequence[SnapshotEntry]
 ) -> bool:
-    """Return whether the server is known to have the data of the broken chain."""
-    if identity is None or not (isinstance(identity.data, Known) and identity.data.value):
-        return False
+    """Return whether the data that a server holds is known to be that of the broken chain."""
     if _was_recovered_into(source, chain, listing):
         return True
     if broken.has_data is not None:

@@ -126,9 +126,8 @@ class PieceWriter:
         for chunk in _chunks(spool):
             digest.update(chunk)
         is_up_to_date = next_start(piece.range, source.sizes, self.piece_bytes) is None
-        piece = replace(
-            piece, until=source.until if is_up_to_date else piece.until, digest=digest.hexdigest()
-        )
+        until = source.until if is_up_to_date else piece.until
+        piece = replace(piece, until=until, digest=digest.hexdigest(), is_partial=not is_up_to_date)
         tags = replace(self.tags, proof=PROOF, logs=piece.tag, details=piece.details_tag)
         with self._saving(self.path, tags) as stream:
             for chunk in _chunks(spool):

@@ -56,10 +56,16 @@ def _checked(chunks: Iterator[memoryview], stored: StoredPiece) -> Iterator[memo
     for chunk in chunks:
         digest.update(chunk)
         size += len(chunk)
-        if size == stored.snapshot.size and digest.hexdigest() != stored.piece.digest:
-            raise Unproven(
-                f"piece {stored.snapshot.short_id} of the saved logs does not match its digest",
-                hint="check the repository: hasteward check",
-                code="proof.piece",
-            )
+        if size == stored.snapshot.size:
+            _require_digest(stored, digest.hexdigest())
         yield chunk
+    _require_digest(stored, digest.hexdigest())  # The size may be unknown, or wrong.
+
+
+def _require_digest(stored: StoredPiece, digest: str) -> None:
+    if digest != stored.piece.digest:
+        raise Unproven(
+            f"piece {stored.snapshot.short_id} of the saved logs does not match its digest",
+            hint="check the repository: hasteward check",
+            code="proof.piece",
+        )

@@ -16,15 +16,24 @@ from hasteward.domain.moment import format_moment
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.snapshots.gaps import truncate_text
 from hasteward.domain.snapshots.identity import to_tag
-from hasteward.domain.snapshots.listing import data_path
-from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain
+from hasteward.domain.snapshots.listing import data_path, entries
+from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, log_chains
 from hasteward.domain.snapshots.log_pieces import BreakRecord, ChainId, LogPiece
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import SnapshotTags, SnapshotType, text_tag
 from hasteward.pipelines.logs import follow_up
 from hasteward.pipelines.logs.bases import FoundBase
 from hasteward.pipelines.logs.pieces import PIECE_BYTES, PieceWriter
-from hasteward.pipelines.logs.survey import LogSurvey, LogSurveyor
+from hasteward.pipelines.logs.stored import StoredLogs
+from hasteward.pipelines.logs.survey import (
+    ChainEnds,
+    ChainGoesOn,
+    LogSurvey,
+    LogSurveyor,
+    NoChain,
+    ServerFacts,
+)
+from hasteward.pipelines.snapshots.dump_choice import dump_filter
 from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
@@ -102,28 +111,34 @@ def save_logs(
     """Save what is new in the cluster's log, or report that the log no longer continues what was saved."""
     repository.open()
     snapshots = repository.snapshots()
-    is_whole = [snapshot.id for snapshot in snapshots] != [options.last_piece]
-    surveyor = LogSurveyor(engine, context, cluster, repository, snapshots, is_whole=is_whole)
+    stored = StoredLogs(
+        chains=log_chains(snapshots, str(cluster)),
+        listing=entries(snapshots, context.clock.now()),
+        wanted=dump_filter(engine.layout(context.options), cluster, None),
+        is_whole=[snapshot.id for snapshot in snapshots] != [options.last_piece],
+    )
+    surveyor = LogSurveyor(engine, context, cluster, repository, stored)
     survey = surveyor.survey(options.selection, options.may_contain)
-    if not context.approve(_plan(cluster, survey)):
+    if not context.approve(
+        Plan(f"save the logs of {cluster}", _steps(survey), notes=("the server is only read",))
+    ):
         return LogsResult(dry_run=True)
 
-    chain = survey.chain
     # Identifiers that could not be read this time must not get lost.
-    known = chain.last_snapshot.identifiers if chain and not survey.broken else {}
+    known = survey.chain.last_snapshot.identifiers if isinstance(survey, ChainGoesOn) else {}
     tags = SnapshotTags(
         engine="",
         cluster="",
         namespace="",
         type=SnapshotType.LOGS,
         run=context.run.id,
-        identity=to_tag({**known, **survey.identifiers}),
+        identity=to_tag({**known, **survey.server.identifiers}),
         subject=str(cluster),
         zone=context.run.zone,
         schedule=text_tag(options.schedule),
     )
     writer = PieceWriter(context, repository, data_path(cluster, "logs"), tags, options.piece_bytes)
-    result = _LogRun(engine, context, cluster, options, surveyor, writer).perform(survey)
+    result = _LogRun(engine, context, cluster, options, stored, survey.server, writer).perform(survey)
     return replace(
         result,
         pieces=len(writer.saved),
@@ -133,17 +148,20 @@ def save_logs(
     )
 
 
-def _plan(cluster: ClusterRef, survey: LogSurvey) -> Plan:
-    steps = []
-    if survey.chain and survey.broken:
+def _steps(survey: LogSurvey) -> tuple[Step, ...]:
+    if isinstance(survey, NoChain):
+        return (_step_from(survey.first),)
+    if isinstance(survey, ChainEnds):
         until = format_moment(survey.chain.until)
-        steps.append(Step(f"report that the saved logs end at {until}: {survey.broken.reason}"))
-    elif survey.chain:
+        first = Step(f"report that the saved logs end at {until}: {survey.broken.reason}")
+    else:
         saved = survey.chain.last.range
-        steps.append(Step(f"save what the log has after position {saved.end} of {saved.file}"))
-    if survey.newer:
-        steps.append(Step(f"save the log that follows the backup of {format_moment(survey.newer.base.time)}"))
-    return Plan(f"save the logs of {cluster}", tuple(steps), notes=("the server is only read",))
+        first = Step(f"save what the log has after position {saved.end} of {saved.file}")
+    return (first, _step_from(survey.newer)) if survey.newer else (first,)
+
+
+def _step_from(found: FoundBase) -> Step:
+    return Step(f"save the log that follows the backup of {format_moment(found.base.time)}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,114 +172,145 @@ class _LogRun:
     context: EngineContext
     cluster: ClusterRef
     options: LogsOptions
-    surveyor: LogSurveyor
+    stored: StoredLogs
+    server: ServerFacts
     writer: PieceWriter
 
     def perform(self, survey: LogSurvey) -> LogsResult:
         """Do what the survey calls for."""
-        chain = survey.chain
-        if chain and survey.broken:
-            return self._answer_break(survey, chain, survey.broken)
-        if chain and survey.source:
-            try:
-                return self._continue(survey, chain, survey.source)
-            except Refused as refusal:
-                if refusal.code != _LOG_IS_DAMAGED:
-                    raise
-                self.surveyor.require_whole_listing()
-                return self._answer_break(survey, chain, LogBreak(refusal.message, has_data=True))
-        return self._begin(survey, survey.newer) if survey.newer else LogsResult()
-
-    def _continue(self, survey: LogSurvey, chain: LogChain, source: LogSource) -> LogsResult:
-        """Extend the chain to the end of the log, and take a newer backup as its base."""
-        newer = survey.newer
-        if newer and newer.source.member != source.member:
-            # The chain follows the backups to their member. Both logs reach the backup, so there is no hole.
-            self.writer.catch_up(source, chain.last)
-            return self._begin(survey, newer)
-        seen = _newest_run(survey) or chain.last.seen
-        if newer:
-            # `seen` changes with the base, so that the next run finds the backup if this one is killed.
-            last = self.writer.catch_up(source, chain.last)
-            last = self.writer.name_base(source, replace(last, seen=seen), newer.base)
-        else:
-            last = self.writer.catch_up(source, replace(chain.last, seen=seen))
-        now = self.context.clock.now()
-        is_stale = abs(now - chain.last_snapshot.time) >= RENEWAL - _SLACK
-        if not self.writer.saved and (is_stale or seen != chain.last.seen or chain.open_break):
-            last = self.writer.renew(source, last)
-        result = self._result(source, last, chain.last_snapshot.id)
-        if last.crash and self.options.may_back_up:
-            self.surveyor.require_whole_listing()
-            # A failed backup leaves no trace, so only the first piece of each hour tries again.
-            is_turn = not chain.last.crash or (
-                self.writer.saved and now.hour != chain.last_snapshot.time.hour
+        if isinstance(survey, NoChain):
+            return self._begin(survey.first)
+        if isinstance(survey, ChainEnds):
+            return self._answer_break(survey)
+        try:
+            return self._continue(survey)
+        except Refused as refusal:
+            if refusal.code != _LOG_IS_DAMAGED:
+                raise
+            self.stored.require_whole()
+            broken = LogBreak(refusal.message, has_data=True)
+            return self._answer_break(
+                ChainEnds(self.server, survey.chain, broken, survey.source, survey.newer)
             )
-            if is_turn and follow_up.may_help(survey.backups, chain, now):
-                return replace(result, backup=self._selection(chain))
-        return result
 
-    def _begin(self, survey: LogSurvey, first: FoundBase) -> LogsResult:
+    def _begin(self, first: FoundBase) -> LogsResult:
         """Start a new chain from a backup."""
         # A copy may still have chains that were pruned here, so the numbers do not begin at 1 again.
         first_number = int(first.base.time.timestamp())
-        number = max((chain.id.number + 1 for chain in self.surveyor.chains), default=first_number)
+        number = max((chain.id.number + 1 for chain in self.stored.chains), default=first_number)
         last = self.writer.begin(
-            first.source, ChainId(number, first.base.run), first.base, _newest_run(survey)
+            first.source, ChainId(number, first.base.run), first.base, self.server.newest_run
         )
-        return self._result(first.source, last, "")
+        return self._result(first.source, last)
 
-    def _result(self, source: LogSource, last: LogPiece, earlier_snapshot: str) -> LogsResult:
-        snapshot = self.writer.saved[-1][1].snapshot_id if self.writer.saved else earlier_snapshot
-        return LogsResult(source.member, source.until, snapshot, has_crashed=bool(last.crash))
-
-    def _answer_break(self, survey: LogSurvey, chain: LogChain, broken: LogBreak) -> LogsResult:
-        """Record the break, and start a new chain if a backup allows that."""
-        base = chain.base_of_end(self.surveyor.listing)
-        report = BrokenChain(broken.reason, chain.until, base.snapshot.id if base else "", survey.obstacle)
-        is_own = chain.is_of(survey.identifiers)
-        is_recorded = bool(chain.own_break if is_own else chain.open_break)
-        if survey.newer and (restarted := self._begin_if_readable(survey, survey.newer)):
-            if is_recorded:
-                return restarted
-            if is_own:
-                self._record(BreakRecord(chain.id, broken.reason))
-                return replace(restarted, broken=report)
-            # The other server may be alive, and only have the same name.
-            text = f"the earlier logs end at {format_moment(chain.until)}: {broken.reason}"
-            self.context.reporter.emit(Warned("logs.new_chain", text))
-            return restarted
-
-        has_data = survey.source is not None and follow_up.has_data_of(
-            chain,
-            broken,
-            survey.source,
-            read_identity(self.engine, self.context, self.cluster),
-            self.surveyor.listing,
-        )
-        is_worthwhile = follow_up.may_help(survey.backups, chain, self.context.clock.now())
-        backs_up = self.options.may_back_up and has_data and is_worthwhile
-        if backs_up or not is_recorded:
-            self._record(BreakRecord(chain.id, broken.reason, tries_backup=backs_up))
-        backup = self._selection(chain) if backs_up else None
-        return LogsResult(broken=replace(report, has_data=has_data), backup=backup)
-
-    def _begin_if_readable(self, survey: LogSurvey, first: FoundBase) -> LogsResult | None:
-        """Start a new chain. Return None if the damage that has ended the old one follows this backup too."""
+    def _begin_if_readable(self, first: FoundBase) -> LogsResult | None:
+        """Start a new chain. Return None if the log is damaged after this backup."""
         try:
-            return self._begin(survey, first)
+            return self._begin(first)
         except Refused as refusal:
             if refusal.code != _LOG_IS_DAMAGED:
                 raise
             return None
 
-    def _record(self, record: BreakRecord) -> None:
-        self.writer.record_break(replace(record, reason=truncate_text(record.reason, _MAX_REASON_BYTES)))
+    def _continue(self, survey: ChainGoesOn) -> LogsResult:
+        """Extend the chain to the end of the log, and take a newer backup as its base."""
+        chain = survey.chain
+        source = survey.source
+        newer = survey.newer
+        seen = self.server.newest_run or chain.last.seen
+        # `seen` changes only with the base, so that the next run finds the backup if this one is killed.
+        last = self.writer.catch_up(source, chain.last if newer else replace(chain.last, seen=seen))
+        if newer and newer.source.member == source.member:
+            last = self.writer.name_base(source, replace(last, seen=seen), newer.base)
+        elif newer and (moved := self._begin_if_readable(newer)):
+            # The chain follows the backups to their member. Both logs reach the backup, so there is no hole.
+            return moved
+        elif newer or (not self.writer.saved and self._needs_renewal(chain, seen)):
+            last = self.writer.renew(source, replace(last, seen=seen))
+        if not (last.crash and self._backs_up_after_crash(last)):
+            return self._result(source, last, chain.last_snapshot.id)
+        # A failed backup leaves no trace of its own.
+        last = self.writer.renew(source, replace(last, tried=self.context.clock.now()))
+        return replace(self._result(source, last), backup=self._selection(chain))
+
+    def _needs_renewal(self, chain: LogChain, seen: str) -> bool:
+        """Return whether an idle log has to be saved again, so that the repository shows that it goes on."""
+        is_stale = abs(self.context.clock.now() - chain.last_snapshot.time) >= RENEWAL - _SLACK
+        return is_stale or seen != chain.last.seen or chain.open_break is not None
+
+    def _backs_up_after_crash(self, last: LogPiece) -> bool:
+        if not self._is_backup_allowed():
+            return False
+        self.stored.require_whole()
+        return not follow_up.was_in_vain(self.server, last.base) and self._holds_data()
+
+    def _result(self, source: LogSource, last: LogPiece, earlier_snapshot: str = "") -> LogsResult:
+        snapshot = self.writer.saved[-1][1].snapshot_id if self.writer.saved else earlier_snapshot
+        return LogsResult(source.member, source.until, snapshot, has_crashed=bool(last.crash))
+
+    def _answer_break(self, survey: ChainEnds) -> LogsResult:
+        """Record the break, and start a new chain if a backup allows that. Otherwise ask for a backup."""
+        chain = survey.chain
+        base = chain.base_of_end(self.stored.listing)
+        report = BrokenChain(
+            survey.broken.reason, chain.until, base.snapshot.id if base else "", survey.obstacle
+        )
+        if survey.newer and (restarted := self._restart(survey, survey.newer, report)):
+            return restarted
+        has_data = (
+            survey.source is not None
+            and self._holds_data()
+            and follow_up.has_data_of(chain, survey.broken, survey.source, self.stored.listing)
+        )
+        may_help = not follow_up.was_in_vain(self.server, chain.last.base)
+        backs_up = has_data and may_help and self._is_backup_allowed()
+        self._record(survey, tries_backup=backs_up)
+        backup = self._selection(chain) if backs_up else None
+        return LogsResult(broken=replace(report, has_data=has_data), backup=backup)
+
+    def _restart(self, survey: ChainEnds, first: FoundBase, report: BrokenChain) -> LogsResult | None:
+        """Start the chain that follows a break, and report the break unless an earlier run has done so."""
+        chain = survey.chain
+        is_own = chain.is_of(self.server.identifiers)
+        if is_own:
+            # First, because no run looks at the old chain once the new one has a piece.
+            self._record(survey)
+        restarted = self._begin_if_readable(first)
+        if restarted is None or self._is_reported(chain):
+            return restarted
+        if is_own:
+            return replace(restarted, broken=report)
+        # The other server may be alive, and only have the same name.
+        text = f"the earlier logs end at {format_moment(chain.until)}: {report.reason}"
+        self.context.reporter.emit(Warned("logs.new_chain", text))
+        return restarted
+
+    def _is_reported(self, chain: LogChain) -> bool:
+        """Return whether an earlier run has recorded that the chain ends."""
+        return bool(chain.own_break if chain.is_of(self.server.identifiers) else chain.open_break)
+
+    def _record(self, survey: ChainEnds, *, tries_backup: bool = False) -> None:
+        """Save a record of the break, unless earlier records say all that it would."""
+        chain = survey.chain
+        record = BreakRecord(
+            chain.id,
+            truncate_text(survey.broken.reason, _MAX_REASON_BYTES),
+            tries_backup=tries_backup,
+            has_lost_data=survey.broken.has_data is False,
+            spoiled="" if survey.source else self.server.newest_run,
+        )
+        earlier = [found.record for found in chain.breaks]
+        is_new_loss = record.has_lost_data and not any(other.has_lost_data for other in earlier)
+        spoils_more = record.spoiled not in {"", *(other.spoiled for other in earlier)}
+        if tries_backup or is_new_loss or spoils_more or not self._is_reported(chain):
+            self.writer.record_break(record)
+
+    def _is_backup_allowed(self) -> bool:
+        now = self.context.clock.now()
+        return self.options.may_back_up and not follow_up.is_pausing(self.stored, self.server, now)
+
+    def _holds_data(self) -> bool:
+        return follow_up.holds_data(read_identity(self.engine, self.context, self.cluster))
 
     def _selection(self, chain: LogChain) -> Selection:
-        return follow_up.base_selection(chain, self.surveyor.listing, self.options.selection)
-
-
-def _newest_run(survey: LogSurvey) -> str:
-    """Return the run of the server's newest backup, or "" if none is listed."""
-    return survey.backups[0].snapshot.tags.run if survey.backups else ""
+        return follow_up.base_selection(chain, self.stored.listing, self.options.selection)

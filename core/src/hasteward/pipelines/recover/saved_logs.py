@@ -14,7 +14,7 @@ from functools import cached_property, partial
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, newest_proven
-from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, log_chains
+from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, furthest_chain, log_chains
 from hasteward.pipelines.logs.reading import open_piece
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.snapshots.catalog import LATEST, find_snapshot
@@ -57,10 +57,10 @@ class ChainChoice:
 
     @cached_property
     def newer_backup(self) -> SnapshotEntry | None:
-        """For ``--at latest``: the newest backup, if it was made after the last run that saved logs."""
-        if not (self.target.latest and self._chains and self._anchor and self.snapshot == LATEST):
-            return None
-        return self._anchor if self._chains[0].precedes(self._anchor.snapshot) else None
+        """For ``--at latest``: the newest backup, if it was made after the end of the saved logs."""
+        if self.target.latest and self._chains and self._is_outdated(self._chains[0]):
+            return self._anchor
+        return None
 
     @cached_property
     def _chains(self) -> list[LogChain]:
@@ -72,22 +72,27 @@ class ChainChoice:
         chains = [chain for chain in self._all_chains if chain.is_of(self._anchor.snapshot.identifiers)]
         if self.target.time:
             return [chain for chain in chains if chain.named_bases[-1].time <= self.target.time]
-        # Ids of transactions repeat in a new log, so only the newest chain is searched for them.
-        newest = chains[:1]
-        if self.is_test:
-            return [chain for chain in newest if self._goes_on(chain, self._anchor)]
-        return newest
+        if not chains:
+            return []
+        # Ids of transactions repeat in a new log, so only one chain is searched for them.
+        furthest = furthest_chain(chains)
+        return [] if self.is_test and self._is_abandoned(furthest) else [furthest]
 
-    def _goes_on(self, chain: LogChain, newest_backup: SnapshotEntry) -> bool:
-        """Return whether a job still saves these logs, or no backup has followed them."""
+    def _is_outdated(self, chain: LogChain) -> bool:
+        """Return whether the anchor has newer data than the chain."""
+        return self._anchor is not None and chain.precedes(self._anchor.snapshot)
+
+    def _is_abandoned(self, chain: LogChain) -> bool:
+        """Return whether a backup has followed these logs, and no job saves them any more."""
         is_recent = self.history.context.clock.now() - chain.last_snapshot.time < 2 * RENEWAL
-        return (is_recent and not chain.open_break) or not chain.precedes(newest_backup.snapshot)
+        goes_on = is_recent and not chain.open_break
+        return self._is_outdated(chain) and not goes_on
 
     def _chain_of_named(self) -> LogChain:
         history = self.history
         entry = find_snapshot(history.repository, self.snapshot, history.wanted, listed=history.listing)
         for chain in self._all_chains:
-            if any(base.run == entry.snapshot.tags.run for base in chain.named_bases):
+            if chain.base_of(entry.snapshot):
                 return chain
         raise InvalidInput(
             f"no saved logs continue snapshot {entry.snapshot.short_id}",
@@ -97,8 +102,11 @@ class ChainChoice:
 
     @cached_property
     def _anchor(self) -> SnapshotEntry | None:
-        """The backup that ``latest`` meant at the target, not counting those of an empty replacement."""
-        if not self._all_chains:
+        """The backup that ``latest`` meant at the target, not counting those of an empty replacement.
+
+        None if the user has named the chain's backup.
+        """
+        if not self._all_chains or self.snapshot != LATEST:
             return None
         time = self.target.time
         backups = [
@@ -135,15 +143,13 @@ class ChainChoice:
         history = self.history
         is_own = chain.is_of(history.live.identifiers if history.live else {})
         may_go_on = is_own and not chain.own_break and self.snapshot == LATEST
-        is_outdated = self.snapshot == LATEST and bool(self._anchor and chain.precedes(self._anchor.snapshot))
+        intact_bases = chain.bases(history.listing)
         stall = history.context.tuning.stall_seconds
         for part in chain.parts():
-            bases = [
-                entry for base, entry in chain.bases(history.listing) if part.is_whole_from(base.position)
-            ]
+            bases = [entry for base, entry in intact_bases if part.offset_of(base.position) is not None]
             ranges = tuple(
                 SavedRange(stored.piece.range, partial(open_piece, history.repository, stored, stall))
-                for stored in part.pieces
+                for stored in part.pieces_to_read()
             )
             is_last = part.last is chain.last
             yield SavedChain(
@@ -153,7 +159,7 @@ class ChainChoice:
                 ranges=ranges,
                 backups=partial(history.sources, _nearest_first(bases, self.target.time)),
                 may_go_on=may_go_on and is_last,
-                is_outdated=is_outdated and is_last,
+                is_outdated=is_last and self._is_outdated(chain),
             )
 
 

@@ -155,11 +155,14 @@ def restore(
     )
 
 
-def _newer_logs(snapshots: Sequence[Snapshot], entry: SnapshotEntry, command: str) -> Iterator[Warned]:
-    """Yield a warning if saved logs have changes from after this backup."""
-    if chain := newer_logs(snapshots, entry.snapshot):
+def _newer_logs(
+    snapshots: Sequence[Snapshot], listed: Sequence[SnapshotEntry], backup: Snapshot, command: str
+) -> Iterator[Warned]:
+    """Yield a warning if saved logs go on after this backup, and can be recovered."""
+    chain = newer_logs(snapshots, backup)
+    if chain and (base := chain.base_of_end(listed)):
         text = f"the saved logs have newer data, up to {format_moment(chain.until)}; to get that"
-        yield Warned(NEWER_LOGS, f"{text}: {command} --at latest --snapshot {entry.snapshot.short_id}")
+        yield Warned(NEWER_LOGS, f"{text}: {command} --at latest --snapshot {base.snapshot.short_id}")
 
 
 class _Shrinkage(NamedTuple):
@@ -247,7 +250,7 @@ class _RestoreRun:
         if not options.from_cluster:
             for warning in (
                 *warnings_about_branch(entry.snapshot, self.branch),
-                *_newer_logs(snapshots, entry, command),
+                *_newer_logs(snapshots, listed, entry.snapshot, command),
             ):
                 report(warning)
         return entry

@@ -258,7 +258,7 @@ COMMAND = Command(
     exit_codes={
         **WORK_CODES,
         ExitCode.PARTIAL: "saved and proven, but the backup has shrunk a lot, lacks data that earlier"
-        " backups had, or contains an incomplete database; with --method logs, the saved logs have a break",
+        " backups had, or contains an incomplete database, or the saved logs have a break",
         ExitCode.REPOSITORY_LOCKED: "the repository is locked",
         ExitCode.UNPROVEN: "not proven, nothing saved",
     },

@@ -17,7 +17,7 @@ from hasteward.domain.snapshots.listing import SnapshotType, data_path
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.pipelines.logs.run import LogsOptions, LogsResult, save_logs
-from hasteward.pipelines.logs.survey import NeedsListing
+from hasteward.pipelines.logs.stored import NeedsListing
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands.backup.request import BackupData, BackupRequest, BrokenLogsData, LogsData
 
@@ -54,8 +54,7 @@ class LogsRequest:
             result = self._save(run, options)
         backup = self._back_up(run, result.backup) if result.backup is not None else ""
         if backup:
-            restarted = self._save(run, replace(options, may_back_up=False))
-            result = replace(restarted, broken=result.broken or restarted.broken)
+            result = _in_sum(result, self._save(run, replace(options, may_back_up=False)))
         cluster = self.cluster.cluster
         if result.has_crashed:
             text = (
@@ -123,3 +122,15 @@ class LogsRequest:
                 f"that backup has failed, and is tried again in an hour: {error.message}",
             )
             return ""
+
+
+def _in_sum(before: LogsResult, after: LogsResult) -> LogsResult:
+    """Join the results of saving the logs before and after a backup."""
+    return replace(
+        after,
+        broken=after.broken or before.broken,
+        pieces=before.pieces + after.pieces,
+        size=before.size + after.size,
+        added=before.added + after.added,
+        stored=before.stored + after.stored,
+    )

@@ -56,8 +56,8 @@ class BrokenLogsData(Result):
     """Saved logs that the server's log does not continue, for this `reason`.
 
     They can be recovered up to `until`, from the backup `base`; that is empty if no backup leads there.
-    `hasData` is whether the server is known to have their data. `obstacle` is what has to be done before a
-    backup can start a new chain, if anything.
+    `hasData` is whether the server is known to have their data. `obstacle` says what keeps a new chain from
+    starting, if it is more than the lack of a backup.
     """
 
     reason: str
@@ -189,7 +189,7 @@ class BackupData(Result):
             return error_data(RunFailed(text, hint=hint, code="logs.broken"))
         error = RunFailed(text, hint=f"to save logs again: hasteward backup {flags}", code="logs.broken")
         if broken.obstacle:
-            error.hint = f"to save logs again: {broken.obstacle}"
+            error.hint = f"{broken.obstacle}\n{error.hint}"
         if broken.base and not broken.has_data:
             restore = f"hasteward restore {flags} --at latest --snapshot {broken.base[:8]}"
             error.hint = f"if the server has lost data, first run: {restore}\n{error.hint}"

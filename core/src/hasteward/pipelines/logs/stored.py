@@ -1,0 +1,55 @@
+"""What the repository has of a cluster when a run that saves logs begins."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from hasteward.domain.snapshots.identity import may_be_same
+from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
+from hasteward.domain.snapshots.log_chains import LogChain, StoredBreak
+
+
+class NeedsListing(Exception):
+    """The repository has listed only the last piece, and the run has met something that needs more."""
+
+
+@dataclass(frozen=True, slots=True)
+class StoredLogs:
+    """The `chains` under a cluster's name and the repository's `listing`, both newest first.
+
+    `wanted` matches the backups under that name. Unless the listing `is_whole`, it had only the last piece.
+    Several servers may share the name, so the methods take the identifiers of one.
+    """
+
+    chains: Sequence[LogChain]
+    listing: Sequence[SnapshotEntry]
+    wanted: SnapshotFilter
+    is_whole: bool
+
+    def require_whole(self) -> None:
+        """Raise NeedsListing if only the last piece was listed."""
+        if not self.is_whole:
+            raise NeedsListing
+
+    def chains_of(self, identifiers: Mapping[str, str]) -> list[LogChain]:
+        """Return the server's chains, newest first."""
+        return [chain for chain in self.chains if chain.is_of(identifiers)]
+
+    def backups_of(self, identifiers: Mapping[str, str]) -> list[SnapshotEntry]:
+        """Return the server's intact backups, newest first."""
+        return [
+            entry
+            for entry in self.listing
+            if entry.proven and not entry.damaged
+            if self.wanted.matches(entry.snapshot) and may_be_same(identifiers, entry.snapshot.identifiers)
+        ]
+
+    def breaks_found_on(self, identifiers: Mapping[str, str]) -> list[StoredBreak]:
+        """Return the breaks that runs have found on the server, in its own chains or in another's."""
+        return [
+            found
+            for chain in self.chains
+            for found in chain.breaks
+            if may_be_same(identifiers, found.snapshot.identifiers)
+        ]
