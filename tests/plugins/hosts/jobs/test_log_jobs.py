@@ -174,3 +174,24 @@ def test_data_without_logs_gets_the_job_only_by_name(
     jobs = machine("run", "--output", "json").data["jobs"]
 
     assert [job["answer"]["errors"][0]["code"] for job in jobs] == codes
+
+
+def test_status_shows_how_old_the_logs_are_and_a_removed_job_until_it_is_retired(host: LoggingHost) -> None:
+    host("run")
+    host.tick(*LOG_TIMER)
+    host.clock.sleep(120)
+    header, row = host("get", "status").out.splitlines()
+    assert row[header.index("LOGS") :].strip() == "2m"
+    assert row[header.index("NEXT RUN") :].startswith("backup in")
+    header, row, _totals = host("get", "status", "--fleet").out.splitlines()
+    assert row[header.index("LOGS") :].strip() == "7m"
+
+    host.configured(JOBS.removesuffix(LOGS))
+    host.clock.sleep(2 * 3600)
+    assert host.reasons() == ["logs.late"]
+    fleet = host("get", "status", "--fleet")
+    assert (fleet.code, "at-risk" in fleet.out, "hasteward retire" in fleet.out) == (20, True, True)
+
+    assert "the saved logs of" in host("retire", "-c", "box", "--late").out
+    assert host.reasons() == []
+    assert " on-time " in host("get", "status", "--fleet").out

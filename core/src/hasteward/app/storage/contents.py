@@ -19,7 +19,7 @@ from hasteward.domain.backups.space import expected_growth, shortage
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshots.damage import known_damage
-from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
+from hasteward.domain.snapshots.listing import LOG_TYPES, Snapshot, SnapshotEntry, SnapshotType, entries
 from hasteward.domain.snapshots.log_chains import LogChain, log_chains
 from hasteward.domain.text import without_passwords
 from hasteward.domain.units import counted
@@ -92,6 +92,29 @@ class RepositoryContents:
         return Naming(self.name, self.flags, cluster_flags)
 
 
+class _ChainsByCluster(Mapping[str, Sequence[LogChain]]):
+    """Decodes a cluster's pieces when they are first needed, because a host reads only its own of many."""
+
+    def __init__(self, snapshots: Sequence[Snapshot]) -> None:
+        self._damage = [snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.DAMAGE]
+        self._snapshots: dict[str, list[Snapshot]] = {}
+        self._chains: dict[str, list[LogChain]] = {}
+        for snapshot in snapshots:
+            if snapshot.tags.type in LOG_TYPES:
+                self._snapshots.setdefault(snapshot.tags.subject, []).append(snapshot)
+
+    def __getitem__(self, cluster: str) -> Sequence[LogChain]:
+        if cluster not in self._chains:
+            self._chains[cluster] = log_chains([*self._snapshots[cluster], *self._damage])
+        return self._chains[cluster]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._snapshots)
+
+    def __len__(self) -> int:
+        return len(self._snapshots)
+
+
 def contents_of(run: Execution, name: str, request: RepositoryRequest | HastewardError) -> RepositoryContents:
     """Read a repository. A failure is returned in the field `unread`, and never raised.
 
@@ -104,9 +127,6 @@ def contents_of(run: Execution, name: str, request: RepositoryRequest | Hastewar
         listed = listing(run, request)
         all_entries = entries(listed.snapshots)
         retired = retirements(listed.snapshots)
-        chains = defaultdict(list)
-        for chain in log_chains(listed.snapshots):
-            chains[chain.cluster].append(chain)
     except Exception as failure:  # noqa: BLE001  one repository must not hide the others
         return replace(contents, unread=as_hasteward_error(failure).message)
     return replace(
@@ -116,7 +136,7 @@ def contents_of(run: Execution, name: str, request: RepositoryRequest | Hastewar
         entries=all_entries,
         backups=by_cluster(all_entries),
         retired=retired,
-        chains=dict(chains),
+        chains=_ChainsByCluster(listed.snapshots),
     )
 
 

@@ -34,7 +34,7 @@ from hasteward_commands.fleet.results import (
     RepositoryState,
 )
 from hasteward_commands.fleet.rules import BackupState
-from hasteward_commands.fleet.saved_logs import assess_logs
+from hasteward_commands.fleet.saved_logs import stored_logs
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -137,7 +137,7 @@ class Fleet:
             backups, retired, now, self.max_age, naming=naming, copied_every=self.copied_every
         )
         data = self._describe_cluster(cluster, contents.name, backups, assessments, now)
-        logs = [chain.fact for chain in assess_logs(contents.chains.get(name, ()), backups, retired, naming)]
+        logs = stored_logs(contents, name, naming)
         # Of several servers with this name, the one that is furthest behind counts, as with the state.
         data = replace(data, logs_until=min((fact.until for fact in logs if fact.until), default=None))
         facts = (*_facts_of_all_series(assessments), *logs)

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from itertools import pairwise
 from typing import NamedTuple
 
+from hasteward.app.storage.contents import RepositoryContents
 from hasteward.domain.backups.naming import Naming
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, made_at
@@ -24,6 +25,15 @@ class ChainAssessment(NamedTuple):
 
     fact: SavedLogs
     last_trace: Snapshot
+
+
+def stored_logs(contents: RepositoryContents, cluster: str, naming: Naming) -> tuple[SavedLogs, ...]:
+    """Return the facts about the logs that a repository holds of ``ENGINE/NAMESPACE/NAME``."""
+    backups = contents.backups.get(cluster, ())
+    assessments = assess_logs(
+        contents.chains.get(cluster, ()), backups, contents.retired.get(cluster, {}), naming
+    )
+    return tuple(assessment.fact for assessment in assessments)
 
 
 def assess_logs(

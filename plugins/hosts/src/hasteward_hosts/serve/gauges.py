@@ -7,6 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
+from itertools import product
 from typing import TYPE_CHECKING
 
 from hasteward.app import traits
@@ -20,6 +21,8 @@ from hasteward.scheduling.attention import attention_reasons, breaks_promise
 from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Promised, Scheduled
 from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
+from hasteward.scheduling.saved_logs import is_log_job, logs_until
+from hasteward_commands.fleet.saved_logs import stored_logs
 from hasteward_commands.status.point_in_time import recovery_of_named
 from hasteward_hosts.jobs.reporting.configuration import reload_evidence
 from hasteward_hosts.jobs.reporting.evidence import JobRecord, job_evidence
@@ -58,13 +61,15 @@ class Gauges:
     def read_repositories(self, inputs: Inputs, now: datetime) -> None:
         """Start a background reading of the repositories if a job has ended or an hour has passed.
 
-        It looks for gaps, damage, lack of space and lost point-in-time recovery. No job waits for it.
+        It looks for gaps, damage, lack of space, broken logs and lost point-in-time recovery. No job waits
+        for it.
         """
 
         def read() -> None:
             listings = Listings(inputs.execution, _STALL_SECONDS)
             evidence = list(job_evidence(inputs, listings))
             evidence += (Evidence(contents.name, tuple(contents.facts(now))) for contents in listings)
+            evidence += _saved_logs(evidence, listings)
             evidence += recovery_of_named(inputs.execution, _valid_clusters(inputs), listings)
             self._last_reading = now, evidence
 
@@ -168,6 +173,7 @@ class Gauges:
                 unkept = filter(breaks_promise, reasons[subject])
                 late_since = (reason.since for reason in unkept if reason.about == TaskKind.BACKUP)
                 self._metrics.backup_due(subject, min(late_since, default=None))
+                self._metrics.set_times(subject, logs_until=logs_until(facts[subject]))
             else:
                 self._metrics.forget(subject)
         self._subjects = set(reasons)
@@ -180,6 +186,17 @@ def _valid_clusters(inputs: Inputs) -> dict[str, Inputs]:
         clusters = named_clusters(inputs).items()
         return {name: cluster for name, cluster in clusters if not isinstance(cluster, HastewardError)}
     return {}
+
+
+def _saved_logs(of_jobs: Sequence[Evidence], listings: Listings) -> list[Evidence]:
+    """Return what the repositories show about the logs of the clusters that have a log job."""
+    evidence = []
+    logged = {item.subject for item in of_jobs if any(map(is_log_job, item.facts))}
+    for cluster, contents in product(logged, listings):
+        if isinstance(cluster, ClusterRef):
+            facts = stored_logs(contents, str(cluster), contents.naming(cluster))
+            evidence.append(Evidence(cluster, facts))
+    return evidence
 
 
 def _log_facts(entry: PlannedJob, now: datetime) -> Iterator[Fact]:

@@ -32,6 +32,9 @@ def scheduled_logs(
     if succeeded and succeeded > now + PATIENCE:
         succeeded = None  # the clock was set back
     since = succeeded or backed_up
+    if succeeded and last:
+        # A run saves what was committed before it began, however long it takes.
+        succeeded = min(succeeded, last.begun)
     yield Scheduled(
         TaskKind.LOGS.value,
         repository,
