@@ -41,7 +41,7 @@ def site(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[LoggedSite]
         cheap_repository(made.tool.repository)
         made.sql("db-0", f"{LEDGER}; CREATE EVENT ledger.e ON SCHEDULE EVERY 1 DAY DO SELECT 1")
         with made.writing():
-            made.hasteward("backup", "-i", "2")
+            made.back_up("db-2")
         assert made.save_logs()["data"]["member"] == "db-2"
         yield made
 
@@ -141,9 +141,10 @@ def test_the_chain_starts_again_on_another_member_if_its_own_stays_away(site: Lo
 @pytest.mark.parametrize("site", ["own-gtids"], indirect=True)
 def test_a_backup_of_another_member_moves_the_chain_without_a_hole(site: LoggedSite) -> None:
     site.write(*MEMBERS)
+    site.lead("db-2")
     early = (moment(), site.count)
     with site.writing(("db-0", "db-2")):
-        site.hasteward("backup", "-i", "1")
+        site.back_up("db-1")
     assert site.save_logs()["data"]["member"] == "db-1"
     site.write(*MEMBERS)
     site.sql("db-0", "DELETE FROM ledger.l")

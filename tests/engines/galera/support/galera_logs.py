@@ -52,6 +52,10 @@ class LoggedSite(Site):
 
     count = 0
 
+    def back_up(self, member: str) -> None:
+        """Back up until the least loaded member is this one. It is preferred while none lags."""
+        self.lab.wait(lambda: self.hasteward("backup")["data"]["member"] == member, 600)
+
     def save_logs(self, *flags: str, status: int = 0) -> dict[str, Any]:
         return self.hasteward("backup", "--method", "logs", *flags, status=status, role="backup")
 

@@ -80,7 +80,7 @@ def openbao_bin() -> str:
 
 def unpacked_mariadb() -> str:
     """Return the root folder of the first MariaDB on PATH if `tools/fetch-mariadb` unpacked it, else ""."""
-    root = Path(shutil.which("mariadbd") or "/").parent.parent
+    root = Path(shutil.which("mariadbd") or "/").parent.parent.resolve()
     return str(root) if root.name and (root / "usr/sbin/mariadbd").exists() else ""
 
 
