@@ -178,7 +178,8 @@ def test_data_without_logs_gets_the_job_only_by_name(
 
 def test_status_shows_how_old_the_logs_are_and_a_removed_job_until_it_is_retired(host: LoggingHost) -> None:
     host("run")
-    host.tick(*LOG_TIMER)
+    for _ in range(2):
+        host.tick(*LOG_TIMER)
     host.clock.sleep(120)
     header, row = host("get", "status").out.splitlines()
     assert row[header.index("LOGS") :].strip() == "2m"

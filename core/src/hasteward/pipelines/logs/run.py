@@ -236,7 +236,9 @@ class _LogRun:
     def _needs_renewal(self, chain: LogChain, seen: str) -> bool:
         """Return whether an idle log has to be saved again, so that the repository shows that it goes on."""
         is_stale = abs(self.context.clock.now() - chain.last_snapshot.time) >= RENEWAL - _SLACK
-        return is_stale or seen != chain.last.seen or chain.open_break is not None
+        # Other machines can only tell that the job is late if a piece records its schedule.
+        has_new_schedule = text_tag(self.options.schedule) not in {"", chain.last_snapshot.tags.schedule}
+        return is_stale or has_new_schedule or seen != chain.last.seen or chain.open_break is not None
 
     def _backs_up_after_crash(self, last: LogPiece) -> bool:
         if not self._is_backup_allowed():
