@@ -229,7 +229,8 @@ spec:
                       rule: self.matches('^ *([^ @]+( +[^ ]+){4}|@(hourly|daily|midnight|weekly|monthly|yearly|annually)|never)?
                         *$')
                 verifyNamespace:
-                  description: The namespace for scratch servers; deploy/verify creates it.
+                  description: The namespace for the scratch servers of restore tests, and of point-in-time recoveries
+                    of MariaDB and MySQL; deploy/verify creates it.
                   type: string
                   default: hasteward-drills
                   maxLength: 253
@@ -246,8 +247,9 @@ spec:
                   maxItems: 20
                   x-kubernetes-list-type: set
                 nativeVerifySchedule:
-                  description: When the backups and logs that the database's own operator keeps are recovered in
-                    a scratch server; never if empty. It needs the role hasteward-recover in the cluster's namespace.
+                  description: When a point-in-time recovery is tested in a scratch server; never if empty. MariaDB
+                    and MySQL are tested only with a logsSchedule. CloudNativePG needs the role hasteward-recover
+                    in the cluster's namespace.
                   type: string
                   maxLength: 100
                   x-kubernetes-validations:

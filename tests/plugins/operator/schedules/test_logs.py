@@ -205,6 +205,16 @@ def test_its_record_has_a_kind_that_older_releases_know() -> None:
     assert [(row["kind"], row["target"]) for row in rows] == [("verify", "logs")]
 
 
+def test_logs_that_are_not_saved_get_a_native_verify_only_if_the_cluster_asks_for_it() -> None:
+    site = operator(logsSchedule="", nativeVerifySchedule="1 * * * *")
+    site.wait(4)
+    assert (site.started(TaskKind.NATIVE_VERIFY), site.status().broken) == ([], ())
+
+    site.annotate(native_verify_schedule="6 * * * *")
+    site.wait(4)
+    assert site.started(TaskKind.NATIVE_VERIFY) == ["12:06"]
+
+
 def test_a_native_verify_of_such_logs_gets_the_repository_and_a_scratch_namespace() -> None:
     site = operator(nativeVerifySchedule="1 * * * *")
 

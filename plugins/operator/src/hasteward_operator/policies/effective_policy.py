@@ -72,6 +72,9 @@ def _without_unsupported(policy: ClusterPolicy, engine: Engine, cluster: FoundCl
         policy = replace(policy, native_verify=None)
     saves_logs = engine.supports("logs") and engine.layout(cluster.options).saves_logs
     policy = replace(policy, saves_logs=saves_logs, logs=policy.logs if saves_logs else None)
+    if saves_logs and not (policy.logs or cluster.annotation("native-verify-schedule")):
+        # A policy may cover many engines, and most such servers write no log that could be tested.
+        policy = replace(policy, native_verify=None)
     if isinstance(heal, Unsupported) and policy.mode is Mode.REPAIR:
         problem = f"mode: {engine.info.name} clusters are only triaged: {heal.reason}"
         problems = (*policy.problems, problem) if policy.triage else policy.problems

@@ -187,15 +187,18 @@ class BackupPolicySpec(Part):
         description="When the newest backup is restored into a scratch server and compared; never if empty.",
     )
     verify_namespace: Name = Field(
-        "hasteward-drills", description="The namespace for scratch servers; deploy/verify creates it."
+        "hasteward-drills",
+        description="The namespace for the scratch servers of restore tests, and of point-in-time recoveries of"
+        " MariaDB and MySQL; deploy/verify creates it.",
     )
     verify_pull_secrets: Names = Field(
         (), description="The Secrets in that namespace with which the images of scratch servers are pulled."
     )
     native_verify_schedule: Schedule = Field(
         "",
-        description="When the backups and logs that the database's own operator keeps are recovered in a"
-        " scratch server; never if empty. It needs the role hasteward-recover in the cluster's namespace.",
+        description="When a point-in-time recovery is tested in a scratch server; never if empty. MariaDB and"
+        " MySQL are tested only with a logsSchedule. CloudNativePG needs the role hasteward-recover in the"
+        " cluster's namespace.",
     )
     check_schedule: Schedule = Field(
         "", description="When the repositories are checked for damage; never if empty."
