@@ -70,6 +70,19 @@ class LoggedToy:
     def stored(self, kind: SnapshotType) -> list[Snapshot]:
         return [snapshot for snapshot in self.repository.listed if snapshot.tags.type == kind]
 
+    def snapshot(self, snapshot_id: str) -> Snapshot:
+        return next(snapshot for snapshot in self.repository.listed if snapshot.id == snapshot_id)
+
+    def flag_incomplete(self, backup_id: str) -> None:
+        """Make a backup look as if a restore had been interrupted in its database."""
+        run = self.snapshot(backup_id).tags.run
+        self.repository.listed[:] = [
+            replace(snapshot, tags=replace(snapshot.tags, incomplete="box"))
+            if snapshot.tags.run == run
+            else snapshot
+            for snapshot in self.repository.listed
+        ]
+
     def forget(self, *ids: str) -> None:
         self.repository.listed[:] = [
             snapshot for snapshot in self.repository.listed if snapshot.id not in ids

@@ -24,6 +24,7 @@ TIERS = {
         fakes.IdentifyConformance,
         fakes.ExtractConformance,
         fakes.ComparisonConformance,
+        fakes.LogsConformance,
         fakes.DrillConformance,
         fakes.DiscoverConformance,
         fakes.ChecksConformance,

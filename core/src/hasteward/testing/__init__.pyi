@@ -17,6 +17,7 @@ from .conformance import ComparisonConformance as ComparisonConformance
 from .conformance import SequenceConformance as SequenceConformance
 from .conformance import StopConformance as StopConformance
 from .conformance import IdentifyConformance as IdentifyConformance
+from .conformance import LogsConformance as LogsConformance
 from .conformance import DrillConformance as DrillConformance
 from .conformance import DiscoverConformance as DiscoverConformance
 from .conformance import ChecksConformance as ChecksConformance

@@ -197,8 +197,16 @@ class Walk:
             identity = chain.last_snapshot.identifiers["toy-id"]
             for part in chain.parts() if identity in identities else ():
                 if base := part.base_of_end(listing):
-                    rows = [state.rows for state in self.timeline if state.time < part.until][-1]
+                    rows = self.rows_before(part.until)
                     assert self.site.saved_rows(part.until, identity, snapshot=base.snapshot.id) == rows
+                    # The moment alone must lead to the chain too.
+                    first = min(
+                        named.time for named, _ in part.bases(listing) if part.is_whole_from(named.position)
+                    )
+                    assert self.site.saved_rows(first, identity) == self.rows_before(first)
+
+    def rows_before(self, time: datetime) -> bytes:
+        return [state.rows for state in self.timeline if state.time < time][-1]
 
     def check_promise(self) -> None:
         """``--at latest`` gives the rows of the last finished run, or later ones."""

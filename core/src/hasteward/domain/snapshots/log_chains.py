@@ -93,7 +93,11 @@ class LogChain:
     @property
     def named_bases(self) -> list[ChainBase]:
         """The backups that the pieces name, newest first. They may have been pruned."""
-        return list(dict.fromkeys(stored.piece.base for stored in reversed(self.pieces)))
+        # A run with an old listing can name an earlier base again, so the first mention of each decides.
+        first_offsets: dict[ChainBase, int] = {}
+        for piece, _ in self.pieces:
+            first_offsets.setdefault(piece.base, piece.offset)
+        return sorted(first_offsets, key=lambda base: (first_offsets[base], base.time), reverse=True)
 
     def offset_of(self, position: LogPosition) -> int | None:
         """Return the chain's offset of a position in a log file, or None if no piece has that position."""

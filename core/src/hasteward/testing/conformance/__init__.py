@@ -24,6 +24,7 @@ from hasteward.testing.conformance.features import ElsewhereConformance
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward.testing.conformance.identify import IdentifyConformance
 from hasteward.testing.conformance.info import InfoConformance
+from hasteward.testing.conformance.logs import LogsConformance
 from hasteward.testing.conformance.native import NativeConformance
 from hasteward.testing.conformance.restore import RestoreConformance
 from hasteward.testing.conformance.sequence import SequenceConformance
@@ -45,6 +46,7 @@ __all__ = [
     "HealConformance",
     "IdentifyConformance",
     "InfoConformance",
+    "LogsConformance",
     "NativeConformance",
     "RestoreConformance",
     "SequenceConformance",

@@ -1,0 +1,203 @@
+"""A recovery takes the saved logs of the right server, and does not cross a hole."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from logged_toy import HOUR, LoggedToy, started
+
+from hasteward.domain.errors import InvalidInput, Refused, Unproven
+from hasteward.domain.snapshots.listing import SnapshotType
+from hasteward.pipelines.logs.reading import open_piece
+from hasteward.pipelines.recover.saved_logs import ChainChoice
+from hasteward.pipelines.restore.run import NEWER_LOGS
+from hasteward.ports.context import RestoreOptions
+from hasteward.ports.recovery import RecoveryTarget
+from hasteward.testing import FailNth, ToyEngine, load_engine
+from hasteward.testing.toy.servers import END
+
+
+def test_the_plan_and_the_result_say_where_the_saved_logs_end() -> None:
+    site = started()
+    site.logs.replace()
+    assert site.recover().saved_until == site.chains[0].until
+    assert site.world.approval.plans[-1].notes[0].startswith("the saved logs end at")
+    # The data is still that of the lost server.
+    assert site.stored(SnapshotType.RECOVERED)[0].identifiers == {"toy-id": "t1"}
+
+
+def test_a_server_that_continues_the_chain_is_recovered_up_to_now() -> None:
+    site = started()
+    site.logs.write()
+    rows = site.rows
+    assert site.recover().saved_until is None
+    assert site.rows == rows
+
+
+def test_a_named_backup_selects_its_chain_and_only_the_saved_logs() -> None:
+    site = started()
+    first = site.stored(SnapshotType.BACKUP)[0].id
+    first_rows = site.rows
+    site.logs.reset()
+    site.logs.write()
+    site.back_up()
+    site.save()
+    unnamed = site.back_up()
+    with pytest.raises(InvalidInput, match="no saved logs continue"):
+        site.recover(snapshot=unnamed)
+    site.recover(snapshot=first)
+    assert site.rows == first_rows
+
+
+def test_a_backup_after_the_last_run_takes_the_place_of_the_logs() -> None:
+    site = started()
+    site.logs.write()
+    site.back_up()
+    rows = site.rows
+    site.logs.replace()
+    site.recover()
+    assert (site.rows, "recovery.newer_backup" in site.warnings) == (rows, True)
+
+
+def test_a_backup_is_newer_than_logs_that_a_later_run_has_not_brought_up_to_date() -> None:
+    site = started()
+    site.logs.write(9)
+    site.back_up()
+    site.repository.on_call = FailNth(2, Refused("the store is full"), match="save.commit")
+    with pytest.raises(Refused):
+        site.save()
+    assert site.saved_rows() == site.rows
+
+
+def test_a_hole_is_not_crossed_and_both_sides_can_be_recovered() -> None:
+    site = started()
+    site.logs.rotate()
+    site.logs.write(2)
+    site.save()
+    before_the_hole = site.rows
+    site.logs.rotate()
+    in_the_hole = site.moment()
+    site.logs.write()
+    site.back_up()
+    site.logs.write()
+    site.save()
+    site.forget(
+        *(stored.snapshot.id for stored in site.chains[0].pieces if stored.piece.range.file == "log.0002")
+    )
+    assert site.saved_rows() == site.rows
+    with pytest.raises(Refused, match="no backup and logs lead"):
+        site.saved_rows(in_the_hole)
+    parts = ChainChoice(site.history(), RecoveryTarget()).saved_chains
+    assert [(part.may_go_on, len(list(part.backups()))) for part in parts] == [(True, 1), (False, 1)]
+    assert site.saved_rows(parts[1].until) == before_the_hole
+
+
+def test_the_logs_of_a_namesake_are_not_restored_into_a_server_with_data() -> None:
+    site = started()
+    namesake = LoggedToy(beside=site)
+    with pytest.raises(Refused, match="no backup that is known to be of this"):
+        namesake.recover(command="hasteward restore")
+    assert ChainChoice(namesake.history(), RecoveryTarget()).saved_chains == []
+    namesake.recover(options=RestoreOptions(force=True))
+    assert namesake.rows == site.rows
+
+
+def test_a_server_without_a_chain_of_its_own_gets_no_other() -> None:
+    namesake = LoggedToy(beside=started())
+    namesake.back_up()
+    assert ChainChoice(namesake.history(), RecoveryTarget(latest=True)).saved_chains == []
+
+
+def test_a_server_that_cannot_be_identified_gets_no_logs_unasked() -> None:
+    site = started()
+    site.world.on_call = FailNth(1, match="exec")
+    choice = ChainChoice(site.history(), RecoveryTarget(latest=True), command="hasteward restore")
+    with pytest.raises(Refused, match="could not be identified"):
+        _ = choice.saved_chains
+
+
+def test_an_engine_without_identifiers_takes_the_newest_logs() -> None:
+    site = started()
+    history = site.history()
+    vars(history)["live"] = None
+    assert len(ChainChoice(history, RecoveryTarget(), command="hasteward restore").saved_chains) == 1
+
+
+def test_the_user_chooses_between_a_much_smaller_successor_and_the_lost_server() -> None:
+    site = started()
+    site.logs.servers.live = b"row\n" * 500_000 + END
+    site.back_up()
+    site.logs.replace()
+    site.logs.write()
+    site.back_up()
+    site.save()
+    with pytest.raises(Refused, match="was much smaller") as refusal:
+        site.recover()
+    assert refusal.value.code == "snapshot.successor"
+
+
+def test_a_restore_test_takes_the_saved_logs_until_they_are_abandoned() -> None:
+    site = started()
+
+    def is_tested() -> bool:
+        return bool(ChainChoice(site.history(), RecoveryTarget(), is_test=True).saved_chains)
+
+    site.clock.sleep(3 * HOUR)
+    assert is_tested()
+    site.save()
+    site.back_up()
+    assert is_tested()
+    site.clock.sleep(3 * HOUR)
+    assert not is_tested()
+
+
+@pytest.mark.parametrize("is_size_known", [True, False])
+def test_a_piece_with_other_bytes_is_not_read_to_its_end(is_size_known: bool) -> None:
+    site = started()
+    site.repository.chunk = 7
+    stored = site.chains[0].pieces[0]
+    content = site.repository.files[stored.snapshot.id]
+    site.repository.files[stored.snapshot.id] = content.replace(b"add", b"set")
+    if not is_size_known:
+        stored = stored._replace(snapshot=replace(stored.snapshot, size=None))
+    with (
+        pytest.raises(Unproven, match="does not match its digest"),
+        open_piece(site.repository, stored, 1) as piece,
+    ):
+        piece.read(len(content) if is_size_known else -1)
+
+
+def warns_of_newer_logs(site: LoggedToy) -> bool:
+    site.world.approval.answer = False
+    site.world.reporter.events.clear()
+    site.world.restore(site.world.engine)
+    site.world.approval.answer = True
+    return NEWER_LOGS in site.warnings
+
+
+def test_a_plain_restore_mentions_the_logs_that_go_on_after_its_backup() -> None:
+    site = started()
+    assert warns_of_newer_logs(site)
+    site.back_up()
+    assert not warns_of_newer_logs(site)
+    site.save()
+    assert not warns_of_newer_logs(site)
+
+    site.back_up()
+    site.logs.write()
+    site.save_after(site.chains[0].last_snapshot.id)
+    assert warns_of_newer_logs(site)
+    site.forget(*(backup.id for backup in site.stored(SnapshotType.BACKUP)[:2]))
+    assert not warns_of_newer_logs(site)
+
+
+def test_an_engine_that_saves_no_logs_gets_no_chains() -> None:
+    history = replace(started().history(), engine=load_engine(ToyEngine()))
+    assert ChainChoice(history, RecoveryTarget(latest=True)).saved_chains == []
+
+
+def test_a_backup_that_may_be_incomplete_is_no_base_of_a_recovery() -> None:
+    site = started()
+    site.flag_incomplete(site.back_up())
+    assert len(list(site.history().bases())) == 1
