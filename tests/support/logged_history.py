@@ -55,9 +55,8 @@ class LoggedServer:
         assert base
         if self.last is None:
             chain = ChainId(next(_ids), base.run)
-            self.last = LogPiece(
-                chain, "", LogRange("log", *[base.position.offset] * 2), 0, at(day), base, ""
-            )
+            nothing_yet = LogRange("log", base.position.offset, base.position.offset)
+            self.last = LogPiece(chain, "", nothing_yet, 0, at(day), base, "")
         saved = self.last.range
         if saved.end < self.written or self.last.base == base:
             self._save(day, saved.start if saved.length < _PIECE_BYTES else saved.end, self.last.base)

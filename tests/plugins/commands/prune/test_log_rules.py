@@ -224,3 +224,22 @@ def test_any_prune_keeps_the_period_and_a_killed_one_is_no_worse(seed: int) -> N
         assert recoverable(pruned(killed, policy, now)) == after
         assert not to_remove(server.listing, policy, now)
     assert min(first for first, _ in after.values()) > 2
+
+
+def test_logs_before_the_period_go_although_the_next_chain_begins_within_it(server: LoggedServer) -> None:
+    server.last = None
+    server.live([20])
+
+    assert periods(pruned(server.listing, LAST_ONLY, 21)) == [(20, 20.9)]
+
+
+def test_a_backup_without_its_manifest_is_no_base(server: LoggedServer) -> None:
+    listing = without(server.listing, {f"of {backup_of(server, 3).id}"})
+
+    assert periods(pruned(listing, LAST_ONLY, 11)) == [(2, 10.9)]
+
+
+def test_a_piece_that_this_version_cannot_read_is_left_alone() -> None:
+    listing = [record(SnapshotType.LOGS, 1, logs="format=2")]
+
+    assert pruned(listing, LAST_ONLY, 500) == listing

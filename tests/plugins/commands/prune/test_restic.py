@@ -17,6 +17,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from logged_history import LoggedServer
 from rest_store import CUT, no_trouble, serving
 from stores import needs, rest_server
 
@@ -32,9 +33,10 @@ from hasteward.app.front import (
     RepositoryRequest,
     run,
 )
+from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.events import Event, PhaseStarted
-from hasteward.domain.snapshots.listing import entries, manifest_path
+from hasteward.domain.snapshots.listing import Snapshot, entries, manifest_path
 from hasteward_commands.prune.restic import prune
 from hasteward_commands.prune.rules import decide
 
@@ -371,3 +373,54 @@ def test_two_prunes_at_once_both_succeed(store: Store) -> None:
         errors = list(pool.map(lambda _: store.prune(LAST_ONE, stall=120).error, range(2)))
 
     assert (errors, store.types()) == ([None, None], ["backup", "manifest"])
+
+
+def save_all(repository: ResticRepository, snapshots: list[Snapshot]) -> None:
+    for snapshot in snapshots:
+        with repository.save(snapshot.path, snapshot.tags, snapshot.time, stall_seconds=20) as stream:
+            stream.write(b"{}")
+            stream.commit()
+
+
+def test_pieces_are_pruned_with_their_clusters_backups_and_the_record_of_their_break(
+    empty: Store, program: ResticProgram, environment: dict[str, str]
+) -> None:
+    server = LoggedServer()
+    server.back_up(1)
+    for day in (1.1, 1.2):
+        server.save_logs(day)
+    server.break_chain(2)
+    repository = ResticRepository(str(empty.location), SECRET, program, environment)
+    save_all(repository, server.listing)
+    box, other = (ClusterRef("toy", "db", name) for name in ("box", "other"))
+
+    for filters in ({"clusters": (other,)}, {"namespace": "shop"}, {"type": "diverged"}):
+        assert empty.prune(LAST_ONE, dry_run=True, **filters).result().logs == ()
+    (logs,) = empty.prune(LAST_ONE, clusters=(box,)).result().logs
+    assert (logs.superseded, empty.types()) == (1, ["backup", "logs", "logs-broken", "manifest"])
+
+    server.back_up(40)
+    save_all(repository, server.listing[-2:])
+    empty.prune(LAST_ONE, cluster="box").result()
+    assert empty.types() == ["backup", "manifest"]
+
+
+def test_a_chain_that_begins_after_the_plan_keeps_its_base(
+    empty: Store, program: ResticProgram, environment: dict[str, str]
+) -> None:
+    server = LoggedServer()
+    server.back_up(1)
+    server.save_logs(2.5)
+    piece = server.listing.pop()
+    server.back_up(2)
+    repository = ResticRepository(str(empty.location), SECRET, program, environment)
+    save_all(repository, server.listing)
+
+    def save_the_piece(event: Event) -> None:
+        if isinstance(event, PhaseStarted):
+            save_all(repository, [piece])
+
+    request = PruneRequest(RepositoryRequest(str(empty.location), PasswordText(PASSWORD)), LAST_ONE)
+    done = run(request, reporter=SimpleNamespace(emit=save_the_piece))
+
+    assert (done.error and done.error.code, empty.types().count("backup")) == ("plan.outdated", 2)

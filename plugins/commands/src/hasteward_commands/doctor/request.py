@@ -23,6 +23,7 @@ from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.plugins import INSTALL_AN_ENGINE
 from hasteward.ports.kubernetes import SECRETS
 from hasteward.ports.request import Access, ClusterRequest, PasswordSecret, RepositoryRequest
+from hasteward_commands.backups.request import BackupsRequest
 from hasteward_commands.doctor.readiness import check_engines, check_with_window
 
 if TYPE_CHECKING:
@@ -33,6 +34,8 @@ if TYPE_CHECKING:
 
 #: the first version whose exec over WebSocket can close stdin (v5.channel.k8s.io)
 _OLDEST_SERVER = (1, 30)
+#: Every command lists the snapshots, and is noticeably slower from this many pieces of saved logs on.
+_MANY_PIECES = 2000
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,6 +141,7 @@ class DoctorRequest:
             return
         yield CheckData("repository", "ok", f"{info.id[:10]} at {info.location}", "")
         yield from _check_space(run, self.repository)
+        yield from _check_pieces(run, self.repository)
         try:
             for protection in store_protections(run, self.repository, "checking the object locks"):
                 yield from (_check_data(check, None) for check in protection.checks())
@@ -242,6 +246,20 @@ def _check_space(run: Execution, repository: RepositoryRequest) -> Iterator[Chec
         yield CheckData("space", "problem" if space.is_full else "warning", reason, remedy(repository))
     else:
         yield CheckData("space", "ok", str(space), "")
+
+
+def _check_pieces(run: Execution, repository: RepositoryRequest) -> Iterator[CheckData]:
+    """Warn if the repository has so many pieces of saved logs that commands are slow."""
+    try:
+        pieces = run.perform(BackupsRequest(repository)).pieces
+    except HastewardError as error:
+        yield CheckData("pieces", "skipped", error.message, error.hint)
+        return
+    if pieces >= _MANY_PIECES:
+        text = f"the repository has {pieces} pieces of saved logs, which slow every command down"
+        yield CheckData(
+            "pieces", "warning", text, "prune it daily, or give the clusters separate repositories"
+        )
 
 
 def _check_data(check: Check, cluster: ClusterRef | None) -> CheckData:
