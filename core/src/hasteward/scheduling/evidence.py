@@ -168,7 +168,7 @@ class SavedLogs:
     """A server's current chain of saved logs, as a repository shows it.
 
     It can be recovered up to `until`, from the backup `base`; they are None and "" if no backup leads into
-    it. Its last piece was `saved` at that time, and the next is `due` by the schedule that it records, even
+    it. It was last up to date when `saved`, and more is `due` by the schedule that it records, even
     from an idle server. `broken` says why it does not go on. `has_crashed` means that no backup has followed
     a crash. `hole` is the last period before `until` that cannot be recovered.
     """

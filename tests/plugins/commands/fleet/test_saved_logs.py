@@ -91,6 +91,13 @@ def test_the_repository_alone_allows_for_an_idle_hour_a_period_and_the_grace() -
     assert breaks_promise(reason)
 
 
+def test_runs_that_never_reach_the_end_of_the_log_are_late() -> None:
+    behind = piece(1)
+    partial = replace(behind.tags, logs=behind.tags.logs.replace("partial=0", "partial=1"))
+
+    assert codes(stored(replace(behind, time=at(9), tags=partial)), 9) == ["logs.late"]
+
+
 def test_a_run_by_hand_does_not_hide_that_the_job_has_stopped() -> None:
     assert codes(stored(piece(1), piece(2, schedule="")), 9) == ["logs.late"]
 

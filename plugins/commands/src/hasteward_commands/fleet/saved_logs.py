@@ -93,7 +93,7 @@ def _is_followed(chain: LogChain, last_trace: Snapshot, backups: Sequence[Snapsh
 def _describe(chain: LogChain, backups: Sequence[SnapshotEntry], naming: Naming) -> SavedLogs:
     """Return up to when the chain can be recovered, and what is wrong with it."""
     last = chain.last_snapshot
-    fact = SavedLogs(naming.repository, until=None, saved=last.time, flags=naming.flags)
+    fact = SavedLogs(naming.repository, until=None, saved=chain.reached, flags=naming.flags)
     bases = chain.bases(backups)
     # for each part from which anything can be recovered: its earliest backup, and its end
     periods = []
