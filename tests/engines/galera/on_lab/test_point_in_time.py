@@ -1,3 +1,4 @@
+# ruff: noqa: S608 - statements of a test
 """Points in time on three real members: the saved logs through each kind of loss, and what a replay meets."""
 
 from __future__ import annotations
@@ -22,10 +23,11 @@ from tests.engines.galera.support.galera_logs import (
     LoggedSite,
     logged_site,
 )
-from tests.engines.galera.support.galera_site import MEMBERS, member_down
+from tests.engines.galera.support.galera_site import MEMBERS, Site, member_down
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(1200)]
 LATEST = ("--at", "latest")
+STREAMING = "SET wsrep_trx_fragment_unit = 'rows', wsrep_trx_fragment_size = 3"
 #: whether it is MariaDB 11.8, and the lines of spec.myCnf
 SETUPS = {"11.8": (True, ADVISED), "own-gtids": (False, REQUIRED)}
 
@@ -125,6 +127,7 @@ def test_the_chain_starts_again_on_another_member_if_its_own_stays_away(site: Lo
 
     with member_down(site):
         site.lab.wait(lambda: hand.told(site.lab, "db-0") == "Synced 2", 60)
+        assert site.recover(*LATEST, "--dry-run", status=21)["errors"][0]["code"] == "restore.member_out"
         status = site.lab.pod("db-2")["status"]
         for condition in status["conditions"]:
             condition["lastTransitionTime"] = f"{datetime.now(UTC) - timedelta(minutes=11):%FT%TZ}"
@@ -166,8 +169,7 @@ def test_a_backup_of_another_member_moves_the_chain_without_a_hole(site: LoggedS
 def test_a_dropped_table_comes_back_after_all_that_galera_logs_in_its_own_way(site: LoggedSite) -> None:
     site.sql(
         "db-0",
-        "SET wsrep_trx_fragment_unit = rows, wsrep_trx_fragment_size = 3; USE ledger;"
-        "CREATE TABLE t (n INT PRIMARY KEY) SELECT seq AS n FROM seq_1_to_5;"
+        f"USE ledger; CREATE TABLE t (n INT PRIMARY KEY) SELECT seq AS n FROM seq_1_to_5; {STREAMING};"
         "BEGIN; INSERT INTO t SELECT seq FROM seq_6_to_20; COMMIT;"
         "BEGIN; INSERT INTO t SELECT seq FROM seq_21_to_40; ROLLBACK",
     )
@@ -176,9 +178,7 @@ def test_a_dropped_table_comes_back_after_all_that_galera_logs_in_its_own_way(si
         assert site.lab.exec(pod, _as_root("ALTER TABLE ledger.t ADD c0 INT")).returncode == 1
         assert site.lab.exec(pod, _as_root("ALTER TABLE ledger.t ADD UNIQUE (c0)")).returncode == 1
         site.sql(pod, "FLUSH BINARY LOGS")
-    site.sql(
-        "db-2", "SET wsrep_trx_fragment_unit = rows, wsrep_trx_fragment_size = 3; UPDATE ledger.t SET c2 = n"
-    )
+    site.sql("db-2", f"{STREAMING}; UPDATE ledger.t SET c2 = n")
     site.hasteward("restore", "--database", "ledger", "--as", "copy", "--yes")
     site.sql("db-1", "INSERT INTO ledger.t (n) SELECT 100 + COUNT(*) FROM copy.l")
     site.save_logs()
@@ -195,6 +195,60 @@ def test_a_dropped_table_comes_back_after_all_that_galera_logs_in_its_own_way(si
     assert refusal["code"] == "permission.missing"
     site.recover(*asked)
     assert [site.sql(pod, content) for pod in MEMBERS] == [before] * 3
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("site", ["own-gtids"], indirect=True)
+def test_the_pod_of_a_killed_recovery_is_removed_by_the_next(site: LoggedSite) -> None:
+    assert site.tool is not None
+    process = site.tool.start("verify", *site.where, "--method", "native", *SCRATCH)
+    site.lab.wait(lambda: bool(site.scratch_pods()), 120)
+    process.kill()
+    process.communicate()
+    assert site.recovered_number(*LATEST) == site.count
+    site.lab.wait(lambda: not site.scratch_pods())
+
+    window = recovery_check(site)
+    assert (window["state"], "should also have wsrep_gtid_mode=ON" in str(window)) == ("ok", True)
+
+
+@pytest.mark.long
+def test_live_logs_serve_without_saved_ones_also_from_the_member_of_an_earlier_backup(tmp_path: Path) -> None:
+    with logged_site(tmp_path) as site:
+        assert site.tool is not None
+        cheap_repository(site.tool.repository)
+        site.sql("db-0", LEDGER)
+        site.back_up("db-2")
+        site.write(*MEMBERS)
+        site.sql("db-0", "DELETE FROM ledger.l")
+        site.lead("db-2")
+        site.back_up("db-1")
+        (accident,) = site.hasteward("get", "changes", "--min-rows", "1")["data"]["changes"]
+        assert site.recovered_number("--before", accident["id"]) == site.count
+
+
+@pytest.mark.long
+def test_triage_names_what_an_incomplete_log_lacks(tmp_path: Path) -> None:
+    with logged_site(tmp_path, "log_bin\n") as site:
+        assert "add log_slave_updates=ON, wsrep" in site.hasteward("triage")["data"]["recoveryHint"]
+
+
+def test_a_cluster_without_a_log_stays_green_and_only_doctor_names_the_settings(
+    galera_lab: Site, tmp_path: Path
+) -> None:
+    plain = Site(galera_lab.lab, tmp_path)
+    plain.hasteward("init")
+    plain.settle()
+    assert plain.hasteward("triage")["data"]["recovery"] == ""
+    check = recovery_check(plain)
+    assert (check["state"], "add log_bin, log_slave_updates=ON" in str(check)) == ("ok", True)
+
+
+def recovery_check(site: Site) -> dict[str, str]:
+    assert site.tool is not None
+    checks = site.tool.answer("doctor", "-n", "db", HASTEWARD_CONTEXT="repair")["data"]["checks"]
+    (check,) = [check for check in checks if check["name"] == "recovery"]
+    return dict(check)
 
 
 def _as_root(sql: str) -> list[str]:

@@ -24,12 +24,14 @@ REQUIRED = "log_bin\nlog_slave_updates=ON\n"
 ADVISED = REQUIRED + "wsrep_gtid_mode=ON\nsync_binlog=1\n"
 LEDGER = (
     "CREATE DATABASE ledger; CREATE SEQUENCE ledger.tickets INCREMENT BY 0 CACHE 50;"
+    "CREATE SEQUENCE ledger.serials INCREMENT BY 0 CACHE 50;"
     "CREATE TABLE ledger.l (id INT AUTO_INCREMENT PRIMARY KEY, n INT UNIQUE,"
-    " ticket INT UNIQUE)"
+    " serial INT UNIQUE DEFAULT NEXTVAL(ledger.serials), ticket INT UNIQUE)"
 )
 _RBAC = f"/apis/rbac.authorization.k8s.io/v1/namespaces/{DRILLS}"
-#: Nothing links the column to the sequence, so only the sequence's own state prevents a duplicate.
+#: Nothing links `ticket` to its sequence, so only the sequence's own state prevents a duplicate.
 _INSERT = "INSERT INTO ledger.l (n, ticket) VALUES ({}, NEXTVAL(ledger.tickets));"
+_TICKETS = "SELECT MAX(ticket) FROM copy.l; SELECT NEXTVAL(copy.tickets)"
 _BATCH = 20
 
 
@@ -97,6 +99,8 @@ class LoggedSite(Site):
         """Restore a copy of the ledger as it was at that moment, and return how far it counts."""
         self.recover(*moment, "--database", "ledger", "--as", "copy")
         number = self.last_number("copy")
+        last_ticket, next_ticket = self.sql("db-0", _TICKETS).split()
+        assert int(next_ticket) > int(last_ticket)
         self.sql("db-0", "DROP DATABASE copy")
         return number
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -49,17 +50,26 @@ def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOption
     try:
         return plan_with(_connect_if_needed(members, next(names), options))
     except Refused as refusal:
-        if not _is_about_logs(refusal) or options.only_saved or not members.facts.galera:
+        if not _is_about_logs(refusal) or options.only_saved:
             raise
-        for name in names:
+        for member in _alternatives(members, names, options):
             try:
-                member = members.connect(name)
-                if not (options.target.before and _has_own_ids(context, member)):
-                    return plan_with(member)
+                return plan_with(member)
             except Refused as further:
                 if not _is_about_logs(further):
                     raise
         raise
+
+
+def _alternatives(members: LogMembers, names: Iterable[str], options: RecoveryOptions) -> Iterator[LogMember]:
+    """Yield those of the Galera members `names` that answer, and in whose logs the target means the same."""
+    for name in names:
+        try:
+            member = members.connect(name)
+        except HastewardError:
+            continue
+        if member.state and not (options.target.before and _has_own_ids(members.context, member)):
+            yield member
 
 
 def changes(
