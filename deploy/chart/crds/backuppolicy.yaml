@@ -230,7 +230,7 @@ spec:
                         *$')
                 verifyNamespace:
                   description: The namespace for the scratch servers of restore tests, and of point-in-time recoveries
-                    of MariaDB and MySQL; deploy/verify creates it.
+                    from binary logs; deploy/verify creates it.
                   type: string
                   default: hasteward-drills
                   maxLength: 253
@@ -247,9 +247,9 @@ spec:
                   maxItems: 20
                   x-kubernetes-list-type: set
                 nativeVerifySchedule:
-                  description: When a point-in-time recovery is tested in a scratch server; never if empty. MariaDB
-                    and MySQL are tested only with a logsSchedule. CloudNativePG needs the role hasteward-recover
-                    in the cluster's namespace.
+                  description: When a point-in-time recovery is tested in a scratch server; never if empty. Binary
+                    logs are tested only with a logsSchedule. A WAL archive needs the role hasteward-recover in
+                    the cluster's namespace.
                   type: string
                   maxLength: 100
                   x-kubernetes-validations:

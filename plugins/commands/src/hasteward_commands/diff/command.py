@@ -131,7 +131,7 @@ COMMAND = Command(
         "instance": "Compare the `diverged` snapshot of member N. The environment variable is ignored.",
         "force": "Overwrite the output file, and override the recovery checks that allow it. The environment"
         " variable is ignored.",
-        "scratch_namespace": "With --at or --before, for MariaDB or MySQL in a pod: namespace for the pod of"
+        "scratch_namespace": "With --at or --before, for binary logs in Kubernetes: namespace for the pod of"
         " the scratch server.",
         "programs": "With --at or --before: directory of the database binaries on the host of the scratch"
         " server.",

@@ -286,7 +286,7 @@ def _expect_next_backup(
     """
     newest = series[0].snapshot
     scheduled = _scheduled_backups(series)
-    timetable = Timetable.of(scheduled[0]) if scheduled else None
+    timetable = RecordedSchedule.of(scheduled[0]) if scheduled else None
     if timetable and not scheduled[0].copied:
         due = timetable.next(newest.time)
         fact = replace(last_backup, due=due, patience=PATIENCE + _usual_delay(scheduled, timetable))
@@ -310,7 +310,7 @@ def _expect_next_backup(
     return SeriesAssessment(BackupState.UNKNOWN, why_unknown, series, facts=(fact,))
 
 
-def _usual_delay(scheduled: Sequence[Snapshot], timetable: Timetable) -> timedelta:
+def _usual_delay(scheduled: Sequence[Snapshot], timetable: RecordedSchedule) -> timedelta:
     """Return how long after its due time a backup usually ends, so that it is not called late too soon.
 
     That is its wait to start, plus the last backup's duration with a margin. A long wait may come from a
@@ -327,14 +327,14 @@ def _usual_delay(scheduled: Sequence[Snapshot], timetable: Timetable) -> timedel
 
 
 @dataclass(frozen=True, slots=True)
-class Timetable:
+class RecordedSchedule:
     """A recorded schedule. In a zone that is only known by its `offset`, it is read as UTC and shifted."""
 
     schedule: Schedule
     offset: timedelta
 
     @classmethod
-    def of(cls, snapshot: Snapshot) -> Timetable | None:
+    def of(cls, snapshot: Snapshot) -> RecordedSchedule | None:
         """Return the schedule in a snapshot's tags, or None if this version cannot parse it."""
         try:
             text = Schedule.parse(tag_text(snapshot.tags.schedule)).text

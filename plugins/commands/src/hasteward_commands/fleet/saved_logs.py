@@ -13,7 +13,7 @@ from hasteward.domain.backups.naming import Naming
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, made_at
 from hasteward.scheduling.evidence import SavedLogs
-from hasteward_commands.fleet.rules import Timetable
+from hasteward_commands.fleet.rules import RecordedSchedule
 
 #: the `selection` tag of the record that retires a cluster's logs; no encoded selection has parentheses
 RETIRED_LOGS = "(logs)"
@@ -61,7 +61,7 @@ def assess_logs(
         fact = _describe(chain, backups, naming)
         if is_followed:
             fact = replace(fact, has_crashed=False)
-        if timetable := Timetable.of(scheduled) if scheduled else None:
+        if timetable := RecordedSchedule.of(scheduled) if scheduled else None:
             fact = replace(fact, due=timetable.next(fact.saved + RENEWAL))
         yield ChainAssessment(fact, traces[0])
 

@@ -19,7 +19,6 @@ from hasteward_commands.fleet.rules import BackupState
 if TYPE_CHECKING:
     from hasteward.app.output.results import ClusterData
     from hasteward.cli.paint import Paint
-    from hasteward_commands.status.reasons import ReasonData
 
 _HEADER = ("NAMESPACE", "CLUSTER", "REPOSITORY", "STATUS", "PROVEN", "VERIFIED", "SIZE", "TREND", "CHECKED")
 _WIDE = ("ENGINE", "HOST", "SCHEDULE", "DUE")
@@ -35,12 +34,12 @@ def fleet(
     *,
     wide: bool,
     gaps: Collection[tuple[ClusterData | None, str]] = (),
-    logs: Mapping[tuple[ClusterData | None, str], ReasonData] | None = None,
+    logs: Mapping[tuple[ClusterData | None, str], str] | None = None,
 ) -> Iterator[str]:
     """Yield a line for each cluster and for each repository that needs attention, and then the totals.
 
     Retired clusters are only counted, unless `wide`. `gaps` are the clusters with an open gap, each with its
-    repository, and `logs` are the reasons about saved logs by the same pairs.
+    repository, and `logs` are the summaries of problems with saved logs by the same pairs.
     """
     data = _mark_gaps(_mark_logs(data, logs or {}), gaps)
     yield from _cluster_table(data, now, paint, wide=wide)
@@ -56,13 +55,13 @@ def fleet(
         yield _next_line(late[0].repository, "retire", "--late", *flags)
 
 
-def _mark_logs(data: FleetData, logs: Mapping[tuple[ClusterData | None, str], ReasonData]) -> FleetData:
+def _mark_logs(data: FleetData, logs: Mapping[tuple[ClusterData | None, str], str]) -> FleetData:
     """Show clusters whose saved logs need attention as ``at-risk``, unless their backups are worse off."""
     rows = []
     for row in data.clusters:
-        reason = logs.get((row.cluster, row.repository))
-        if reason and row.state not in ALARMING:
-            rows.append(replace(row, state=_AT_RISK, reason=reason.summary))
+        summary = logs.get((row.cluster, row.repository))
+        if summary and row.state not in ALARMING:
+            rows.append(replace(row, state=_AT_RISK, reason=summary))
         else:
             rows.append(row)
     return replace(data, clusters=tuple(rows))

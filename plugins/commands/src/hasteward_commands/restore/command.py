@@ -266,7 +266,7 @@ COMMAND = Command(
         "snapshot": "Snapshot id, `latest`, or `latest-verified` (the newest that passed a restore test).",
         "programs": "With --at or --before: directory of the database binaries on the host of the scratch"
         " server.",
-        "scratch_namespace": "With --at or --before, for MariaDB or MySQL in a pod: namespace for the pod of"
+        "scratch_namespace": "With --at or --before, for binary logs in Kubernetes: namespace for the pod of"
         " the scratch server.",
         "dry_run": "Check and print the plan, but change nothing.",
         "force": "Override the safety checks that allow it. The flag, unlike the variable, also implies"

@@ -45,7 +45,9 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
     if data.fleet is not None:
         gaps = {(reason.cluster, reason.repository) for reason in data.reasons if reason.about == GAP}
         logs = {
-            (reason.cluster, reason.repository): reason for reason in data.reasons if reason.about == _LOGS
+            (reason.cluster, reason.repository): reason.summary
+            for reason in data.reasons
+            if reason.about == _LOGS
         }
         yield from fleet_text.fleet(data.fleet, data.time, paint, wide=wide, gaps=gaps, logs=logs)
         reasons = [reason for reason in data.reasons if reason.code not in _SHOWN_BY_FLEET]

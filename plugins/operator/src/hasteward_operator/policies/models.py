@@ -188,16 +188,16 @@ class BackupPolicySpec(Part):
     )
     verify_namespace: Name = Field(
         "hasteward-drills",
-        description="The namespace for the scratch servers of restore tests, and of point-in-time recoveries of"
-        " MariaDB and MySQL; deploy/verify creates it.",
+        description="The namespace for the scratch servers of restore tests, and of point-in-time recoveries"
+        " from binary logs; deploy/verify creates it.",
     )
     verify_pull_secrets: Names = Field(
         (), description="The Secrets in that namespace with which the images of scratch servers are pulled."
     )
     native_verify_schedule: Schedule = Field(
         "",
-        description="When a point-in-time recovery is tested in a scratch server; never if empty. MariaDB and"
-        " MySQL are tested only with a logsSchedule. CloudNativePG needs the role hasteward-recover in the"
+        description="When a point-in-time recovery is tested in a scratch server; never if empty. Binary logs"
+        " are tested only with a logsSchedule. A WAL archive needs the role hasteward-recover in the"
         " cluster's namespace.",
     )
     check_schedule: Schedule = Field(
