@@ -57,7 +57,7 @@ class LogSource(Protocol):
         """
 
     def databases(self) -> Collection[str]:
-        """Return the user's databases, whose changes the log may contain."""
+        """Return the user's databases, whose changes the log may contain. Raise Refused if unknown."""
 
     def restores(self) -> Collection[str]:
         """Return the ids of the runs that have restored something into the server."""

@@ -50,6 +50,9 @@ class RecoveryOptions:
 
     `chains` returns the logs in the repository that may lead to the target, newest first. If there are any,
     `only_saved` means that the server's own logs are not used.
+
+    The logs have every database of the server. The engine MUST NOT show names or rows of those outside
+    `EngineContext.share`, or with `is_for_tenant`, outside `selection`.
     """
 
     target: RecoveryTarget = field(default_factory=RecoveryTarget)
@@ -66,6 +69,7 @@ class RecoveryOptions:
     monitoring: bool = False
     chains: Callable[[], Iterable[SavedChain]] = field(default=tuple, compare=False)
     only_saved: bool = False
+    is_for_tenant: bool = False
 
     @property
     def saves(self) -> bool:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import REPOSITORY
+from hasteward.cli.shared.selection import SHARE
 from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward_commands.kept.command import GET as GET_KEPT
@@ -59,7 +60,8 @@ def _work(inputs: Inputs) -> Work:
 
     rows = inputs.settings.integer(_MIN_ROWS.name) or 1
     return Work(
-        ChangesRequest(inputs.cluster(), inputs.moment(_SINCE.name), rows, _repository(inputs)), _text
+        ChangesRequest(inputs.selected_cluster(), inputs.moment(_SINCE.name), rows, _repository(inputs)),
+        _text,
     )
 
 
@@ -68,7 +70,7 @@ COMMAND = Command(
     "Reads the WAL or binlog, and lists the transactions that dropped or truncated something or changed many"
     " rows. Row contents are never shown. To restore the state just before a transaction, run `hasteward"
     " restore --before ID`.",
-    settings=(_SINCE, _MIN_ROWS, *SERVER_SETTINGS, *REPOSITORY),
+    settings=(_SINCE, _MIN_ROWS, *SERVER_SETTINGS, *SHARE, *REPOSITORY),
     exit_codes={
         **GET_KEPT.exit_codes,
         ExitCode.REFUSED: "the WAL or binlog is not available or cannot be read",

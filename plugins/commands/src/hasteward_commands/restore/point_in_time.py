@@ -68,7 +68,11 @@ class PointInTimeRequest(RestoreRequest):
             run, self.cluster, engine, Capability.RECOVER, Capability.RESTORE, repository=repository
         )
         recovery_options = RecoveryOptions(
-            self.target, keep=self.keep_server, scratch=self.scratch, force=self.options.force
+            self.target,
+            keep=self.keep_server,
+            scratch=self.scratch,
+            force=self.options.force,
+            is_for_tenant=bool(self.owner),
         )
         with guarded_context(self.owner, run, self.cluster) as context:
             history = ClusterHistory(engine, context, self.cluster.cluster, repository)

@@ -78,7 +78,7 @@ def _work(inputs: Inputs) -> Work:
                 code="setting.conflict",
             )
         repository = inputs.repository() if settings.text("backups_path") else None
-        native = NativeVerifyRequest(inputs.cluster(), repository, options)
+        native = NativeVerifyRequest(inputs.selected_cluster(), repository, options)
         return Work(native, _text, verbosity=Verbosity.BRIEF, is_all_well=_has_passed)
     request = VerifyRequest(
         inputs.cluster(), inputs.repository(), snapshot, instance, options, inputs.selection()

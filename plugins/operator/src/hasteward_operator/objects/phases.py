@@ -321,7 +321,7 @@ def _hints(outcome: Outcome) -> Iterator[str]:
     for line in outcome.hint.splitlines():
         if logs := re.fullmatch(r"(.*?): hasteward restore .* --at latest --snapshot (\w+)", line):
             yield f"{logs[1]}: a DatabaseRestore with `at: latest` and `snapshot: {logs[2]}`"
-        elif re.search(r"hasteward restore .* --(at|before) .*--snapshot ", line):
+        elif re.search(r" --(at|before) .*--snapshot ", line):
             yield f"on the command line: {line}"
         elif other := re.fullmatch(r"(to .*?): hasteward restore .* --snapshot (\w+)", line):
             yield f"{other[1]}: a DatabaseRestore with `snapshot: {other[2]}`"

@@ -37,7 +37,6 @@ from hasteward import (
     Warned,
     counted,
     rounded_size,
-    some_of,
 )
 from hasteward_sql.mysql.collect.binlog_status import OLDEST
 from hasteward_sql.mysql.collect.catalog import is_ours
@@ -75,6 +74,7 @@ from hasteward_sql.mysql.recovery.scratch_server import (
     start_scratch_like,
 )
 from hasteward_sql.mysql.recovery.scratch_site import ScratchSite, host_site
+from hasteward_sql.mysql.recovery.visibility import Visibility
 from hasteward_sql.mysql.restore.preflight.plan import preview
 from hasteward_sql.mysql.scratch import MYSQL
 
@@ -112,7 +112,8 @@ def window(
     bases = list(islice(usable_dumps(logs, options), _WINDOW_DUMPS))
     first = min(earliest_recovery_time(logs, base.manifest) for base in bases)
     start = read_start(logs, bases[0])
-    doubts = sorted(start.tracker.doubts.items())
+    visibility = Visibility.of(context, options, lower_case=start.tracker.lower_case)
+    doubts = [pair for pair in sorted(start.tracker.doubts.items()) if visibility.shows(pair[0].schema)]
     notes = [f"{table} may need --force: {doubt.reason}" for table, doubt in doubts]
     if lacking := describe_partial(bases[0].manifest):
         notes += lacking
@@ -259,9 +260,10 @@ def _schemas_at_target(base: RestoreSource, route: ReplayRoute, options: Recover
     names.sort()
     missing = [name for name in wanted if name not in names]
     if missing or not names:
+        known = route.visibility.schemas(names) or "none"
         raise InvalidInput(
             f"at that moment the server had no schema {', '.join(missing) or 'of a user'}",
-            hint=f"choose another moment, or a schema that it had: {some_of(names) or 'none'}",
+            hint=f"choose another moment, or a schema that it had: {known}",
             code="restore.no_such_database",
         )
     return names
@@ -344,7 +346,9 @@ def _run_recovery(
         if options.target.time:  # the time of the dump may be an estimate
             started = min(started, int(options.target.time.timestamp()))
         is_verification = not options.saves and not options.keep
-        skipped = load_base(scratch, base, started, may_skip=not is_verification)
+        with route.visibility.hiding(scratch.context, catalog["schemas"]) as discreet:
+            loading = replace(scratch, context=discreet)
+            skipped = load_base(loading, base, started, may_skip=not is_verification)
         # The loaded backup may put more tables in doubt, through its foreign keys and skipped objects.
         revised = revised_route(logs, base, options, route, scratch=scratch.server, skipped=skipped)
         if revised is not route:
@@ -359,7 +363,8 @@ def _run_recovery(
             route = replace(route, doubts=[*route.doubts, *replay(context, scratch.server, route)])
             check_no_restore_in_progress(scratch, options.selection)
             last = LastCommit(max(last.time, datetime.fromtimestamp(route.time, UTC)), route.gtid)
-        empty_after_restart(context, scratch.server, route.tracker)
+        with route.visibility.hiding(context, route.schemas) as discreet:
+            empty_after_restart(discreet, scratch.server, route.tracker)
         tables = route.tables_in_doubt()
         # a restore warns of the tables that it loads
         unreported = tables if options.keep or not options.restore else []
@@ -368,4 +373,5 @@ def _run_recovery(
         for lacking in skipped_objects(unreported, RestoreOptions()):
             context.reporter.emit(Warned("recovery.doubt", f"the recovered server lacks: {lacking.sql}"))
         zone = logs.live.zone if logs.live else catalog.get("time_zone", "")
-        yield RecoveredMariadb(scratch, location, last, zone, tables, catalog.get("events", {}))
+        events = catalog.get("events", {})
+        yield RecoveredMariadb(scratch, location, last, zone, tables, events, route.visibility)

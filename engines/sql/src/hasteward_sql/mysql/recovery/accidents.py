@@ -24,6 +24,7 @@ from hasteward_sql.mysql.recovery.log_choice import log_choices
 from hasteward_sql.mysql.recovery.parsing.statements import effects, outline
 from hasteward_sql.mysql.recovery.route import LogCursor, format_utc
 from hasteward_sql.mysql.recovery.saved_logs import SavedLogs
+from hasteward_sql.mysql.recovery.visibility import Visibility
 
 #: A form is the hash of a statement without its values. One that occurs this often is application traffic.
 _ROUTINE_COUNT = 5
@@ -56,7 +57,9 @@ def changes(
     text without values) is rare, because a frequent form is application traffic. If `rows` is 1, all are
     listed. For `server`, `options` and `member` see `log_choices`.
     """
-    logs = log_choices(context, server, options or RecoveryOptions(), member)[0].logs
+    options = options or RecoveryOptions()
+    visibility = Visibility.of(context, options, lower_case=bool(server and server.lower_case))
+    logs = log_choices(context, server, options, member)[0].logs
     if isinstance(logs, SavedLogs):
         text = (
             f"these are the logs in the repository, which end at {format_utc(logs.saved.until.timestamp())}"
@@ -65,7 +68,7 @@ def changes(
     start = int(since.timestamp())
     events = _events_since(logs, start)
     by_form: dict[int, list[tuple[int, LoggedChange]]] = {_ALWAYS_LISTED: []}
-    for order, (form, change) in enumerate(_logged_changes(events, logs.now, start, rows)):
+    for order, (form, change) in enumerate(_logged_changes(events, logs.now, start, rows, visibility)):
         group = form if rows > 1 else _ALWAYS_LISTED
         similar = by_form.setdefault(group, [])
         if group == _ALWAYS_LISTED or len(similar) < _ROUTINE_COUNT:
@@ -107,9 +110,9 @@ def _events_since(logs: LogReader, start: int) -> Iterator[LogEvent]:
 
 
 def _logged_changes(
-    events: Iterable[LogEvent], now: int, start: int, min_rows: int
+    events: Iterable[LogEvent], now: int, start: int, min_rows: int, visibility: Visibility
 ) -> Iterator[tuple[int, LoggedChange]]:
-    """Yield each destructive change that was committed from the time `start` on, with its statement's form.
+    """Yield each visible destructive change committed from the time `start` on, with its statement's form.
 
     Rows are added up by transaction and table; a count of None means that the log does not tell. The form is
     a hash of the statement without its values, by which the caller recognises routine traffic. `now` is the
@@ -134,7 +137,8 @@ def _logged_changes(
         ends_transaction = cursor.take(event)
         if ends_transaction:
             if cursor.time >= start:
-                yield from _transaction_changes(cursor, counts, min_rows)
+                shown = {key: rows for key, rows in counts.items() if visibility.shows(key.schema)}
+                yield from _transaction_changes(cursor, shown, min_rows)
             counts = {}
             table_maps = {}
 

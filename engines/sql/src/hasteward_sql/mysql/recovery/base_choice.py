@@ -12,7 +12,6 @@ from hasteward import (
     Refused,
     RestoreSource,
     SkippedObject,
-    some_of,
 )
 from hasteward_sql.mysql.collect.catalog import SYSTEM
 from hasteward_sql.mysql.collect.client import Flavour, Server
@@ -36,6 +35,7 @@ from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
 from hasteward_sql.mysql.recovery.relatives import doubted_relatives
 from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route
 from hasteward_sql.mysql.recovery.scope import TIME_ZONE_TABLES, ReplayScope
+from hasteward_sql.mysql.recovery.visibility import Visibility
 
 
 class _Flaws(NamedTuple):
@@ -178,7 +178,7 @@ def _read_route(
 ) -> ReplayRoute:
     """Read the events after the backup, and return the part of them that leads to the target."""
     with closing(events_after(logs, base)) as events:
-        return find_route(
+        route = find_route(
             events,
             options.target,
             catalog_of(base.manifest)["schemas"],
@@ -187,6 +187,8 @@ def _read_route(
             scope=_first_scope(logs, base),
             exact=logs.flavour is Flavour.MYSQL,
         )
+    route.visibility = Visibility.of(logs.context, options, lower_case=start.tracker.lower_case)
+    return route
 
 
 def _first_scope(logs: LogReader, base: RestoreSource) -> ReplayScope:
@@ -217,9 +219,10 @@ def check_left_out(route: ReplayRoute, *, force: bool) -> list[str]:
     schemas = sorted(name for name in changed if not route.scope.holds_schema(name))
     warnings = []
     if schemas:
-        warnings.append(f"the backup lacks {some_of(schemas)}, so the changes there are left out")
+        names = route.visibility.schemas(schemas)
+        warnings.append(f"the backup lacks {names}, so the changes there are left out")
     if route.with_unknown_code:
-        names = some_of(sorted(map(str, route.with_unknown_code)))
+        names = route.visibility.tables(route.with_unknown_code)
         text = (
             f"statements have used {names}, which the backup lacks:"
             " any rows that they wrote elsewhere through a trigger, view or function are missing"

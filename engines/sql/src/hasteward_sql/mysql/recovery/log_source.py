@@ -15,6 +15,7 @@ from datetime import UTC, datetime
 from typing import BinaryIO, NamedTuple
 
 from hasteward import EngineContext, LogBreak, LogPosition, LogRange, RecoveryTarget, Refused, RestoreSource
+from hasteward_sql.mysql.collect.binlog_status import grant_sql
 from hasteward_sql.mysql.collect.catalog import is_ours, read_schemas
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.facts.manifest import catalog_of, position_of
@@ -141,8 +142,17 @@ class BinlogSource:
         )
 
     def databases(self) -> Collection[str]:
-        """Return the user's schemas."""
-        return [name for name in read_schemas(self.logs.context, self.logs.server) if not is_ours(name)]
+        """Return the user's schemas. Raise Refused if the server hides some, because its log does not."""
+        server = self.logs.server
+        privileges = server.privileges
+        may_read_all = privileges.has_any(["SELECT"]) and not privileges.revoked()
+        if not (may_read_all or privileges.has_any(["SHOW DATABASES"])):
+            raise Refused(
+                f"the logs have the changes of every schema, but user {server.user} cannot list them all",
+                hint=grant_sql(server, ["SHOW DATABASES"]),
+                code="logs.unlisted",
+            )
+        return [name for name in read_schemas(self.logs.context, server) if not is_ours(name)]
 
     def restores(self) -> Collection[str]:
         """Return the runs in the server's record of restores."""

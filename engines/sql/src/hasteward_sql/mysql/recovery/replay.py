@@ -204,7 +204,7 @@ def _prepared_xids(context: EngineContext, scratch: Server) -> list[str]:
 def _failure(stderr: str, route: ReplayRoute, program: str) -> HastewardError:
     """Return the error for a failed replay: Untried if the environment is at fault, otherwise Refused.
 
-    The server's message is included only if it cannot contain row data.
+    The server's message is included only if it cannot contain row data, or another tenant's names.
     """
     errors = re.findall(r"^ERROR (\d+) \(\w+\)(?: at line \d+)?: (.*)", stderr, re.MULTILINE)
     number = int(errors[-1][0]) if errors else 0
@@ -215,6 +215,8 @@ def _failure(stderr: str, route: ReplayRoute, program: str) -> HastewardError:
             hint=f"the scratch server needs enough memory and space, and {program} of its version",
         )
     text = errors[-1][1] if number in _ERRORS_WITHOUT_DATA else "its text may quote a row, and is not shown"
+    if not route.visibility.is_whole:
+        text = "its text may be about another schema, and is not shown"
     return Refused(
         f"the replay failed with error {number} ({text}): the binary log needs something that the backup"
         " lacks, such as excluded rows, a pre-restore copy, a temporary table, a plugin,"

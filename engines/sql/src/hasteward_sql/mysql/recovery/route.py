@@ -35,6 +35,7 @@ from hasteward_sql.mysql.recovery.failures import restated
 from hasteward_sql.mysql.recovery.parsing.statements import effects, outline
 from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
 from hasteward_sql.mysql.recovery.scope import ACCOUNT_TABLES, TIME_ZONE_TABLES, ReplayScope
+from hasteward_sql.mysql.recovery.visibility import Visibility
 
 #: events after the stop that are searched for earlier times
 _AHEAD = 10_000
@@ -135,9 +136,11 @@ class ReplayRoute:
     left_out: set[ObjectName] = field(default_factory=set)
     #: the tables and functions that left-out statements have used, whose unknown code may have written others
     with_unknown_code: set[ObjectName] = field(default_factory=set)
+    #: the schemas that messages may name
+    visibility: Visibility = field(default_factory=Visibility)
 
     def tables_in_doubt(self, *, only_of_base: bool = False) -> list[DoubtEntry]:
-        """Return the user's tables that may be wrong after the replay.
+        """Return the visible tables that may be wrong after the replay.
 
         `only_of_base` keeps only the doubts that the backup causes, which another backup may avoid.
         """
@@ -150,7 +153,7 @@ class ReplayRoute:
                 if doubt.lacking:
                     entry["lacking"] = list(doubt.lacking)
                 entries.append(entry)
-        return entries
+        return self.visibility.doubts(entries, causes=self.tracker.ever_doubted)
 
 
 def find_route(

@@ -26,7 +26,7 @@ from hasteward import (
     scratch_command,
 )
 from hasteward_sql.mysql.collect.accounts import drop_accounts_sql
-from hasteward_sql.mysql.collect.catalog import RECOVERING, account_name, read_account_names
+from hasteward_sql.mysql.collect.catalog import RECOVERING, account_name, read_account_names, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour
 from hasteward_sql.mysql.collect.history import read_survey
 from hasteward_sql.mysql.collect.marks import create_marker_sql, incomplete_schemas, interrupted_run
@@ -34,6 +34,7 @@ from hasteward_sql.mysql.dump.run import dump
 from hasteward_sql.mysql.facts.manifest import DoubtEntry, catalog_of
 from hasteward_sql.mysql.facts.quoting import account, identifier
 from hasteward_sql.mysql.recovery.replay_settings import ReplaySettings, has_zones_of
+from hasteward_sql.mysql.recovery.visibility import Visibility
 from hasteward_sql.mysql.scratch import MysqlScratch, start
 
 #: our restores switch these checks off, which the log does not tell
@@ -129,6 +130,7 @@ class RecoveredMariadb:
     doubts: Sequence[DoubtEntry] = ()
     #: whether each event was enabled at the backup; a member's dump hides that for those of other members
     events: Mapping[str, Mapping[str, bool]] = field(default_factory=dict)
+    visibility: Visibility = field(default_factory=Visibility)
 
     def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
         """Dump the recovered server, recording its source's time zone and the tables in doubt."""
@@ -137,13 +139,25 @@ class RecoveredMariadb:
             scratch.context, scratch.cluster, server, sink, options.selection, announce=options.announce
         )
         if self.events:
-            proof = replace(proof, catalog=proof.catalog | {"events": self.events})
+            events = {
+                schema: states for schema, states in self.events.items() if self.visibility.shows(schema)
+            }
+            proof = replace(proof, catalog=proof.catalog | {"events": events})
+        proof = replace(proof, catalog=self.visibility.catalog(proof.catalog))
         doubts = [doubt for doubt in self.doubts if options.selection.holds(doubt["schema"])]
         return replace(proof, catalog=proof.catalog | {"doubts": doubts}) if doubts else proof
 
     def keep(self) -> KeptServer:
-        """Leave the scratch server running with durable commits, and return how to connect to it."""
+        """Leave the scratch server running with durable commits, and return how to connect to it.
+
+        The schemas of other tenants are dropped first.
+        """
         context, server = self.scratch.context, self.scratch.server
+        hidden = [name for name in read_schemas(context, server) if not self.visibility.shows(name)]
+        if hidden:
+            drops = [f"DROP DATABASE {identifier(name)}" for name in hidden]
+            with self.visibility.hiding(context, hidden) as discreet:
+                server.run(discreet, "SET foreign_key_checks = 0", *drops, what="dropping other schemas")
         server.plain(context, "SET GLOBAL innodb_flush_log_at_trx_commit = 1; FLUSH ENGINE LOGS")
         login = [
             server.client,
