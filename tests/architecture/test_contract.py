@@ -19,6 +19,7 @@ BESIDE_CAPABILITIES = {
     "restore_guard",
     "restore_reporter",
     "store_protection",
+    "log_jobs",
     "configured_retention",
     "cluster_retention",
     "cluster_repositories",

@@ -306,6 +306,8 @@ from .ports.logs import LogSource as LogSource
 from .domain.snapshots.log_pieces import LogPosition as LogPosition
 from .domain.snapshots.log_pieces import LogRange as LogRange
 from .ports.logs import LogBreak as LogBreak
+from .ports.log_setup import LogAdvice as LogAdvice
+from .ports.log_setup import LogJob as LogJob
 from .ports.logs import SavedChain as SavedChain
 from .ports.logs import SavedRange as SavedRange
 

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from hasteward.ports.context import Reporter
     from hasteward.ports.discovery import FoundCluster, NamedCluster
     from hasteward.ports.kubernetes import Kubernetes
+    from hasteward.ports.log_setup import LogJob
     from hasteward.ports.protection import StoreProtection
     from hasteward.ports.request import Access, RepositoryRequest, Worker
 
@@ -210,6 +211,14 @@ class PluginSpec:
         """Return a worker that carries out the requests of `run`, the `Execution`, where a PVC is mounted.
 
         Called when one of the `repositories` of a request is on a PVC that is not mounted here.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def log_jobs(self, inputs: Inputs) -> Sequence[LogJob]:
+        """Return the jobs of this machine that save logs, so that ``doctor`` checks what they need.
+
+        It MUST NOT ask a database, nor raise for an invalid job.
         """
         raise NotImplementedError
 

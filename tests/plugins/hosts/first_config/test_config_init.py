@@ -144,3 +144,37 @@ def test_running_servers_are_found_once_each_and_tried(tmp_path: Path) -> None:
     assert answer["exitCode"] == 5
     file = tomllib.loads((machine.home / ".config" / "hasteward" / "config.toml").read_text())
     assert file["clusters"].keys() == problems.keys()
+
+
+LOGGING_SERVERS = """
+set -e
+for name in on off; do
+  mariadb-install-db --no-defaults --datadir="$PWD/$name" --skip-test-db --force \\
+    --auth-root-authentication-method=normal >log
+  [ $name = on ] && logs=--log-bin=log || logs=
+  mariadbd --no-defaults --datadir="$PWD/$name" --socket=/run/mysqld-$name.sock --skip-networking $logs \
+    >log 2>&1 &
+  until [ -S /run/mysqld-$name.sock ]; do kill -0 $!; sleep 0.1; done
+done
+hasteward config init --backups-path backups --directory etc
+"""
+
+
+@pytest.mark.servers
+def test_the_log_job_covers_the_servers_whose_log_is_on(tmp_path: Path) -> None:
+    machine = Machine(tmp_path, NOBODY)
+
+    done = machine.run("sh", "-c", LOGGING_SERVERS)
+
+    assert done.returncode == 0, done.stdout + done.stderr + (tmp_path / "log").read_text()
+    file = tomllib.loads((machine.home / ".config" / "hasteward" / "config.toml").read_text())
+    (logged,) = (name for name, table in file["clusters"].items() if "-on.sock" in str(table))
+    assert list(file["jobs"]) == ["backup", "logs", "verify", "prune", "check"]
+    assert file["jobs"]["logs"] == {
+        "command": "backup",
+        "method": "logs",
+        "schedule": "*/5 * * * *",
+        "clusters": [logged],
+    }
+    assert f"The logs of {logged} are saved every five minutes" in done.stdout
+    assert "are not saved: the server writes no binary log" in done.stdout

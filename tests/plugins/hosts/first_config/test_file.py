@@ -7,8 +7,11 @@ from typing import Any
 
 import pytest
 
+from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
-from hasteward_hosts.first_config.file import assignments
+from hasteward.ports.request import ClusterRequest
+from hasteward_hosts.first_config.file import assignments, text_of
+from hasteward_hosts.first_config.log_job import LogOffer, with_options
 
 
 @pytest.mark.parametrize(
@@ -24,3 +27,15 @@ def test_a_value_is_read_back_from_one_line(value: Any) -> None:
 def test_what_toml_cannot_hold_is_refused(value: Any) -> None:
     with pytest.raises(InvalidInput, match="TOML cannot hold"):
         list(assignments({"key": value}))
+
+
+def test_an_option_for_the_logs_goes_into_the_table_of_its_cluster() -> None:
+    offers = [LogOffer("shop", options=(("binlog_lock", "a pause"),))]
+    requests = [ClusterRequest(ClusterRef("standalone", "web1", name)) for name in ("shop", "site")]
+
+    file = tomllib.loads(
+        text_of({}, "", [(with_options(request, offers), "") for request in requests], logs=offers)
+    )
+
+    assert [table.get("binlog_lock") for table in file["clusters"].values()] == [True, None]
+    assert "clusters" not in file["jobs"]["logs"]

@@ -9,6 +9,7 @@ import pytest
 from job_machine import HOST, Machine
 from receivers import Inbox, Mailbox
 
+from hasteward import ClusterRef, FoundCluster, Known
 from hasteward.domain.errors import RepositoryLocked
 from hasteward_hosts.jobs.state.locks import JobLocks
 
@@ -196,3 +197,21 @@ def test_status_shows_how_old_the_logs_are_and_a_removed_job_until_it_is_retired
     assert "the saved logs of" in host("retire", "-c", "box", "--late").out
     assert host.reasons() == []
     assert " on-time " in host("get", "status", "--fleet").out
+
+
+def test_doctor_says_whether_and_up_to_when_logs_are_saved(host: LoggingHost) -> None:
+    def checks() -> list[str]:
+        data = host("doctor", "-c", "box", "--output", "json").data
+        return [f"{check['state']} {check['text']}" for check in data["checks"] if check["name"] == "logs"]
+
+    host.cli.toy.clusters = Known((FoundCluster(ClusterRef("toy", "db", "box")),), "the shelf")
+    host.configured("[clusters.box]\n[jobs.backup]\n")
+    assert [check[:54] for check in checks()] == ["ok toy/db/box: the server writes logs, but no job save"]
+
+    host.configured(JOBS)
+    host("run")
+    (saved,) = checks()
+    assert saved.startswith("ok toy/db/box: the logs are saved up to 2026")
+
+    host.logs.is_off = True
+    assert checks() == [saved, "problem toy/db/box: job logs cannot save the logs: the server keeps no log"]

@@ -11,7 +11,16 @@ from hasteward_standalone.facts import parse_settings
 from hasteward_standalone.resources import DEFAULT_USERS
 
 _LABELS = frozenset(
-    {"db-type", "db-user", "db-port", "auth-database", "paths", "exclude-paths", "may-be-empty"}
+    {
+        "db-type",
+        "db-user",
+        "db-port",
+        "auth-database",
+        "paths",
+        "exclude-paths",
+        "may-be-empty",
+        "binlog-lock",
+    }
 )
 RANDOM_PASSWORD_VARIABLES = ("MARIADB_RANDOM_ROOT_PASSWORD", "MYSQL_RANDOM_ROOT_PASSWORD")
 #: Every Bitnami image sets it. In other images, the same variables may name a user with fewer privileges.
@@ -35,6 +44,11 @@ def use_of(container: Container) -> ContainerUse | None:
     port = container.label("db-port")
     if not re.fullmatch("[0-9]{0,5}", port):
         raise InvalidInput(f"the label db-port is {port!r}, not a number", code="option.invalid")
+    binlog_lock = container.label("binlog-lock").lower()
+    if binlog_lock not in {"", "true", "false"}:
+        raise InvalidInput(
+            f"the label binlog-lock is {binlog_lock!r}, not true or false", code="option.invalid"
+        )
     options: dict[str, Value] = {
         "db_type": kind.value,
         "container_login": kind is not DbType.FILES,
@@ -45,6 +59,8 @@ def use_of(container: Container) -> ContainerUse | None:
         "exclude_path": patterns,
         "may_be_empty": container.items("may-be-empty"),
     }
+    if binlog_lock == "true":
+        options["binlog_lock"] = True
     parse_settings(options)  # only to validate them
     # only root can read every file, and give it its owner back
     user = "0" if kind is DbType.FILES else ""

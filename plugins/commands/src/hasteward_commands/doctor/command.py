@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
@@ -101,11 +102,17 @@ def _work(inputs: Inputs) -> Work:
     facts = uncovered_data(inputs) if checks_whole_machine else []
     uncovered = tuple(CheckData("uncovered", "warning", fact.text, fact.next) for fact in facts)
     notify = tuple(CheckData("notify", "warning", problem, REMEDY) for problem in notify_problems(inputs))
+    log_jobs = tuple(chain.from_iterable(inputs.execution.plugins.collect("log_jobs", inputs=inputs)))
     if inputs.via is not None:
         clusters = (inputs.cluster(),)
         return Work(
             DoctorRequest(
-                repository=repository, clusters=clusters, kubernetes=False, uncovered=uncovered, notify=notify
+                repository=repository,
+                clusters=clusters,
+                kubernetes=False,
+                uncovered=uncovered,
+                notify=notify,
+                log_jobs=log_jobs,
             ),
             text,
         )
@@ -142,6 +149,7 @@ def _work(inputs: Inputs) -> Work:
         notify=notify,
         repositories={host.cluster: _repository(inputs, table) for table, host in on_hosts.items()},
         repository_is_assumed=repository is None,
+        log_jobs=log_jobs,
     )
     return Work(request, text)
 

@@ -15,6 +15,7 @@ from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.check import Check, CheckStatus
 from hasteward.domain.errors import HastewardError
 from hasteward.kit.kubernetes.permissions import missing_permissions
+from hasteward_commands.doctor.saved_logs import check_saved_logs
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from hasteward.plugins import Engine
     from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.kubernetes import Kubernetes
+    from hasteward.ports.log_setup import LogJob
     from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 
@@ -32,6 +34,7 @@ def check_engines(
     repository: RepositoryRequest | None = None,
     *,
     is_given: bool = False,
+    log_jobs: Sequence[LogJob] = (),
 ) -> Iterator[tuple[ClusterRef | None, Check]]:
     """Check the privileges for each engine, then let it check its clusters, or the cluster named `only`.
 
@@ -62,7 +65,7 @@ def check_engines(
 
     checkable = [(engine, cluster) for engine, cluster in clusters if engine.supports(Capability.CHECKS)]
     results = map_in_threads(
-        checkable, lambda pair: _check_discovered_cluster(run, search, repository, *pair)
+        checkable, lambda pair: _check_discovered_cluster(run, search, repository, *pair, log_jobs=log_jobs)
     )
     for (_, cluster), checks in zip(checkable, results, strict=True):
         yield from ((cluster.cluster, check) for check in checks)
@@ -124,25 +127,35 @@ def _check_discovered_cluster(
     repository: RepositoryRequest | None,
     engine: Engine,
     cluster: FoundCluster,
+    *,
+    log_jobs: Sequence[LogJob],
 ) -> Sequence[Check]:
     """Return the checks of a cluster in Kubernetes; only its problem if discovery has found it invalid."""
     if cluster.problem:
         return (Check("cluster", cluster.problem, CheckStatus.PROBLEM),)
-    return check_with_window(run, search.request(engine, cluster), repository)
+    return check_with_window(run, search.request(engine, cluster), repository, log_jobs)
 
 
 def check_with_window(
-    run: Execution, request: ClusterRequest, repository: RepositoryRequest | None
+    run: Execution,
+    request: ClusterRequest,
+    repository: RepositoryRequest | None,
+    log_jobs: Sequence[LogJob] = (),
 ) -> Sequence[Check]:
-    """Return the engine's checks of a cluster, and a check of its point-in-time recovery window.
+    """Return the engine's checks of a cluster, and those of its recovery window and its saved logs.
 
-    If the engine ran checks and none passed, the cluster is taken to be unreachable, and the window is not
+    If the engine ran checks and none passed, the cluster is taken to be unreachable, and nothing more is
     read.
     """
     checks = check_cluster(run, request)
     is_reachable = not checks or any(check.verdict is CheckStatus.OK for check in checks)
-    window = check_window(run, request, repository) if is_reachable else None
-    return (*checks, window) if window else checks
+    if not is_reachable:
+        return checks
+    window = check_window(run, request, repository)
+    of_logs = check_saved_logs(run, request, repository, log_jobs)
+    if window is None:
+        return (*checks, *of_logs)
+    return (*checks, window, *(check for check in of_logs if check.what not in window.what))
 
 
 def check_cluster(run: Execution, request: ClusterRequest) -> Sequence[Check]:

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from hasteward.domain.check import Check
     from hasteward.domain.cluster import ClusterRef
     from hasteward.domain.option import Value
+    from hasteward.ports.log_setup import LogJob
 
 #: the first version whose exec over WebSocket can close stdin (v5.channel.k8s.io)
 _OLDEST_SERVER = (1, 30)
@@ -95,6 +96,7 @@ class DoctorRequest:
     notify: tuple[CheckData, ...] = ()
     #: only the cluster's policy names the `repository`, so this machine need not be able to use it
     repository_is_assumed: bool = False
+    log_jobs: tuple[LogJob, ...] = ()
 
     def perform(self, run: Execution) -> DoctorData:
         """Run all checks. They change nothing."""
@@ -153,9 +155,8 @@ class DoctorRequest:
         yield from (_problem("cluster", error) for error in self.unreachable)
 
         def ask(request: ClusterRequest) -> Sequence[Check]:
-            return check_with_window(
-                run, request, _usable(self.repositories.get(request.cluster, self.repository))
-            )
+            repository = _usable(self.repositories.get(request.cluster, self.repository))
+            return check_with_window(run, request, repository, self.log_jobs)
 
         for request, checks in zip(self.clusters, map_in_threads(self.clusters, ask), strict=True):
             yield from (_check_data(check, request.cluster) for check in checks)
@@ -221,7 +222,11 @@ class DoctorRequest:
             return
         search = Search(self.access, self.namespace, self.options)
         is_given = any(request.cluster.name == self.only for request in self.clusters)
-        checks = list(check_engines(run, search, self.only, _usable(self.repository), is_given=is_given))
+        checks = list(
+            check_engines(
+                run, search, self.only, _usable(self.repository), is_given=is_given, log_jobs=self.log_jobs
+            )
+        )
         if not any(check.id == "rights" for _, check in checks):
             yield CheckData("rights", "skipped", "no installed engine takes backups", "")
         yield from (_check_data(check, cluster) for cluster, check in checks)

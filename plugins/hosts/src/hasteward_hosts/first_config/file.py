@@ -5,13 +5,17 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from hasteward.config.file import TABLES
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward.domain.option import Value
 from hasteward.ports.request import ClusterRequest
+from hasteward_hosts.jobs.settings import LOGS_SCHEDULE
+
+if TYPE_CHECKING:
+    from hasteward_hosts.first_config.log_job import LogOffer
 
 #: a parsed file, or one of its tables; None stands for a value that was not saved
 Document = dict[str, Any]
@@ -28,8 +32,15 @@ _SCHEDULE = """
 # Minute, hour, day, month and weekday, as for cron. The jobs run in this order.
 default_schedule = "30 4 * * *"
 
-[jobs.backup]
-
+[jobs.backup]"""
+_LOGS = f"""
+# Saves the new part of the servers' logs, so that a lost server costs minutes of writes. Each run can add a
+# snapshot, so prune daily.
+[jobs.logs]
+command = "backup"
+method = "logs"
+schedule = "{LOGS_SCHEDULE}\""""
+_VERIFY = """
 # Restore test: loads each backup into a scratch server below TMPDIR, and compares the data.
 [jobs.verify]"""
 _PRUNE = """
@@ -64,11 +75,13 @@ def text_of(
     containers: str = "",
     *,
     append_only: bool = False,
+    logs: Sequence[LogOffer] = (),
 ) -> str:
     """Return a first configuration file: the repository's `values`, default jobs, and the clusters.
 
     Each cluster comes with the comment for its table. `mail` is the URL to notify, and `containers` a program
-    such as docker; both may be "". An `append_only` repository gets no prune job.
+    such as docker; both may be "". An `append_only` repository gets no prune job. The log job covers the
+    clusters in `logs` that have no problem.
     """
     lines = ["# Keep a copy of the password elsewhere: without it, no backup can be read."]
     lines += assignments(values)
@@ -79,7 +92,11 @@ def text_of(
     if mail:
         lines += assignments({"notify": (mail,)})
     lines.append(_SCHEDULE)
-    lines += [_NO_PRUNE if append_only else _PRUNE, _CHECK]
+    if logged := tuple(offer.name for offer in logs if not offer.problem):
+        lines.append(_LOGS)
+        if len(logged) < len(logs):
+            lines += assignments({"clusters": logged})
+    lines += [_VERIFY, _NO_PRUNE if append_only else _PRUNE, _CHECK]
     for request, comment in clusters:
         cluster = request.cluster
         via = shlex.join(request.via.prefix if request.via else ())

@@ -16,6 +16,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.hosts.prefix import host_name
 from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.domain.snapshots.log_chains import LogChain, cluster_of, log_chains
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import EXCLUDED, tag_text
 from hasteward.domain.units import some_of
@@ -37,11 +38,15 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class LastBackup:
-    """A cluster's backup to restore. `fuller` is an older backup with rows or files that it excludes."""
+    """A cluster's backup to restore. `fuller` is an older backup with rows or files that it excludes.
+
+    With `has_logs`, the repository has saved logs of the cluster, which may have newer data.
+    """
 
     snapshot: Snapshot
     manifest: Manifest
     fuller: Snapshot | None = None
+    has_logs: bool = False
 
     def lacks(self, other: Snapshot) -> tuple[str, ...]:
         """Return what this backup leaves out, and the other backup does not."""
@@ -106,7 +111,8 @@ def former_config(
     `known` are the settings that this installation knows, by name. The repository is not trusted, so no
     program that it names is started.
     """
-    backups = [_last_backup(run, repository, entries, known) for entries in host.clusters]
+    chains = log_chains(repository.snapshots())
+    backups = [_with_logs(_last_backup(run, repository, entries, known), chains) for entries in host.clusters]
     source = next((backup for backup in backups if backup.saved.get("file")), None)
     former = FormerConfig(copy.deepcopy(source.saved["file"]) if source else {})
     if source and ("backups_path" in former.document or "repositories" in former.document):
@@ -142,6 +148,15 @@ def _last_backup(
         # with `fuller`, the restore would name this backup by id, and skip the checks of ``latest``
         return backup
     return replace(backup, fuller=_fuller_backup(backup, others))
+
+
+def _with_logs(backup: LastBackup, chains: Sequence[LogChain]) -> LastBackup:
+    """Return the backup with `has_logs`. If its restore names it by id, the logs must continue that one."""
+    snapshot = backup.snapshot
+    own = [chain for chain in chains if chain.cluster == cluster_of(snapshot)]
+    if backup.fuller:
+        own = [chain for chain in own if any(base.run == snapshot.tags.run for base in chain.named_bases)]
+    return replace(backup, has_logs=any(chain.is_of(snapshot.identifiers) for chain in own))
 
 
 def _assign_backups(run: Execution, former: FormerConfig, backups: Sequence[LastBackup], host: str) -> None:

@@ -97,9 +97,7 @@ def _recovered_cluster(
     missing.
     """
     about = backup.about if backup else "in the configuration"
-    restore = f"hasteward restore -c {shlex.quote(name)}"
-    if recovery.gone and backup and backup.manifest.server_version:  # in a directory, nothing runs
-        restore += " --original-is-gone"
+    restore = _restore_command(recovery, name, backup)
     restores = _options_of_restores(recovery, name, backup)
     # None marks a value that the backup has withheld
     if recovery.gone and recovery.former.tables.get(name, {}).get("via", "") is None:
@@ -131,6 +129,16 @@ def _recovered_cluster(
     first, *further = (restore + _flags(recovery, options) for options in restores)
     notes = tuple(_notes(backup, restores))
     return RecoveredCluster(name, about, first, *problem, further_restores=tuple(further), notes=notes)
+
+
+def _restore_command(recovery: Recovery, name: str, backup: LastBackup | None) -> str:
+    """Return how the restore of a cluster begins. A plain restore would leave its saved logs unused."""
+    restore = f"hasteward restore -c {shlex.quote(name)}"
+    if backup and backup.has_logs:
+        restore += " --at latest"
+    if recovery.gone and backup and backup.manifest.server_version:  # in a directory, nothing runs
+        restore += " --original-is-gone"
+    return restore
 
 
 def _options_of_restores(

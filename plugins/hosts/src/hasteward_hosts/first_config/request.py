@@ -45,6 +45,7 @@ from hasteward_hosts.first_config.hosts import (
     named_host,
     takeover_hints,
 )
+from hasteward_hosts.first_config.log_job import LogOffer, offer_for, offer_for_container, with_options
 from hasteward_hosts.first_config.next_steps import RecoveryData, next_steps
 from hasteward_hosts.first_config.recovery import Recovery
 from hasteward_hosts.first_config.survey import survey
@@ -89,6 +90,8 @@ class FirstConfigData(Result):
     plan: PlanData | None = None
     #: the credentials may not remove files, so the file has no job that prunes
     append_only: bool = False
+    #: the clusters whose kind of data has logs, and whether a job saves those
+    logs: tuple[LogOffer, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -259,7 +262,11 @@ class FirstConfigRequest:
                 code="config.nothing_found",
             )
         append_only = self._is_append_only(run)
-        text = text_of(self.values, self.mail, discovered, program, append_only=append_only)
+        offers = [offer_for(run, request) for request, _about in discovered]
+        offers += [offer_for_container(run, container.table) for container in containers if container.table]
+        logs = tuple(filter(None, offers))
+        discovered = [(with_options(request, logs), about) for request, about in discovered]
+        text = text_of(self.values, self.mail, discovered, program, append_only=append_only, logs=logs)
         clusters = tuple(
             ConfiguredCluster(request.cluster.name, about, *_first_problem(run, request))
             for request, about in discovered
@@ -278,6 +285,7 @@ class FirstConfigRequest:
                 discovered,
                 program,
                 append_only=append_only,
+                logs=logs,
             ),
             repository=shown,
             created=missing,
@@ -289,6 +297,7 @@ class FirstConfigRequest:
             unlabelled=tuple(container.name for container in containers if container.state == "unlabelled"),
             hosts=tuple(hosts),
             append_only=append_only,
+            logs=logs,
         )
 
     def _is_append_only(self, run: Execution) -> bool:

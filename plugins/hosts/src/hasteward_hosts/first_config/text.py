@@ -65,6 +65,7 @@ def _new_config_lines(data: FirstConfigData, paint: Paint) -> Iterable[str]:
             yield f"{paint.bad(f'{cluster.name} cannot be backed up yet')}: {cluster.problem}"
             yield from indented_hint(cluster.hint)
             yield f"  hint: options go into [clusters.{cluster.name}], such as secret_file for --secret-file"
+    yield from _log_lines(data, paint)
     if data.unlabelled:
         yield f"{paint.warn('Not backed up')}, in containers without a label: {', '.join(data.unlabelled)}"
     yield from indented_hint("\n".join(takeover_hints(data.hosts)))
@@ -76,10 +77,26 @@ def _new_config_lines(data: FirstConfigData, paint: Paint) -> Iterable[str]:
     yield from _next_steps(data, paint)
 
 
+def _log_lines(data: FirstConfigData, paint: Paint) -> Iterable[str]:
+    """Yield whose logs are saved and what that costs, or what is missing for it."""
+    unusable = {cluster.name for cluster in data.clusters if cluster.problem}
+    for offer in data.logs:
+        if not offer.problem:
+            yield f"The logs of {offer.name} are saved every five minutes"
+            yield from (f"  {option} is on: {cost}" for option, cost in offer.options)
+            yield from indented_hint("\n".join(offer.notes))
+        elif offer.name not in unusable:
+            yield f"{paint.warn(f'The logs of {offer.name} are not saved')}: {offer.problem}"
+            yield from indented_hint(offer.hint)
+            yield "  hint: `hasteward doctor` then says how to add the job that saves them"
+
+
 def _next_steps(data: FirstConfigData, paint: Paint) -> Iterable[str]:
     if data.append_only:
         yield f"{paint.warn('No job prunes')}: these credentials may not remove files."
         yield "  hint: prune every week with the administrator's credentials; that also extends object locks"
+        if any(not offer.problem for offer in data.logs):
+            yield "  hint: with saved logs, prune every day instead, because each run can add a snapshot"
     if data.status:
         yield "next: hasteward doctor"
     if data.containers or data.unlabelled:

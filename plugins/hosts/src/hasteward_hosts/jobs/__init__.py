@@ -10,6 +10,7 @@ if TYPE_CHECKING:
     from hasteward.app.storage.contents import Listings
     from hasteward.cli.inputs import Inputs
     from hasteward.domain.backups.retention_policy import ConfiguredRetention
+    from hasteward.ports.log_setup import LogJob
     from hasteward.scheduling.evidence import Evidence
 
 
@@ -39,6 +40,16 @@ def configured_retention(inputs: Inputs) -> tuple[ConfiguredRetention, ...]:
     from hasteward_hosts.jobs.config.retention import retentions
 
     return tuple(retentions(inputs))
+
+
+@hookimpl
+def log_jobs(inputs: Inputs) -> tuple[LogJob, ...]:
+    """Return the jobs that save logs."""
+    if not inputs.settings.file.tables.get("jobs"):
+        return ()
+    from hasteward_hosts.jobs.config.log_jobs import log_jobs_of
+
+    return tuple(log_jobs_of(inputs))
 
 
 # Under the hook's own name, the import of the module `evidence` would replace this function.

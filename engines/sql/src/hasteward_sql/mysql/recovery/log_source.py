@@ -9,12 +9,21 @@ from __future__ import annotations
 
 import hashlib
 import io
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import BinaryIO, NamedTuple
 
-from hasteward import EngineContext, LogBreak, LogPosition, LogRange, RecoveryTarget, Refused, RestoreSource
+from hasteward import (
+    Check,
+    EngineContext,
+    LogBreak,
+    LogPosition,
+    LogRange,
+    RecoveryTarget,
+    Refused,
+    RestoreSource,
+)
 from hasteward_sql.mysql.collect.binlog_status import grant_sql
 from hasteward_sql.mysql.collect.catalog import is_ours, read_schemas
 from hasteward_sql.mysql.collect.client import Server
@@ -84,7 +93,7 @@ def log_source(
 
 @dataclass(frozen=True, slots=True)
 class BinlogSource:
-    """Implements `hasteward.LogSource`."""
+    """Implements `hasteward.LogSource` and `hasteward.LogAdvice`."""
 
     logs: BinaryLogs
     identifiers: Mapping[str, str]
@@ -159,6 +168,18 @@ class BinlogSource:
         from hasteward_sql.mysql.collect.history import recorded_runs
 
         return recorded_runs(self.logs.context, self.logs.server)
+
+    def checks(self, keep_for: timedelta) -> Iterable[Check]:
+        """Check the log's format, expiry and durability, and that a backup can get its position."""
+        from hasteward_sql.mysql.recovery.log_checks import log_checks
+
+        return log_checks(self.logs, keep_for)
+
+    def wanted_options(self) -> Mapping[str, str]:
+        """Return ``binlog_lock`` for MySQL."""
+        from hasteward_sql.mysql.recovery.log_checks import wanted_options
+
+        return wanted_options(self.logs)
 
 
 def _scan(stream: BinaryIO, file: str, at: int, size: int) -> _Scan:

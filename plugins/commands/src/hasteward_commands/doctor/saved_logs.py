@@ -1,0 +1,114 @@
+"""Check for `doctor` whether a cluster's logs can be saved, and up to when they are."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import timedelta
+from typing import TYPE_CHECKING
+
+from hasteward.app.output.report import as_hasteward_error
+from hasteward.app.world import is_out_of_reach
+from hasteward.domain.check import Check, CheckStatus
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.moment import format_moment
+from hasteward.domain.snapshots.log_chains import LogChain, log_chains
+from hasteward.pipelines.logs.exclusions import exclusion_error, unallowed
+from hasteward.ports.log_setup import LogAdvice, LogJob
+from hasteward.ports.logs import LogSource
+from hasteward.ports.optional import provides
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.ports.request import ClusterRequest, RepositoryRequest
+
+#: The server must keep its logs for so many of the job's periods, and for at least this time.
+_PERIODS = 3
+_LEAST_KEPT = timedelta(hours=1)
+_ADD_A_JOB = (
+    'add [jobs.logs] with command = "backup" and method = "logs", or logsSchedule to the BackupPolicy'
+)
+
+
+def has_logs(run: Execution, request: ClusterRequest) -> bool:
+    """Return whether the cluster's kind of data has logs that can be saved."""
+    engine = run.engine(request)
+    return engine.supports("logs") and engine.layout(request.options).saves_logs
+
+
+def read_logs(run: Execution, request: ClusterRequest) -> LogSource:
+    """Look at the log as a run that saves it does. The error, if any, says what is missing."""
+    return run.engine(request).hooks.logs(context=run.context(request), cluster=request.cluster, member="")
+
+
+def check_settings(source: LogSource, period: timedelta = timedelta()) -> list[Check]:
+    """Return the engine's checks of a log that is saved once in each `period`."""
+    if not provides(source, LogAdvice):
+        return []
+    return list(source.checks(max(_LEAST_KEPT, _PERIODS * period)))
+
+
+def check_saved_logs(
+    run: Execution, request: ClusterRequest, repository: RepositoryRequest | None, jobs: Sequence[LogJob]
+) -> list[Check]:
+    """Return the checks of a cluster's saved logs. `jobs` are the log jobs of this machine, for any cluster.
+
+    What keeps the logs from being saved is a problem only if a job is to save them.
+    """
+    own_jobs = [job for job in jobs if job.cluster == request.cluster]
+    checks: list[Check] = []
+    try:
+        if has_logs(run, request):
+            for check in _checks(run, request, own_jobs[0].repository if own_jobs else repository, own_jobs):
+                checks.append(check)  # noqa: PERF402  an error must not discard the checks before it
+    except Exception as failure:  # noqa: BLE001  it must not stop the checks of other clusters
+        if own_jobs:
+            error = as_hasteward_error(failure)
+            text = f"job {own_jobs[0].name} cannot save the logs: {error.message}"
+            checks.append(Check("logs", text, CheckStatus.PROBLEM, error.hint))
+    return checks
+
+
+def _checks(
+    run: Execution, request: ClusterRequest, repository: RepositoryRequest | None, jobs: Sequence[LogJob]
+) -> Iterator[Check]:
+    chains = _read_chains(run, request, repository)
+    if chains:
+        yield _describe_chain(chains[0], request, jobs)
+    source = read_logs(run, request)
+    if not (jobs or chains):
+        # In Kubernetes, a policy may save them to a repository that cannot be read here.
+        if chains is not None or request.via is not None:
+            text = "the server writes logs, but no job saves them: its loss costs all writes since a backup"
+            yield Check("logs", text, remedy=_ADD_A_JOB)
+        return
+    if chains == []:
+        yield Check("logs", f"no logs are saved yet; job {jobs[0].name} starts with the next backup or run")
+    for job in jobs:
+        if names := unallowed(job.selection, job.may_contain, source.databases):
+            text = f"job {job.name} cannot save the logs: {exclusion_error(names).message}"
+            remedy = f"back up the whole server, or add to [jobs.{job.name}]: logs_may_contain = {names!r}"
+            yield Check("logs", text, CheckStatus.PROBLEM, remedy)
+    yield from check_settings(source, min((job.period for job in jobs if job.period), default=timedelta()))
+
+
+def _read_chains(
+    run: Execution, request: ClusterRequest, repository: RepositoryRequest | None
+) -> list[LogChain] | None:
+    """Return the cluster's chains, newest first; None if no repository can be read."""
+    if repository is None or is_out_of_reach(repository):
+        return None
+    try:
+        opened = run.repository(repository)
+        opened.open()
+        return log_chains(opened.snapshots(), str(request.cluster))
+    except HastewardError:
+        return None  # the check of the repository says why
+
+
+def _describe_chain(chain: LogChain, request: ClusterRequest, jobs: Sequence[LogJob]) -> Check:
+    """Say up to when the logs are saved. A run that finds nothing new counts, although it saves nothing."""
+    if chain.open_break:
+        text = f"the saved logs end at {format_moment(chain.until)}: {chain.open_break.record.reason}"
+        return Check("logs", text, CheckStatus.WARNING, f"hasteward get status {request.cluster.flags}")
+    until = max([chain.until, *(job.succeeded for job in jobs[:1] if job.succeeded)])
+    return Check("logs", f"the logs are saved up to {format_moment(until)}")

@@ -1,0 +1,47 @@
+"""The jobs of the configuration file that save logs, as ``doctor`` checks them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import datetime, timedelta
+from itertools import pairwise
+
+from hasteward.cli.inputs import Inputs
+from hasteward.domain.errors import HastewardError
+from hasteward.ports.log_setup import LogJob
+from hasteward.scheduling.schedule import Schedule
+from hasteward_hosts.jobs.config.tables import Jobs
+from hasteward_hosts.jobs.state.history import JobHistory
+
+#: enough runs to meet the night's pause of a schedule such as ``*/5 8-18 * * *``
+_SAMPLED_RUNS = 300
+
+
+def log_jobs_of(inputs: Inputs) -> Iterator[LogJob]:
+    """Yield each log job for each of its clusters and repositories. An invalid job is left out."""
+    now = inputs.execution.clock.now()
+    with suppress(HastewardError):
+        file = Jobs(inputs)
+        for planned in file.planned():
+            if not planned.job.saves_logs:
+                continue
+            job_inputs = Inputs(planned.settings, inputs.execution)
+            last = JobHistory(planned.key).last()
+            with suppress(HastewardError):
+                yield LogJob(
+                    name=planned.job.name,
+                    cluster=file.refs(planned.clusters)[0],
+                    repository=job_inputs.repository(),
+                    period=_longest_pause(planned.job.schedule, now) if planned.job.schedule else None,
+                    selection=job_inputs.selection(),
+                    may_contain=tuple(planned.settings.items("logs_may_contain")),
+                    succeeded=last.succeeded if last else None,
+                )
+
+
+def _longest_pause(schedule: Schedule, now: datetime) -> timedelta:
+    times = [schedule.next(now)]
+    while len(times) < _SAMPLED_RUNS and (len(times) == 1 or times[-1] - now < timedelta(days=8)):
+        times.append(schedule.next(times[-1]))
+    return max(later - earlier for earlier, later in pairwise(times))
