@@ -43,8 +43,8 @@ def imports(sources: Sources) -> dict[str, set[str]]:
                 names += [alias.name for alias in node.names]
             elif isinstance(node, ast.ImportFrom) and not node.level:
                 names += [f"{node.module}.{alias.name}" for alias in node.names]
-        # `compression` is in the standard library of Python 3.14
-        own = {path.partition("/")[0], *sys.stdlib_module_names, "compression"}
+        # `compression` is in the standard library of Python 3.14, and `_typeshed` in that of type checkers
+        own = {path.partition("/")[0], *sys.stdlib_module_names, "compression", "_typeshed"}
         found.setdefault(project, set()).update(name for name in names if top(name) not in own)
     return found
 
