@@ -272,11 +272,15 @@ def _upload_script(*, fed: bool, short: bool, length: int | None = None) -> str:
     )
 
 
+def _relayed(command: str, direction: str) -> str:
+    """Return lines that run a local `command`, which sets $r and $h, with cat between its pipe and ours."""
+    relay = _RELAYS[direction].replace("COMMAND", command)
+    return f"o=$( trap : TERM; {{ {relay}; }} 4>&1 )\n{_RELAYED_STATUS}"
+
+
 def _relayed_if_needed(command: str, direction: str) -> str:
     """Return lines that run a local `command`, which sets $r and $h, with a pipe that it can open by name."""
-    relay = _RELAYS[direction].replace("COMMAND", command)
-    relayed = f"o=$( trap : TERM; {{ {relay}; }} 4>&1 )\n{_RELAYED_STATUS}"
-    return f"if {_CAN_OPEN[direction]}; then\n{command}\nelse\n{relayed}\nfi"
+    return f"if {_CAN_OPEN[direction]}; then\n{command}\nelse\n{_relayed(command, direction)}\nfi"
 
 
 def download_argv(
@@ -348,12 +352,14 @@ def local_argv(
 
     Local pipes lose nothing, so the trailer has no digest, and the process need not wait for its reader.
     `algorithm` names the digest that we compute ourselves. The other arguments are as in `download_argv`.
-    The trailer of a `short` upload says whether its command has left input `UNREAD`.
+    The trailer of a `short` upload says whether its command has left input `UNREAD`. That of a `short`
+    download waits for the output of the command's background processes.
     """
     command = f"{_LOCAL_RUNS[direction, fed]}\nr=$? h={NO_DIGEST}"
     if direction == "download":
         feed = _read_feed(feed_bytes)
-        command = _LIFELINE + _relayed_if_needed(command, direction) + _END_LIFELINE
+        relay = _relayed if short else _relayed_if_needed
+        command = _LIFELINE + relay(command, direction) + _END_LIFELINE
     else:
         feed = _FEED
         command += _CHECK_ALL_READ if short else ""

@@ -73,6 +73,14 @@ def test_a_download_arrives_whole_with_its_proof(context: EngineContext, place: 
     assert (proof.length, bytes(parts)) == (3_000_000, bytes(3_000_000))
 
 
+def test_an_answer_includes_what_a_child_prints_after_the_command_has_failed(
+    context: EngineContext, place: HostRef
+) -> None:
+    answer = capture(context, place, ["sh", "-c", "{ sleep .2; echo late; } & echo early; exit 2"])
+
+    assert (answer.stdout, answer.exit_status) == (b"early\nlate\n", 2)
+
+
 def test_an_upload_of_many_megabytes_is_counted_where_it_arrived(
     context: EngineContext, place: HostRef
 ) -> None:

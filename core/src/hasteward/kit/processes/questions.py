@@ -73,7 +73,7 @@ class _OutputCollector:
             "fed": bool(question.feed),
         }
         if is_local(question.place):
-            self.wrapped = local_argv(question.argv, "download", **arguments)
+            self.wrapped = local_argv(question.argv, "download", **arguments, short=True)
         else:
             self.wrapped = download_argv(question.argv, **arguments, mark=READ_MARK, short=True, held=True)
 
