@@ -127,7 +127,7 @@ def test_the_chain_starts_again_on_another_member_if_its_own_stays_away(site: Lo
 
     with member_down(site):
         site.lab.wait(lambda: hand.told(site.lab, "db-0") == "Synced 2", 60)
-        assert site.recover(*LATEST, "--dry-run", status=21)["errors"][0]["code"] == "restore.member_out"
+        assert site.recover(*LATEST, "--dry-run", status=21)["errors"][0]["code"] == "restore.not_proven"
         status = site.lab.pod("db-2")["status"]
         for condition in status["conditions"]:
             condition["lastTransitionTime"] = f"{datetime.now(UTC) - timedelta(minutes=11):%FT%TZ}"
