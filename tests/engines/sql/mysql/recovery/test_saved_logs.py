@@ -1,5 +1,5 @@
 # ruff: noqa: S608 - statements of the tests
-"""The binary logs in the repository bring a lost server back, and serve when the server has purged its own."""
+"""The binary logs in the repository bring a lost server back, and serve after a purge."""
 
 from __future__ import annotations
 

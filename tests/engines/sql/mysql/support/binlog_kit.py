@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import secrets
 import shlex
 import shutil
@@ -20,6 +21,7 @@ from hasteward_lab.conformance import Hasteward, cheap_repository
 from tests.engines.sql.mysql.support.mysql_kit import MySQL
 from tests.engines.standalone.support.standalone_kit import PASSWORD, MariaDB
 
+_REPOSITORY_PASSWORD = "of the repository"
 LOGGING = ("--log-bin=log", "--server-id=7")
 CONTENT = """CREATE DATABASE a; CREATE DATABASE b;
 CREATE TABLE a.t (n INT PRIMARY KEY, x TEXT) SELECT 1 n, 'canary' x; CREATE TABLE b.t LIKE a.t"""
@@ -94,8 +96,19 @@ class LoggedSite:
     def save_logs(self, *argv: str, status: int = 0) -> str:
         return self.said("backup", "--method", "logs", *argv, status=status)
 
+    def restic(self, *argv: str) -> bytes:
+        environment = self.tool.environment | {"RESTIC_PASSWORD": _REPOSITORY_PASSWORD}
+        environment.pop("RESTIC_PASSWORD_FILE", None)
+        argv = ("restic", "--repo", str(self.tool.repository), *argv)
+        return subprocess.run(argv, env=environment, capture_output=True, check=True, timeout=100).stdout
+
+    def pieces(self) -> list[dict[str, Any]]:
+        """The snapshots of the saved logs as restic lists them, oldest first."""
+        listed = json.loads(self.restic("snapshots", "--json", "--no-lock", "--tag", "type=logs"))
+        return sorted(listed, key=lambda piece: datetime.fromisoformat(piece["summary"]["backup_start"]))
+
     def purge(self) -> None:
-        """Remove all log files but the current one. MariaDB keeps a file until InnoDB has flushed its commits."""
+        """Remove all log files but the current one. MariaDB keeps a file until its commits are flushed."""
         deadline = time.monotonic() + 60
         while len(files := self.sql("SHOW BINARY LOGS").splitlines()) > 1:
             assert time.monotonic() < deadline, files
@@ -133,8 +146,8 @@ def _start(server: MariaDB | MySQL, options: tuple[str, ...]) -> None:
 def logged_site(*options: str, zone: str = "UTC", mysql: bool = False) -> Iterator[LoggedSite]:
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hsb-", dir="/tmp")))
-        tool = stack.enter_context(Hasteward.at(folder, password="of the repository"))
-        cheap_repository(tool.repository, "of the repository")
+        tool = stack.enter_context(Hasteward.at(folder, password=_REPOSITORY_PASSWORD))
+        cheap_repository(tool.repository, _REPOSITORY_PASSWORD)
         # for the user of the scratch server
         folder.chmod(0o755)
         (folder / "tmp").chmod(0o1777)
