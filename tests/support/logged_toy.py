@@ -137,7 +137,8 @@ class LoggedToy:
         """Restore the data of `time`, by default the latest."""
         request = RestoreParameters(**{"options": RestoreOptions(), "agreed": True} | parameters)
         target = RecoveryTarget(time, latest=time is None)
-        return recover(self.history(), request, RecoveryOptions(target))
+        history = replace(self.history(), source=request.options.from_cluster)
+        return recover(history, request, RecoveryOptions(target))
 
     def saved_rows(self, time: datetime | None = None, identity: str = "", **parameters: Any) -> bytes:
         """Return the rows that the repository alone gives to an empty server. Nothing else changes."""

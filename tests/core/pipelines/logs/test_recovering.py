@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 from logged_toy import HOUR, LoggedToy, started
@@ -48,6 +49,21 @@ def test_a_named_backup_selects_its_chain_and_only_the_saved_logs() -> None:
         site.recover(snapshot=unnamed)
     site.recover(snapshot=first)
     assert site.rows == first_rows
+
+
+def test_the_logs_of_another_cluster_are_recovered_only_from_the_repository() -> None:
+    lost = started()
+    rows = lost.rows
+    lost.logs.write()
+    site = LoggedToy(beside=lost)
+    site.world.cluster = replace(lost.world.cluster, name="rehearsal")
+    options = RestoreOptions(from_cluster=lost.world.cluster)
+    with pytest.raises(Refused, match="no saved logs of"):
+        site.recover(site.clock.now() - timedelta(days=1), options=options)
+    site.recover(options=options)
+    assert site.rows == rows
+    (recovered,) = site.stored(SnapshotType.RECOVERED)
+    assert (recovered.tags.cluster, recovered.identifiers) == (lost.world.cluster.name, {"toy-id": "t1"})
 
 
 def test_a_backup_after_the_last_run_takes_the_place_of_the_logs() -> None:

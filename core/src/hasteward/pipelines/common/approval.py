@@ -24,7 +24,7 @@ def guarded(
     context: EngineContext,
     *,
     confirm: Approve | None = None,
-    hold: AbstractContextManager[Callable[[], None]] | None = None,
+    hold: AbstractContextManager[Callable[[], object]] | None = None,
     lock: ClusterRef | None = None,
 ) -> Iterator[EngineContext]:
     """Yield a context for a hook, whose `approve` confirms the plan, holds the snapshot and takes the lock.

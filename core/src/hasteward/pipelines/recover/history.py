@@ -31,11 +31,18 @@ class ClusterHistory:
     #: the ids of the backups that the engine has found to precede the target, and to follow it
     earlier: set[str] = field(default_factory=set)
     later: set[str] = field(default_factory=set)
+    #: another cluster, whose backups and saved logs take the place of the cluster's own (``--from-cluster``)
+    source: ClusterRef | None = None
+
+    @property
+    def saved_as(self) -> ClusterRef:
+        """The name under which the backups and logs are stored."""
+        return self.source or self.cluster
 
     @cached_property
     def live(self) -> Identity | None:
-        """The identity of the live cluster; None if it has no identifiers."""
-        return identify(self.engine, self.context, self.cluster)
+        """The identity of the live cluster; None if it has no identifiers, or the history is another's."""
+        return None if self.source else identify(self.engine, self.context, self.cluster)
 
     @property
     def identity(self) -> str:
@@ -56,7 +63,7 @@ class ClusterHistory:
     def wanted(self) -> SnapshotFilter:
         """The filter for the backups under the cluster's name."""
         # None: the cluster's backups, not the snapshots of one diverged member
-        return dump_filter(self.engine.layout(self.context.options), self.cluster, None)
+        return dump_filter(self.engine.layout(self.context.options), self.saved_as, None)
 
     @cached_property
     def intact_backups(self) -> list[SnapshotEntry]:
@@ -71,7 +78,7 @@ class ClusterHistory:
     @cached_property
     def backups(self) -> list[SnapshotEntry]:
         """The `intact_backups` that are the cluster's own."""
-        return own_backups(self.intact_backups, self.identity)
+        return self.intact_backups if self.source else own_backups(self.intact_backups, self.identity)
 
     def bases(self, until: datetime | None = None) -> Iterator[StoredSections]:
         """Yield the backups up to `until` from which a recovery can start, newest first.

@@ -6,6 +6,7 @@ repairs go on meanwhile.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -38,6 +39,7 @@ from hasteward.pipelines.snapshots.hold import shared_lock
 from hasteward.ports.context import DumpOptions, DumpProof, RestoreOptions, RestoreOutcome
 from hasteward.ports.lineage import Lineage
 from hasteward.ports.recovery import KeptServer, LastCommit, PlannedRecovery, RecoveredServer, RecoveryOptions
+from hasteward.ports.repository import Repository
 
 #: how long a prune keeps a recovered snapshot
 _LIFETIME = timedelta(days=7)
@@ -58,11 +60,17 @@ class RecoveryResult:
     saved_until: datetime | None = None
 
 
-def recover(history: ClusterHistory, request: RestoreParameters, asked: RecoveryOptions) -> RecoveryResult:
+def recover(
+    history: ClusterHistory,
+    request: RestoreParameters,
+    asked: RecoveryOptions,
+    spare: Callable[[], Repository] | None = None,
+) -> RecoveryResult:
     """Recover a past moment in a scratch server, and restore its data into the cluster.
 
     `asked` names the moment, and `request` says how to restore. Nothing is restored if the scratch server is
     to be kept and no database is named. If `request` names a backup, the saved logs after it are used.
+    `spare` returns a repository for the recovered dump if the cluster's is read-only, as after a disaster.
     """
     engine = history.engine
     context = history.context
@@ -85,14 +93,14 @@ def recover(history: ClusterHistory, request: RestoreParameters, asked: Recovery
         if options.keep or choice.newer_backup is None:
             raise
         return _restore_newer_backup(history, request, choice.newer_backup)
-    replayed = recovery.replay(planned)
+    replayed = recovery.replay(planned, spare)
     if replayed is None:
         return RecoveryResult(RestoreResult("", RestoreOutcome(planned_only=True), 0.0, dry_run=True))
 
     result = RestoreResult("", RestoreOutcome(), 0.0)
     if options.restore:
         request = replace(request, snapshot=replayed.snapshot, options=options.restore)
-        result = _restore_recovered(history, request, replayed.plan)
+        result = _restore_recovered(history, request, replayed)
     result = replace(result, seconds=round(context.clock.monotonic() - begun, 3))
     return RecoveryResult(
         result, replayed.last_commit, replayed.expires, replayed.server, planned.saved_until
@@ -130,12 +138,14 @@ def recover_snapshot(
 class _ReplayResult:
     """The result of a recovery in a scratch server.
 
-    `plan` is the plan that was approved. `snapshot` is "" and `expires` is None if nothing was saved.
+    `plan` is the plan that was approved. `snapshot` lies in `store`, and is "" if nothing was saved.
+    `expires` is None unless it outlasts the run.
     """
 
     plan: Plan
     last_commit: LastCommit
     snapshot: str
+    store: Repository
     expires: datetime | None
     server: KeptServer | None
 
@@ -165,10 +175,13 @@ class _Recovery:
         with self._suggesting_alternatives():
             return spec.recover(context=context, cluster=history.cluster, options=self._options)
 
-    def replay(self, planned: PlannedRecovery) -> _ReplayResult | None:
+    def replay(
+        self, planned: PlannedRecovery, spare: Callable[[], Repository] | None = None
+    ) -> _ReplayResult | None:
         """Run the recovery. Return None if its plan is not approved.
 
-        As asked, the server is then dumped into a snapshot, left running, or both.
+        As asked, the server is then dumped into a snapshot, left running, or both. `spare` returns the
+        repository for the snapshot if the cluster's is read-only.
         """
         history = self._history
         context = history.context
@@ -191,15 +204,22 @@ class _Recovery:
                 StepDone("recover", f"the last commit is {last.position}, at {format_moment(last.time)}")
             )
             snapshot = ""
+            store = history.repository
             if asked.saves:
                 identity = _identity_of_data(history, planned.base)
-                snapshot = _save_recovered(history, server, asked.selection, expires, identity)
+                with shared_lock(history.repository) as is_writable:
+                    if spare and not is_writable:
+                        text = "the repository is read-only, so the recovered dump lasts only for this run"
+                        context.reporter.emit(Warned("recovery.read_only", text))
+                        store = spare()
+                    snapshot = _save_recovered(
+                        history, store, server, asked.selection, expires=expires, identity=identity
+                    )
             kept = server.keep() if asked.keep else None
             if kept:
                 context.reporter.emit(StepDone("recover", f"the server is kept as {kept.name}"))
-        return _ReplayResult(
-            plan=plan, last_commit=last, snapshot=snapshot, expires=expires if snapshot else None, server=kept
-        )
+        is_lasting = bool(snapshot) and store is history.repository
+        return _ReplayResult(plan, last, snapshot, store, expires if is_lasting else None, kept)
 
 
 def _with_backups(history: ClusterHistory, asked: RecoveryOptions, choice: ChainChoice) -> RecoveryOptions:
@@ -217,7 +237,7 @@ def _with_backups(history: ClusterHistory, asked: RecoveryOptions, choice: Chain
         later_backups=partial(history.later_bases, time),
         flag_later=history.later.add,
         chains=lambda: choice.saved_chains,
-        only_saved=choice.snapshot != LATEST,
+        only_saved=choice.only_saved,
     )
 
 
@@ -285,20 +305,26 @@ def _add_restore_steps(plan: Plan, options: RestoreOptions) -> Plan:
 
 def _identity_of_data(history: ClusterHistory, base: str) -> str:
     """Return the identity tag of recovered data: the cluster's, or that of the server that it replaces."""
-    if not base or any(entry.snapshot.id == base for entry in history.backups):
+    if not base or (not history.source and any(entry.snapshot.id == base for entry in history.backups)):
         return history.identity
     return snapshot_by_id(history.listing, base).snapshot.tags.identity
 
 
 def _save_recovered(
-    history: ClusterHistory, server: RecoveredServer, selection: Selection, expires: datetime, identity: str
+    history: ClusterHistory,
+    store: Repository,
+    server: RecoveredServer,
+    selection: Selection,
+    *,
+    expires: datetime,
+    identity: str,
 ) -> str:
     """Dump the scratch server into a recovered snapshot, dated at its last commit, and return the id."""
     context = history.context
     last = server.last_commit
     layout = history.engine.layout(context.options)
     tags = replace(
-        base_tags(context, history.cluster, SnapshotType.RECOVERED, layout.format),
+        base_tags(context, history.saved_as, SnapshotType.RECOVERED, layout.format),
         identity=identity,
         selection=layout.tag(selection),
         expires=expires.isoformat(),
@@ -309,19 +335,21 @@ def _save_recovered(
         recovered = {"time": last.time.isoformat(), "position": last.position}
         return replace(proof, catalog=proof.catalog | {"recovered": recovered})
 
-    path = data_path(history.cluster, layout.file)
+    path = data_path(history.saved_as, layout.file)
     time = last.time.astimezone(UTC).replace(microsecond=0)
-    with shared_lock(history.repository):
-        return save_proven(context, history.repository, path, tags, produce, time=time).snapshot
+    return save_proven(context, store, path, tags, produce, time=time).snapshot
 
 
-def _restore_recovered(history: ClusterHistory, request: RestoreParameters, confirmed: Plan) -> RestoreResult:
-    """Restore the recovered snapshot under the plan that was `confirmed` before the recovery.
+def _restore_recovered(
+    history: ClusterHistory, request: RestoreParameters, replayed: _ReplayResult
+) -> RestoreResult:
+    """Restore the recovered snapshot under the plan that was confirmed before the recovery.
 
     The user is asked again only if the restore would replace more than that plan said. It is refused if it
     would lose data and another restore or undo has run in the meantime.
     """
     context = history.context
+    confirmed = replayed.plan
 
     def approve(plan: Plan) -> bool:
         # `after` is the last restore or undo that had run when the plan was made.
@@ -338,10 +366,10 @@ def _restore_recovered(history: ClusterHistory, request: RestoreParameters, conf
 
     try:
         confirming = replace(context, approve=approve)
-        return restore(history.engine, confirming, history.cluster, history.repository, request)
+        return restore(history.engine, confirming, history.cluster, replayed.store, request)
     except HastewardError as error:
         names_command = error.is_forcible or error.is_of_existing_table or error.code == "restore.empties"
-        if not names_command:
+        if replayed.expires and not names_command:
             command = request.command + (" --force" if request.options.explicit_force else "")
             error.add_hint(f"to continue without a new recovery: {command} --snapshot {request.snapshot[:8]}")
         raise

@@ -17,6 +17,7 @@ from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, ne
 from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, furthest_chain, log_chains
 from hasteward.pipelines.logs.reading import open_piece
 from hasteward.pipelines.recover.history import ClusterHistory
+from hasteward.pipelines.restore.destination import newest_unambiguous
 from hasteward.pipelines.snapshots.catalog import LATEST, find_snapshot
 from hasteward.pipelines.snapshots.ownership import SnapshotOwner, succession_error
 from hasteward.ports.lineage import Lineage
@@ -46,14 +47,24 @@ class ChainChoice:
         history = self.history
         if not history.engine.layout(history.context.options).saves_logs:
             return []
-        return log_chains(history.snapshots, str(history.cluster))
+        return log_chains(history.snapshots, str(history.saved_as))
 
     @cached_property
     def saved_chains(self) -> list[SavedChain]:
         """The chains for `RecoveryOptions.chains`. Each part between two holes counts as a chain."""
-        if self.newer_backup:
-            return []
-        return [saved for chain in self._chains for saved in self._parts_of(chain)]
+        chains = [] if self.newer_backup else self._chains
+        if self.history.source and not chains:
+            raise Refused(
+                f"the repository has no saved logs of {self.history.source} for that moment",
+                hint="omit the moment to restore a backup",
+                code="recovery.no_saved_logs",
+            )
+        return [saved for chain in chains for saved in self._parts_of(chain)]
+
+    @property
+    def only_saved(self) -> bool:
+        """Whether the user has asked for saved logs, so that the server's own must not take their place."""
+        return self.snapshot != LATEST or self.history.source is not None
 
     @cached_property
     def newer_backup(self) -> SnapshotEntry | None:
@@ -128,7 +139,9 @@ class ChainChoice:
         identity = history.live or Identity()
         origin = self.lineage.origin(identity.identifiers) if self.lineage else {}
         owner = SnapshotOwner(history.cluster, identity, self.force, self.command, origin)
-        if history.live is None:
+        if history.source:
+            anchor = newest_unambiguous(self.command, backups, [SnapshotFilter()])
+        elif history.live is None:
             anchor = newest_proven(backups, SnapshotFilter())
         else:
             anchor = owner.latest(backups, [SnapshotFilter()])
@@ -142,7 +155,7 @@ class ChainChoice:
         """Yield the parts of a chain between its holes, newest first."""
         history = self.history
         is_own = chain.is_of(history.live.identifiers if history.live else {})
-        may_go_on = is_own and not chain.own_break and self.snapshot == LATEST
+        may_go_on = is_own and not chain.own_break and not self.only_saved
         intact_bases = chain.bases(history.listing)
         stall = history.context.tuning.stall_seconds
         for part in chain.parts():

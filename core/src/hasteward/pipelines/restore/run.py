@@ -24,7 +24,7 @@ from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.gaps import SHRUNK
 from hasteward.domain.snapshots.identity import Identity, describe
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, entries, manifest_path
-from hasteward.domain.snapshots.log_chains import newer_logs
+from hasteward.domain.snapshots.log_chains import log_chains, newer_logs
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.units import duration, size
@@ -188,6 +188,8 @@ class _RestoreRun:
     owner: SnapshotOwner | None = None
     #: why the snapshot may not be the expected one; whoever confirms a plan must see it, too
     older: tuple[str, ...] = ()
+    #: whether the target's log is being saved, and so will have the restore too
+    is_logged: bool = False
 
     @property
     def by_id(self) -> bool:
@@ -210,6 +212,9 @@ class _RestoreRun:
         chosen: LatestChooser | None = None
         snapshots = self.repository.snapshots()
         listed = entries(snapshots, context.clock.now())
+        identifiers = self.identity.identifiers if self.identity else {}
+        own_chains = [chain for chain in log_chains(snapshots, str(self.cluster)) if chain.is_of(identifiers)]
+        self.is_logged = bool(own_chains) and not own_chains[0].own_break
         if options.from_cluster:
             destination.require_backups(listed, options.from_cluster)
             chosen = partial(destination.newest_unambiguous, command)
@@ -435,6 +440,10 @@ class _RestoreRun:
             notes.append(
                 "events and jobs in this backup will run here; if the original server still runs,"
                 f" restore a copy with --from-cluster {entry.snapshot.cluster}"
+            )
+        if self.is_logged:
+            notes.append(
+                "the server logs the restore, so the saved logs grow by about twice the restored dump"
             )
         if entry.forecast is not None and not options.table:
             expected = f"{duration(entry.forecast)} for the whole backup"

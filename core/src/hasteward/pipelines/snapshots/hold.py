@@ -69,20 +69,22 @@ def snapshot_hold(
 
 
 @contextmanager
-def shared_lock(repository: Repository, purpose: LockPurpose = LockPurpose.WRITE) -> Iterator[None]:
+def shared_lock(repository: Repository, purpose: LockPurpose = LockPurpose.WRITE) -> Iterator[bool]:
     """Wait until no other command needs the repository to itself, and keep it so during the block.
 
     A run takes this before any lock in a database, the Lease or a pause, so that none is held while it waits.
+    Yields False if the repository has not stored the lock, as a read-only one cannot.
     """
     with ExitStack() as stack:
+        is_held = True
         if provides(repository, SharedRepository):
             wait_for_lock = stack.enter_context(repository.lock(purpose))
-            wait_for_lock()
-        yield
+            is_held = wait_for_lock()
+        yield is_held
 
 
 @contextmanager
-def write_hold(repository: Repository) -> Iterator[Callable[[], None]]:
+def write_hold(repository: Repository) -> Iterator[Callable[[], object]]:
     """Yield a function that takes the `shared_lock` until the end of the block, as `guarded` expects it."""
     with ExitStack() as stack:
         yield lambda: stack.enter_context(shared_lock(repository))

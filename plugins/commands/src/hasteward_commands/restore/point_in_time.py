@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from hasteward.app import permissions
+from hasteward.app.storage.temporary import temporary_repository
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
 from hasteward.pipelines.recover.history import ClusterHistory
@@ -19,11 +21,12 @@ from hasteward_commands.restore.request import PointInTimeData, RestoreData, Res
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.ports.repository import Repository
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PointInTimeRequest(RestoreRequest):
-    """Restore the moment `target` of the cluster itself. With `keep_server`, the recovered server stays, and
+    """Restore the moment `target` of the cluster. With `keep_server`, the recovered server stays, and
     only the databases that `options` name are restored. `scratch` sets that server up. A `snapshot`
     selects the saved logs that continue it.
     """
@@ -41,8 +44,6 @@ class PointInTimeRequest(RestoreRequest):
         sources = {
             "--at": self.target.time or self.target.latest,
             "--before": self.target.before,
-            "--from-cluster": self.options.from_cluster,
-            "--original-is-gone": self.options.original_is_gone,
             "-i": self.options.instance is not None,
         }
         first, *others = (flag for flag, given in sources.items() if given)
@@ -53,15 +54,25 @@ class PointInTimeRequest(RestoreRequest):
                 code="setting.conflict",
             )
 
-    def perform(self, run: Execution) -> RestoreData:
-        """Recover the point in time in a scratch server, and restore a dump of that server."""
-        engine = run.engine(self.cluster, Capability.RECOVER, Capability.RESTORE)
-        if self.snapshot != LATEST and not engine.layout(self.cluster.options).saves_logs:
+    def _require_own_logs(self) -> None:
+        """Raise InvalidInput for a flag that needs saved logs: any others are the running server's own."""
+        flags = {
+            "--snapshot": self.snapshot != LATEST,
+            "--from-cluster": self.options.from_cluster,
+            "--original-is-gone": self.options.original_is_gone,
+        }
+        if flag := next((flag for flag, given in flags.items() if given), ""):
             raise InvalidInput(
-                f"{'--before' if self.target.before else '--at'} and --snapshot exclude each other",
+                f"{'--before' if self.target.before else '--at'} and {flag} exclude each other",
                 hint="omit one of them",
                 code="setting.conflict",
             )
+
+    def perform(self, run: Execution) -> RestoreData:
+        """Recover the point in time in a scratch server, and restore a dump of that server."""
+        engine = run.engine(self.cluster, Capability.RECOVER, Capability.RESTORE)
+        if not engine.layout(self.cluster.options).saves_logs:
+            self._require_own_logs()
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         permissions.require(
@@ -74,9 +85,14 @@ class PointInTimeRequest(RestoreRequest):
             force=self.options.force,
             is_for_tenant=bool(self.owner),
         )
-        with guarded_context(self.owner, run, self.cluster) as context:
-            history = ClusterHistory(engine, context, self.cluster.cluster, repository)
-            result = recover(history, self._parameters(run), recovery_options)
+        with guarded_context(self.owner, run, self.cluster) as context, ExitStack() as stack:
+
+            def spare() -> Repository:
+                return stack.enter_context(temporary_repository(run, context))
+
+            source = self.options.from_cluster
+            history = ClusterHistory(engine, context, self.cluster.cluster, repository, source=source)
+            result = recover(history, self._parameters(run), recovery_options, spare)
         last_commit = result.last_commit
         server = result.server
         recovery = PointInTimeData(

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Iterator
 
 import pytest
@@ -99,3 +100,27 @@ def test_moments_and_changes_come_from_the_repository_after_a_purge_and_without_
         assert site.ask(kept["connect"], "SELECT GROUP_CONCAT(n) FROM a.t") == "1,2,3"
     finally:
         site.said("discard", kept["server"], "--yes")
+
+
+def test_another_host_takes_the_place_of_a_lost_one_from_a_read_only_copy(site: LoggedSite) -> None:
+    insert(site, 2)
+    site.save_logs()
+    lost = f"here/{site.name}"
+    site.replace_server()
+    site.name = "successor"
+    repository = str(site.tool.repository)
+    restore = (
+        "restore",
+        "--at",
+        "latest",
+        "--from-cluster",
+        lost,
+        "--original-is-gone",
+        "--yes",
+        *site.flags,
+    )
+    read_only = ("bwrap", "--dev-bind", "/", "/", "--ro-bind", repository, repository)
+    done = site.tool.shell(shlex.join((*read_only, "hasteward", *restore)))
+    assert done.returncode == 0, done.stdout
+    assert "the repository is read-only" in done.stdout
+    assert (site.numbers(), site.scratch_folders) == ("1,2", [])

@@ -247,9 +247,7 @@ def test_a_restore_is_saved_like_any_write(site: LoggedSite) -> None:
 
 def test_pieces_are_cut_between_events_and_equal_the_servers_file(site: LoggedSite, tmp_path: Path) -> None:
     """One event is larger than the margin by which a piece is fetched beyond its size."""
-    site.sql(
-        "SET GLOBAL binlog_format = ROW; CREATE TABLE a.blobs (b LONGBLOB); FLUSH BINARY LOGS"
-    )
+    site.sql("SET GLOBAL binlog_format = ROW; CREATE TABLE a.blobs (b LONGBLOB); FLUSH BINARY LOGS")
     site.sql("".join(f"INSERT INTO a.blobs VALUES (REPEAT('{n}', 15000000));" for n in range(6)))
     site.sql("FLUSH BINARY LOGS")
     site.save_logs()
