@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass, replace
 from datetime import timedelta
 
 import pytest
@@ -11,11 +13,13 @@ from logged_toy import HOUR, LoggedToy, started
 from hasteward.domain.errors import InvalidInput, Refused, Unproven
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.pipelines.logs.reading import open_piece
+from hasteward.pipelines.recover.run import recover
 from hasteward.pipelines.recover.saved_logs import ChainChoice
-from hasteward.pipelines.restore.run import NEWER_LOGS
+from hasteward.pipelines.restore.run import NEWER_LOGS, RestoreParameters, restore
 from hasteward.ports.context import RestoreOptions
-from hasteward.ports.recovery import RecoveryTarget
-from hasteward.testing import FailNth, ToyEngine, load_engine
+from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
+from hasteward.ports.repository import LockPurpose
+from hasteward.testing import FailNth, FakeRepository, ToyEngine, load_engine
 from hasteward.testing.toy.servers import END
 
 
@@ -56,14 +60,53 @@ def test_the_logs_of_another_cluster_are_recovered_only_from_the_repository() ->
     rows = lost.rows
     lost.logs.write()
     site = LoggedToy(beside=lost)
-    site.world.cluster = replace(lost.world.cluster, name="rehearsal")
+    site.world.cluster = replace(lost.world.cluster, namespace="rehearsal")
+    site.world.add(site.world.cluster)
     options = RestoreOptions(from_cluster=lost.world.cluster)
     with pytest.raises(Refused, match="no saved logs of"):
         site.recover(site.clock.now() - timedelta(days=1), options=options)
     site.recover(options=options)
     assert site.rows == rows
     (recovered,) = site.stored(SnapshotType.RECOVERED)
-    assert (recovered.tags.cluster, recovered.identifiers) == (lost.world.cluster.name, {"toy-id": "t1"})
+    assert recovered.tags.namespace == lost.world.cluster.namespace
+    assert recovered.identifiers == {"toy-id": "t1"}
+
+
+@dataclass
+class ReadOnlyRepository(FakeRepository):
+    """A repository that cannot store a lock."""
+
+    def lock(self, purpose: LockPurpose, snapshot_id: str = "") -> AbstractContextManager[Callable[[], bool]]:
+        return nullcontext(lambda: False)
+
+    def probe_lock(self) -> None:
+        pass
+
+    def must_wait(self) -> bool:
+        return False
+
+
+def test_the_dump_of_a_recovery_from_a_read_only_repository_goes_to_a_spare_one() -> None:
+    site = started()
+    rows = site.rows
+    site.logs.replace()
+    site.repository = ReadOnlyRepository(files=site.repository.files, listed=site.repository.listed)
+    spare = FakeRepository()
+    request = RestoreParameters(options=RestoreOptions(), agreed=True)
+
+    result = recover(site.history(), request, RecoveryOptions(RecoveryTarget(latest=True)), lambda: spare)
+
+    assert (site.rows, result.expires) == (rows, None)
+    assert not site.stored(SnapshotType.RECOVERED)
+    assert SnapshotType.RECOVERED in {snapshot.tags.type for snapshot in spare.listed}
+
+
+def test_the_plan_of_a_restore_says_that_it_will_be_in_the_saved_logs() -> None:
+    site = started()
+    world = site.world
+    request = RestoreParameters(options=RestoreOptions(), agreed=True)
+    restore(world.engine, world.context(), world.cluster, site.repository, request)
+    assert any("the saved logs grow" in note for note in world.approval.plans[-1].notes)
 
 
 def test_a_backup_after_the_last_run_takes_the_place_of_the_logs() -> None:
