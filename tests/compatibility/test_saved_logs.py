@@ -37,7 +37,7 @@ PIECE = (
     (
         "logs=chain=1772236800.r1&member=db-0&file=log.000002&start=4&end=900&seam=850%3Af00d&offset=300"
         "&until=1772323200&base=r1&base_time=1772236800&base_file=log.000001&base_offset=328&seen=r1"
-        f"&crash=log.000002&sha256={DIGEST}"
+        f"&crash=log.000002&sha256={DIGEST}&tried=1772323200&partial=1"
     ),
     "details=zone=%2B01%3A00",
 )
@@ -45,7 +45,7 @@ BREAK = (
     "type=logs-broken",
     "run=r3",
     "subject=toy/db/box",
-    "logs=chain=1772236800.r1&reason=it+was+reset&backup=1",
+    "logs=chain=1772236800.r1&reason=it+was+reset&backup=1&lost=1&spoiled=r1",
 )
 
 
@@ -65,9 +65,11 @@ def test_the_tags_of_a_piece_and_of_a_break_keep_their_meaning() -> None:
         seen="r1",
         crash="log.000002",
         digest=DIGEST,
+        tried=TIME,
+        is_partial=True,
     )
     assert [found.record for found in chain.breaks] == [
-        BreakRecord(chain_id, "it was reset", tries_backup=True)
+        BreakRecord(chain_id, "it was reset", tries_backup=True, has_lost_data=True, spoiled="r1")
     ]
     assert (f"logs={chain.last.tag}", f"logs={chain.breaks[0].record.tag}") == (PIECE[-2], BREAK[-1])
 
