@@ -67,7 +67,6 @@ def tenant() -> Iterator[GaleraTenant]:
         tenant.admin("apply", "--server-side", "-f", "-", stdin=objects)
         tenant.admin("create", "secret", "generic", "restic-password", *OWN, "--from-literal=password=word")
         tenant.admin("apply", "--server-side", "-k", str(DEPLOY / "repository"))
-        tenant.admin("apply", "--server-side", "--force-conflicts", "-k", str(DEPLOY / "galera"), *here)
         for role in ("hasteward-galera", "hasteward-galera-secret", "hasteward-galera-repair"):
             jobs = "--serviceaccount=hasteward:hasteward-run"
             tenant.admin("create", "rolebinding", f"jobs-{role}", *here, f"--role={role}", jobs)

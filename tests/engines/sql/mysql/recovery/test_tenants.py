@@ -99,8 +99,8 @@ def test_a_backup_of_the_whole_server_shows_no_other_schema_either(site: LoggedS
     site.sql("SET binlog_format = STATEMENT; UPDATE a.t SET x = (SELECT MAX(token) FROM canary.t)")
     assert "it depends on a table of another schema" in site.refusal()
     # For a DatabaseRestore, the databases that it restores take the place of the configuration.
-    of_tenant = ("--database", "typo", "--object", "back/uid", "--dry-run")
-    assert "it had: other schemas" in whole.said("restore", "--at", moment(), *of_tenant, status=2)
+    of_tenant = ("--database", "typo", "--object", "back/1d", "--dry-run")
+    assert "it had: other schemas" in whole.said("restore", "--at", moment(), *of_tenant, status=3)
 
 
 def test_logs_are_not_saved_by_a_user_who_cannot_see_what_they_contain(site: LoggedSite) -> None:
