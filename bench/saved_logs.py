@@ -20,11 +20,15 @@ from repositories import Sealed, restic
 
 RUNS_A_DAY = 288
 DAYS = 7
-#: Rows of 2 KB that compress to a half. The table stores nothing, so that only the log grows.
-TRAFFIC = "INSERT INTO traffic.rows_ SELECT seq, HEX(RANDOM_BYTES(1000)) FROM traffic.seq_1_to_{rows};"
+#: Rows of 2 KB that compress to a half. The table is emptied, so that only the log grows.
+TRAFFIC = (
+    "INSERT INTO traffic.rows_ SELECT seq, HEX(RANDOM_BYTES(1000)) FROM traffic.seq_1_to_{rows};"
+    "TRUNCATE traffic.rows_;"
+)
+TABLE = "CREATE DATABASE traffic; CREATE TABLE traffic.rows_ (id INT, text VARBINARY(2000)) ENGINE=MEMORY"
 ROW_BYTES = 2020
 ROWS_AT_ONCE = 500
-OPTIONS = ("--log-bin=log", "--binlog-format=ROW", "--plugin-load-add=ha_blackhole")
+OPTIONS = ("--log-bin=log", "--binlog-format=ROW")
 
 
 def write(server: Server, megabytes: float) -> None:
@@ -120,7 +124,7 @@ def rows(options: argparse.Namespace) -> Iterator[Row]:
         if shutil.disk_usage(server.stored.folder).free < options.megabytes * 1_700_000:
             raise SystemExit(f"this needs {options.megabytes * 1.7:.0f} MB in TMPDIR; or lower --megabytes")
         server.fill("small", 1)
-        server.sql("CREATE DATABASE traffic; CREATE TABLE traffic.rows_ (id INT, text TEXT) ENGINE=BLACKHOLE")
+        server.sql(TABLE)
         yield from single_runs(server, options)
         yield from other_commands(server, options)
         for megabytes in (options.megabytes // 10, options.megabytes):
