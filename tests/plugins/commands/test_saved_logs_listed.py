@@ -33,13 +33,27 @@ def test_one_line_says_what_each_server_can_recover(cli: Cli, server: LoggedServ
     assert log_lines(cli) == [f"Saved logs of toy/db/box: {period}"]
     assert log_lines(cli, "-c", "other") == log_lines(cli, "-t", "diverged") == []
 
+    backup = entries(server.listing)[0].snapshot.short_id
     server.identity = "id=b"
     server.break_chain(5)
     server.live([6])
     assert log_lines(cli) == [
         "Saved logs of toy/db/box (id b): from 2026-01-06 00:00:00 UTC to 2026-01-06 21:36:00 UTC",
-        f"Saved logs of toy/db/box (id a): {period}; broken: it was reset",
+        f"Saved logs of toy/db/box (id a): {period}, with --snapshot {backup}; broken: it was reset",
     ]
+
+
+def test_the_logs_before_a_break_are_listed_while_they_can_be_recovered(
+    cli: Cli, server: LoggedServer
+) -> None:
+    earlier = entries(server.listing)
+    server.break_chain(5)
+    server.live([6])
+    _, line = log_lines(cli)
+    assert f"to 2026-01-03 21:36:00 UTC, with --snapshot {earlier[0].snapshot.short_id}; broken" in line
+
+    server.listing[:] = without(server.listing, {entry.snapshot.id for entry in earlier})
+    assert len(log_lines(cli)) == 1
 
 
 def test_the_period_begins_after_a_hole_and_needs_a_backup(cli: Cli, server: LoggedServer) -> None:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable
+from dataclasses import dataclass
 from datetime import UTC, datetime
-from functools import cache
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from hasteward.app.output.report import as_hasteward_error
@@ -18,9 +19,69 @@ from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.pipelines.recover.history import ClusterHistory
+    from hasteward.pipelines.recover.saved_logs import ChainChoice, EarlierLogs
     from hasteward.ports.context import RestoreSource
     from hasteward.ports.logs import SavedChain
     from hasteward.ports.request import ClusterRequest, RepositoryRequest
+
+
+@dataclass(frozen=True)
+class LogAccess:
+    """Access to a cluster's backups and saved logs. The repository is opened only if they are asked for.
+
+    With `is_test`, the saved logs take the place of the server's, as long as they go on. So do those that
+    continue the backup with the id `snapshot`.
+    """
+
+    run: Execution
+    request: ClusterRequest
+    repository: RepositoryRequest | None
+    is_test: bool = False
+    snapshot: str = ""
+
+    @property
+    def options(self) -> RecoveryOptions:
+        """Recovery options that name no point in time."""
+        only_saved = self.is_test or bool(self.snapshot)
+        return RecoveryOptions(backups=self._backups, chains=self._chains, only_saved=only_saved)
+
+    def earlier_logs(self) -> EarlierLogs | None:
+        """Return the saved logs that end before those of the `options`."""
+        return self._choice.earlier_logs if self._is_readable else None
+
+    @property
+    def _is_readable(self) -> bool:
+        return self.repository is not None and not is_out_of_reach(self.repository)
+
+    @cached_property
+    def _history(self) -> ClusterHistory:
+        from hasteward.pipelines.recover.history import ClusterHistory
+
+        if self.repository is None or not self._is_readable:
+            raise InvalidInput(
+                "the logs are replayed onto a backup, but no repository can be read here",
+                hint="give --backups-path",
+                code="setting.missing",
+            )
+        run, request = self.run, self.request
+        opened = run.repository(self.repository)
+        return ClusterHistory(run.engine(request), run.context(request), request.cluster, opened)
+
+    @cached_property
+    def _choice(self) -> ChainChoice:
+        from hasteward.adapters.lineage import default_lineage
+        from hasteward.pipelines.recover.saved_logs import ChainChoice
+        from hasteward.pipelines.snapshots.catalog import LATEST
+
+        return ChainChoice(
+            self._history, RecoveryTarget(), default_lineage(), self.snapshot or LATEST, is_test=self.is_test
+        )
+
+    def _chains(self) -> Iterable[SavedChain]:
+        return self._choice.saved_chains if self._is_readable or self.snapshot else ()
+
+    def _backups(self) -> Iterable[RestoreSource]:
+        return self._history.bases()
 
 
 def untargeted_options(
@@ -28,37 +89,9 @@ def untargeted_options(
 ) -> RecoveryOptions:
     """Return recovery options that name no point in time, for example to ask for the recovery window.
 
-    They give access to the cluster's backups and saved logs. The repository is opened only if the engine asks
-    for them. With `only_saved`, the saved logs take the place of the server's, as long as they go on.
+    With `only_saved`, the saved logs take the place of the server's, as long as they go on.
     """
-    is_readable = repository is not None and not is_out_of_reach(repository)
-
-    @cache
-    def history() -> ClusterHistory:
-        from hasteward.pipelines.recover.history import ClusterHistory
-
-        if repository is None or not is_readable:
-            raise InvalidInput(
-                "the logs are replayed onto a backup, but no repository can be read here",
-                hint="give --backups-path",
-                code="setting.missing",
-            )
-        opened = run.repository(repository)
-        return ClusterHistory(run.engine(request), run.context(request), request.cluster, opened)
-
-    @cache
-    def chains() -> Iterable[SavedChain]:
-        from hasteward.adapters.lineage import default_lineage
-        from hasteward.pipelines.recover.saved_logs import ChainChoice
-
-        if not is_readable:
-            return ()
-        return ChainChoice(history(), RecoveryTarget(), default_lineage(), is_test=only_saved).saved_chains
-
-    def backups() -> Iterable[RestoreSource]:
-        return history().bases()
-
-    return RecoveryOptions(backups=backups, chains=chains, only_saved=only_saved)
+    return LogAccess(run, request, repository, is_test=only_saved).options
 
 
 def check_window(

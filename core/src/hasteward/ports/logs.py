@@ -60,7 +60,7 @@ class LogSource(Protocol):
         """Return the user's databases, whose changes the log may contain. Raise Refused if unknown."""
 
     def restores(self) -> Collection[str]:
-        """Return the ids of the runs that have restored something into the server."""
+        """Return the ids of the restores into the server that are complete, and were not undone."""
 
 
 @dataclass(frozen=True, slots=True)

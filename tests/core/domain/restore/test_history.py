@@ -174,3 +174,10 @@ def test_a_run_seems_undone_if_the_next_change_of_its_database_was_an_undo() -> 
         restores.require_not_undone(run)
     with pytest.raises(Refused, match=r"seems to be undone already \(by run u\)"):
         restores.require_not_undone("b")
+
+
+def test_a_restore_is_in_effect_from_its_swap_until_an_undo() -> None:
+    restores = Restores().swapped("first", "1").begun("second", "2")
+    assert restores.in_effect == ("first",)
+    assert restores.swapped("second", "2").in_effect == ("second", "first")
+    assert restores.swapped("u", "3", undo=True).swapped("third", "4").in_effect == ("third",)

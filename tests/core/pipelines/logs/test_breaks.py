@@ -86,7 +86,7 @@ def test_a_break_is_recorded_once_and_a_backup_ends_it(
         result = site.save()
         assert result.broken
         assert reason in result.broken.reason
-        assert (result.broken.until, result.broken.has_data) == (site.chains[0].until, True)
+        assert (result.broken.until, result.broken.has_data) == (site.chains[0].parts()[-1].until, True)
         assert (result.until, result.backup) == (None, None)
     assert len(site.chains[0].breaks) == 1
 
@@ -295,3 +295,21 @@ def test_an_empty_server_gets_no_backup_after_a_crash() -> None:
     site.logs.servers.live = END
     site.logs.crash()
     assert site.save(may_back_up=True).backup is None
+
+
+def test_a_break_at_a_lost_piece_names_the_time_and_the_backup_that_can_be_recovered() -> None:
+    site = started()
+    rows = site.rows
+    until = site.chains[0].until
+    for _ in range(2):
+        site.logs.rotate()
+        site.logs.write()
+        site.save()
+    pieces = site.chains[0].pieces
+    site.forget(*(stored.snapshot.id for stored in pieces if stored.piece.range.file == "log.0001"))
+
+    broken = site.save().broken
+
+    assert broken
+    assert broken.until == until
+    assert site.saved_rows(snapshot=broken.base) == rows

@@ -10,7 +10,7 @@ from datetime import timedelta
 import pytest
 from logged_toy import HOUR, LoggedToy, started
 
-from hasteward.domain.errors import InvalidInput, Refused, Unproven
+from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.pipelines.logs.reading import open_piece
 from hasteward.pipelines.recover.run import recover
@@ -260,3 +260,95 @@ def test_a_backup_that_may_be_incomplete_is_no_base_of_a_recovery() -> None:
     site = started()
     site.flag_incomplete(site.back_up())
     assert len(list(site.history().bases())) == 1
+
+
+def warns_of_earlier_logs(site: LoggedToy) -> bool:
+    site.world.approval.answer = False
+    site.world.reporter.events.clear()
+    site.recover()
+    return "recovery.earlier_logs" in site.warnings
+
+
+@pytest.mark.parametrize("loss", ["replace", "roll_back"])
+def test_a_backup_of_a_server_that_was_not_restored_does_not_hide_the_earlier_logs(loss: str) -> None:
+    site = started()
+    volume = site.logs.copy_volume()
+    site.logs.write()
+    site.save()
+    rows = site.rows
+    if loss == "replace":
+        site.logs.replace()
+        site.logs.write(9)  # so that it is not much smaller
+    else:
+        site.logs.roll_back(volume)
+    site.save()
+    site.back_up()
+    assert warns_of_earlier_logs(site)
+    site.save()
+    assert warns_of_earlier_logs(site)
+
+    earlier = ChainChoice(site.history(), RecoveryTarget(latest=True)).earlier_logs
+    assert earlier
+    assert site.saved_rows(snapshot=earlier.backup) == rows
+
+
+@pytest.mark.parametrize("is_automatic", [True, False])
+def test_a_break_that_has_lost_no_data_is_no_reason_to_go_back(is_automatic: bool) -> None:
+    site = started()
+    site.logs.reset()
+    site.save(may_back_up=is_automatic)
+    site.back_up()
+    site.save()
+    assert not warns_of_earlier_logs(site)
+
+
+def test_without_identifiers_any_break_may_have_been_a_loss() -> None:
+    site = started()
+    site.logs.reset()
+    site.save()
+    site.back_up()
+    site.save()
+    site.repository.listed[:] = [
+        replace(snapshot, tags=replace(snapshot.tags, identity="")) for snapshot in site.repository.listed
+    ]
+    assert warns_of_earlier_logs(site)
+
+
+def test_the_logs_of_a_living_namesake_are_no_earlier_logs() -> None:
+    site = started()
+    namesake = LoggedToy(beside=site)
+    namesake.back_up()
+    namesake.save()
+    site.logs.write()
+    site.save()
+    assert ChainChoice(namesake.history(), RecoveryTarget()).earlier_logs is None
+
+
+def test_logs_that_have_lost_their_backup_are_no_earlier_logs() -> None:
+    site = started()
+    site.forget(site.stored(SnapshotType.BACKUP)[0].id)
+    site.back_up()
+    site.save()
+    assert ChainChoice(site.history(), RecoveryTarget()).earlier_logs is None
+
+
+def test_an_id_that_the_newest_logs_lack_leads_to_the_earlier_ones() -> None:
+    site = started()
+    first = site.stored(SnapshotType.BACKUP)[0].short_id
+    site.logs.reset()
+    site.follow_up(site.save(may_back_up=True))
+    request = RestoreParameters(options=RestoreOptions(), command="hasteward restore")
+    with pytest.raises(Refused) as refusal:
+        recover(site.history(), request, RecoveryOptions(RecoveryTarget(before="7")))
+    assert f"hasteward restore --before 7 --snapshot {first}" in refusal.value.hint
+
+
+def test_a_piece_that_cannot_be_read_leads_to_a_check() -> None:
+    site = started()
+    site.repository.on_call = FailNth(1, RunFailed("the pack is missing"), match="read.chunk")
+    with (
+        pytest.raises(RunFailed) as failure,
+        open_piece(site.repository, site.chains[0].pieces[0], 1) as piece,
+    ):
+        piece.read()
+    assert "hasteward check" in failure.value.hint

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from dataclasses import replace
 
 import pytest
@@ -135,8 +136,32 @@ def test_an_accident_is_found_in_the_saved_logs_of_a_lost_server(cli: Cli, savin
     assert saving.servers.live == good_rows
 
 
+def run_suggested(cli: Cli, done: Done, *flags: str) -> Done:
+    """Run the last command that `done` suggests, with `flags` in place of --dry-run."""
+    words = shlex.split(re.findall("next: hasteward (.*)", done.out)[-1])
+    return cli(*(word for word in words if word != "--dry-run"), *flags)
+
+
+def test_an_accident_before_a_break_is_found_after_a_new_chain_has_started(cli: Cli, saving: ToyLogs) -> None:
+    good_rows = saving.servers.live
+    cli.machine.damage()
+    save(cli)
+    saving.reset()
+    save(cli, "--restart-chain")
+
+    newest = cli("get", "changes", *THERE)
+    assert "no such change" in newest.out
+    assert run_suggested(cli, run_suggested(cli, newest, *STORE), *STORE, "--yes").code == 0
+    assert saving.servers.live == good_rows
+
+    after_the_break = f"{log_chains(cli.repository.listed)[0].until:%Y-%m-%dT%H:%M:%SZ}"
+    assert cli("get", "changes", *THERE, "--since", after_the_break, *JSON).data["earlier"] is None
+    assert cli("get", "changes", *THERE, "--snapshot", "ffffffff").code == 3
+
+
 def test_a_native_restore_test_reads_the_saved_logs(cli: Cli, saving: ToyLogs) -> None:
-    assert cli("verify", *THERE, "--method", "native").code == 0
+    done = cli("verify", *THERE, "--method", "native")
+    assert (done.code, "the saved logs end at" in done.out) == (0, True)
     piece = cli.repository.listed[-1]
     cli.repository.files[piece.id] = cli.repository.files[piece.id].replace(b"add", b"set")
     saving.write()

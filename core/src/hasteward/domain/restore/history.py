@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import astuple, dataclass, field, replace
+from itertools import takewhile
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import outdated
@@ -153,6 +154,12 @@ class Restores:
             if entry.live:
                 return entry.run
         return ""
+
+    @property
+    def in_effect(self) -> tuple[str, ...]:
+        """The restores that have changed live data since the last undo, newest first."""
+        since_undo = takewhile(lambda entry: not entry.undo, reversed(self.entries))
+        return tuple(entry.run for entry in since_undo if entry.live)
 
     def begun(self, run: str, job: str) -> Restores:
         """Return a copy that records `run` as a restore that has begun, but has changed no live data yet.

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, BinaryIO, cast
 
-from hasteward.domain.errors import Unproven
+from hasteward.domain.errors import RunFailed, Unproven
 from hasteward.domain.snapshots.log_chains import StoredPiece
 from hasteward.ports.repository import Repository
 
@@ -50,12 +50,16 @@ def _checked(chunks: Iterator[memoryview], stored: StoredPiece) -> Iterator[memo
     """Yield the chunks. The last is checked before it is yielded, because no reader asks for more."""
     digest = hashlib.sha256()
     size = 0
-    for chunk in chunks:
-        digest.update(chunk)
-        size += len(chunk)
-        if size == stored.snapshot.size:
-            _require_digest(stored, digest.hexdigest())
-        yield chunk
+    try:
+        for chunk in chunks:
+            digest.update(chunk)
+            size += len(chunk)
+            if size == stored.snapshot.size:
+                _require_digest(stored, digest.hexdigest())
+            yield chunk
+    except RunFailed as error:
+        error.add_hint("a check tells how far damaged logs can be recovered: hasteward check --read-data")
+        raise
     _require_digest(stored, digest.hexdigest())  # The size may be unknown, or wrong.
 
 

@@ -18,6 +18,7 @@ from hasteward.domain.snapshots.gaps import truncate_text
 from hasteward.domain.snapshots.identity import to_tag
 from hasteward.domain.snapshots.listing import data_path, entries
 from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, log_chains
+from hasteward.domain.snapshots.log_histories import reachable_parts
 from hasteward.domain.snapshots.log_pieces import BreakRecord, ChainId, LogPiece
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import SnapshotTags, SnapshotType, text_tag
@@ -253,10 +254,10 @@ class _LogRun:
     def _answer_break(self, survey: ChainEnds) -> LogsResult:
         """Record the break, and start a new chain if a backup allows that. Otherwise ask for a backup."""
         chain = survey.chain
-        base = chain.base_of_end(self.stored.listing)
-        report = BrokenChain(
-            survey.broken.reason, chain.until, base.snapshot.id if base else "", survey.obstacle
-        )
+        report = BrokenChain(survey.broken.reason, chain.until, "", survey.obstacle)
+        if parts := reachable_parts(chain, self.stored.listing):
+            # If a piece is lost, that is not the end of the chain.
+            report = replace(report, until=parts[0].part.until, base=parts[0].bases[0].entry.snapshot.id)
         if survey.newer and (restarted := self._restart(survey, survey.newer, report)):
             return restarted
         has_data = (

@@ -159,6 +159,7 @@ class _Recovery:
         self._history = history
         self._asked = asked
         self._options = _with_backups(history, asked, choice)
+        self._choice = choice
         self._command = command
         self._named = "" if choice.snapshot == LATEST else f" --snapshot {choice.snapshot}"
 
@@ -173,7 +174,32 @@ class _Recovery:
         # guards that run before the first such change.
         context = replace(history.context, check_lease=lambda: None)
         with self._suggesting_alternatives():
-            return spec.recover(context=context, cluster=history.cluster, options=self._options)
+            if self._asked.restore and self._asked.target.latest:
+                self._warn_of_earlier_logs()
+            try:
+                return spec.recover(context=context, cluster=history.cluster, options=self._options)
+            except Refused as refusal:
+                if self._asked.target.before and refusal.code.startswith("recovery."):
+                    self._suggest_earlier_logs(refusal)
+                raise
+
+    def _suggest_earlier_logs(self, refusal: Refused) -> None:
+        """Ids of transactions repeat in a new log, so the user has to say that an earlier one is meant."""
+        if self._asked.restore and (earlier := self._choice.earlier_logs):
+            refusal.add_hint(
+                f"if the id is from the saved logs that end at {format_moment(earlier.until)}:"
+                f" {self._command} {target_flags(self._asked)} --snapshot {earlier.backup}"
+            )
+
+    def _warn_of_earlier_logs(self) -> None:
+        """Warn of a break before the newest data: a backup may have followed it, but no restore."""
+        earlier = self._choice.earlier_logs
+        if earlier and not earlier.is_continued and not self._named:
+            text = (
+                f"the newest backup may lack data of the logs that broke at {format_moment(earlier.until)};"
+                f" to go back to that time: {self._command} --at latest --snapshot {earlier.backup}"
+            )
+            self._history.context.reporter.emit(Warned("recovery.earlier_logs", text))
 
     def replay(
         self, planned: PlannedRecovery, spare: Callable[[], Repository] | None = None

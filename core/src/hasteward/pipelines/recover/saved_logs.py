@@ -10,11 +10,15 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property, partial
+from itertools import dropwhile
+from typing import NamedTuple
 
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, newest_proven
-from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, furthest_chain, log_chains
+from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, furthest_chain, log_chains, made_at
+from hasteward.domain.snapshots.log_histories import is_same_server, reachable_parts
+from hasteward.domain.snapshots.log_pieces import ChainBase
 from hasteward.pipelines.logs.reading import open_piece
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.restore.destination import newest_unambiguous
@@ -23,6 +27,24 @@ from hasteward.pipelines.snapshots.ownership import SnapshotOwner, succession_er
 from hasteward.ports.lineage import Lineage
 from hasteward.ports.logs import SavedChain, SavedRange
 from hasteward.ports.recovery import RecoveryTarget
+
+
+class EarlierLogs(NamedTuple):
+    """Saved logs that end at `until`, before those that are used. ``--snapshot`` selects them by `backup`.
+
+    `is_continued` means that the server of the later logs is known to have had the data of these.
+    """
+
+    until: datetime
+    backup: str
+    is_continued: bool
+
+
+class _NamedChain(NamedTuple):
+    """The chain that continues the backup that the user has named, and that backup."""
+
+    chain: LogChain
+    base: ChainBase
 
 
 @dataclass(frozen=True)
@@ -74,10 +96,25 @@ class ChainChoice:
         return None
 
     @cached_property
+    def earlier_logs(self) -> EarlierLogs | None:
+        """The chain before the chosen one. A new chain starts within minutes, and must not hide it."""
+        chains = self._all_chains
+        chosen = self._chains[0] if self._chains else None
+        if chosen and chosen.open_break and self._is_outdated(chosen):
+            chosen = None  # The server's own log has taken over.
+        if chosen:
+            chains = [chain for chain in chains[chains.index(chosen) + 1 :] if _leads_up_to(chain, chosen)]
+        for chain in chains:
+            if parts := reachable_parts(chain, self.history.listing):
+                backup = parts[0].bases[0].entry.snapshot.short_id
+                return EarlierLogs(parts[0].part.until, backup, is_continued=_is_continued(chain, chosen))
+        return None
+
+    @cached_property
     def _chains(self) -> list[LogChain]:
         """The chains of the server that the anchor is of, newest first."""
         if self.snapshot != LATEST:
-            return [self._chain_of_named()]
+            return [self._named.chain]
         if self._anchor is None:
             return []
         chains = [chain for chain in self._all_chains if chain.is_of(self._anchor.snapshot.identifiers)]
@@ -99,12 +136,13 @@ class ChainChoice:
         goes_on = is_recent and not chain.open_break
         return self._is_outdated(chain) and not goes_on
 
-    def _chain_of_named(self) -> LogChain:
+    @cached_property
+    def _named(self) -> _NamedChain:
         history = self.history
         entry = find_snapshot(history.repository, self.snapshot, history.wanted, listed=history.listing)
         for chain in self._all_chains:
-            if chain.base_of(entry.snapshot):
-                return chain
+            if base := chain.base_of(entry.snapshot):
+                return _NamedChain(chain, base)
         raise InvalidInput(
             f"no saved logs continue snapshot {entry.snapshot.short_id}",
             hint="omit --snapshot for the newest logs, or omit the moment for that backup as it is",
@@ -151,6 +189,14 @@ class ChainChoice:
             raise succession_error(anchor.snapshot, anchor.predecessor, self.command)
         return anchor
 
+    def _wanted_parts(self, chain: LogChain) -> list[LogChain]:
+        """Return the chain's parts, newest first. The logs of a named backup end at the next hole."""
+        parts = chain.parts()
+        if self.snapshot == LATEST or self.target.time:
+            return parts
+        position = self._named.base.position
+        return list(dropwhile(lambda part: part.offset_of(position) is None, parts)) or parts
+
     def _parts_of(self, chain: LogChain) -> Iterator[SavedChain]:
         """Yield the parts of a chain between its holes, newest first."""
         history = self.history
@@ -158,7 +204,7 @@ class ChainChoice:
         may_go_on = is_own and not chain.own_break and not self.only_saved
         intact_bases = chain.bases(history.listing)
         stall = history.context.tuning.stall_seconds
-        for part in chain.parts():
+        for part in self._wanted_parts(chain):
             bases = [entry for base, entry in intact_bases if part.offset_of(base.position) is not None]
             ranges = tuple(
                 SavedRange(stored.piece.range, partial(open_piece, history.repository, stored, stall))
@@ -174,6 +220,26 @@ class ChainChoice:
                 may_go_on=may_go_on and is_last,
                 is_outdated=is_last and self._is_outdated(chain),
             )
+
+
+def _leads_up_to(earlier: LogChain, later: LogChain) -> bool:
+    """Return whether an older chain is of the same server or of its predecessor, and not of a namesake."""
+    is_own = is_same_server(earlier.last_snapshot, later.last_snapshot)
+    return is_own or earlier.reached <= made_at(later.pieces[0].snapshot)
+
+
+def _is_continued(earlier: LogChain, later: LogChain | None) -> bool:
+    """Return whether the data of an older chain is known to be in the backup that starts the `later` one."""
+    if later is None:
+        return False
+    records = [found.record for found in earlier.breaks]
+    # A run makes a backup only of a server that has the chain's data.
+    if any(record.tries_backup for record in records):
+        return True
+    if records and not earlier.last_snapshot.identifiers:
+        return False  # Without identifiers, a replacement looks like the same server.
+    is_own = is_same_server(earlier.last_snapshot, later.last_snapshot)
+    return is_own and not any(record.has_lost_data for record in records)
 
 
 def _nearest_first(bases: Sequence[SnapshotEntry], time: datetime | None) -> list[SnapshotEntry]:

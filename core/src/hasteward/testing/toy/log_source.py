@@ -118,8 +118,8 @@ class ToyLogSource:
         return [DATABASE]
 
     def restores(self) -> Collection[str]:
-        """Return the runs in the server's record of restores."""
-        return [entry.run for entry in read_restores(self.context, self.place).entries]
+        """Return the restores in the server's record that were not undone."""
+        return read_restores(self.context, self.place).in_effect
 
     def _seam(self, file: str, end: int) -> str:
         """Return the digest of a file up to `end`. Its name says nothing, because a reset repeats it."""

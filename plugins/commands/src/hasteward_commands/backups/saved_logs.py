@@ -14,10 +14,10 @@ from hasteward.domain.snapshots.log_histories import LogHistory, is_same_server,
 
 @dataclass(frozen=True, slots=True)
 class LogPeriodData(Result):
-    """The newest saved logs of `cluster`, which is ``ENGINE/NAMESPACE/NAME``, and has this `identity`.
+    """A period of the saved logs of `cluster`, which is ``ENGINE/NAMESPACE/NAME``, and has this `identity`.
 
     Any time from `since` to `until` can be recovered; both are null if none can. `broken` says why the logs
-    end there, and is empty if they can go on.
+    end there, and is empty if they can go on. ``--snapshot`` selects these logs with the id `backup`.
     """
 
     cluster: str
@@ -25,22 +25,27 @@ class LogPeriodData(Result):
     since: datetime | None
     until: datetime | None
     broken: str
+    backup: str = ""
 
 
 def log_periods(
     snapshots: Sequence[Snapshot], listing: Sequence[SnapshotEntry], wanted: SnapshotFilter
 ) -> tuple[LogPeriodData, ...]:
-    """Return a summary for each server with saved logs. `listing` has the entries of the `wanted` backups."""
+    """Return the newest logs of each server, and those before its breaks that can still be recovered.
+
+    `listing` has the entries of the `wanted` backups.
+    """
     if wanted.type not in {"", SnapshotType.BACKUP}:
         return ()
     chains = [chain for chain in log_chains(snapshots) if wanted.matches_cluster(chain.cluster)]
-    newest: list[LogHistory] = []
+    shown: list[LogHistory] = []
     for history in log_histories(chains):
         chain = history.newest
-        same_name = [later.newest for later in newest if later.newest.cluster == chain.cluster]
-        if not any(is_same_server(later.last_snapshot, chain.last_snapshot) for later in same_name):
-            newest.append(history)
-    return tuple(sorted((_period(history, listing) for history in newest), key=lambda row: row.cluster))
+        same_name = [later.newest for later in shown if later.newest.cluster == chain.cluster]
+        is_newest = not any(is_same_server(later.last_snapshot, chain.last_snapshot) for later in same_name)
+        if is_newest or history.reachable_parts(listing):
+            shown.append(history)
+    return tuple(sorted((_period(history, listing) for history in shown), key=lambda row: row.cluster))
 
 
 def _period(history: LogHistory, listing: Sequence[SnapshotEntry]) -> LogPeriodData:
@@ -51,4 +56,6 @@ def _period(history: LogHistory, listing: Sequence[SnapshotEntry]) -> LogPeriodD
         broken = chain.open_break.record.reason
     elif chain.base_of_end(listing) is None:
         broken = "their backup, or a piece after it, is lost or damaged"
-    return LogPeriodData(chain.cluster, chain.last_snapshot.identifiers, since, until, broken)
+    parts = history.reachable_parts(listing)
+    backup = parts[0].bases[0].entry.snapshot.id if parts else ""
+    return LogPeriodData(chain.cluster, chain.last_snapshot.identifiers, since, until, broken, backup)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
@@ -40,13 +39,16 @@ def backups(data: BackupsData, paint: Paint, flag: str = "") -> Iterable[str]:
 
 
 def _log_lines(data: BackupsData, paint: Paint) -> Iterator[str]:
-    """Yield a line for each server with saved logs. Identifiers tell servers with one name apart."""
-    servers = Counter(logs.cluster for logs in data.logs)
+    """Yield a line for each period of saved logs. Identifiers tell servers with one name apart."""
     for logs in data.logs:
-        server = f" ({describe(logs.identity)})" if servers[logs.cluster] > 1 else ""
+        same_name = [other for other in data.logs if other.cluster == logs.cluster]
+        has_namesake = logs.identity and any(other.identity != logs.identity for other in same_name)
+        server = f" ({describe(logs.identity)})" if has_namesake else ""
         period = "nothing can be recovered"
         if logs.since and logs.until:
             period = f"from {moment(logs.since)} to {moment(logs.until)}"
+        if logs.backup and logs is not same_name[0]:
+            period += f", with --snapshot {logs.backup[:8]}"
         broken = f"; {paint.bad('broken')}: {logs.broken}" if logs.broken else ""
         yield f"Saved logs of {logs.cluster}{server}: {period}{broken}"
 

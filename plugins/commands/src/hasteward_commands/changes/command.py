@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
-from hasteward.cli.shared import REPOSITORY
+from hasteward.cli.shared import REPOSITORY, SNAPSHOT
 from hasteward.cli.shared.selection import SHARE
 from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.paint import Paint
     from hasteward.ports.request import RepositoryRequest
-    from hasteward_commands.changes.request import ChangesData
+    from hasteward_commands.changes.request import ChangesData, ChangesRequest
 
 _SINCE = per_run("since", Kind.TEXT, "List changes after this time.", default="24 hours ago", metavar="TIME")
 _MIN_ROWS = per_run(
@@ -30,21 +31,34 @@ _MIN_ROWS = per_run(
 )
 
 
-def _text(data: ChangesData, _paint: Paint) -> Iterable[str]:
+def _text(request: ChangesRequest, data: ChangesData, _paint: Paint) -> Iterable[str]:
+    from hasteward.cli.common_text import flags
+    from hasteward.cli.render.units import moment
+
+    if data.changes:
+        yield from _table(data, request.snapshot)
+    else:
+        yield f"The logs show no such change since {moment(data.since)}. --since and --min-rows find more."
+    if earlier := data.earlier:
+        limits = f"--since {shlex.quote(moment(data.since))} --min-rows {request.rows}"
+        yield f"Earlier saved logs end at {moment(earlier.until)}. To list their changes too:"
+        yield f"next: hasteward get changes {flags(data.cluster)} --snapshot {earlier.snapshot} {limits}"
+
+
+def _table(data: ChangesData, snapshot: str) -> Iterable[str]:
     from hasteward.cli.common_text import flags
     from hasteward.cli.render.units import moment, table
 
-    if not data.changes:
-        yield f"The logs show no such change since {moment(data.since)}. --since and --min-rows find more."
-        return
     rows = [
         (change.id, moment(change.time), change.action, change.subject, str(change.rows or "?"))
         for change in data.changes
     ]
     yield from table(("ID", "TIME", "CHANGE", "OF", "ROWS"), rows, right=("ROWS",))
     yield "To see how the moment before the last one is restored (--database and --table restore less):"
-    last = shlex.quote(data.changes[-1].id)
-    yield f"next: hasteward restore {flags(data.cluster)} --before {last} --dry-run"
+    target = ["--before", data.changes[-1].id]
+    if snapshot:
+        target += ["--snapshot", snapshot]
+    yield f"next: hasteward restore {flags(data.cluster)} {shlex.join(target)} --dry-run"
 
 
 def _repository(inputs: Inputs) -> RepositoryRequest | None:
@@ -59,10 +73,15 @@ def _work(inputs: Inputs) -> Work:
     from hasteward_commands.changes.request import ChangesRequest
 
     rows = inputs.settings.integer(_MIN_ROWS.name) or 1
-    return Work(
-        ChangesRequest(inputs.selected_cluster(), inputs.moment(_SINCE.name), rows, _repository(inputs)),
-        _text,
+    snapshot = inputs.settings.text(SNAPSHOT.name)
+    request = ChangesRequest(
+        inputs.selected_cluster(),
+        inputs.moment(_SINCE.name),
+        rows,
+        _repository(inputs),
+        snapshot="" if snapshot == SNAPSHOT.default else snapshot,
     )
+    return Work(request, partial(_text, request))
 
 
 COMMAND = Command(
@@ -70,13 +89,16 @@ COMMAND = Command(
     "Reads the WAL or binlog, and lists the transactions that dropped or truncated something or changed many"
     " rows. Row contents are never shown. To restore the state just before a transaction, run `hasteward"
     " restore --before ID`.",
-    settings=(_SINCE, _MIN_ROWS, *SERVER_SETTINGS, *SHARE, *REPOSITORY),
+    settings=(_SINCE, _MIN_ROWS, SNAPSHOT, *SERVER_SETTINGS, *SHARE, *REPOSITORY),
     exit_codes={
         **GET_KEPT.exit_codes,
         ExitCode.REFUSED: "the WAL or binlog is not available or cannot be read",
     },
     needs_repository=False,
-    notes={"backups_path": "Repository with saved logs, which are read if the server no longer has them."},
+    notes={
+        "backups_path": "Repository with saved logs, which are read if the server no longer has them.",
+        "snapshot": "Read the saved logs that continue this backup, as those from before a break.",
+    },
     data="hasteward_commands.changes.request:ChangesData",
     examples=("hasteward get changes -c wiki", "hasteward get changes -c wiki --since 14:00 --min-rows 50"),
     essential=("cluster", "namespace", "since", "min_rows"),

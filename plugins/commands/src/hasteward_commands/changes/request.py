@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData
-from hasteward.app.recovery import untargeted_options
+from hasteward.app.recovery import LogAccess
 from hasteward.app.world import is_out_of_reach
 from hasteward.domain.errors import HastewardError, Interrupted, InvalidInput
-from hasteward.ports.recovery import RecoveryOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:
@@ -33,12 +32,24 @@ class LoggedChangeData(Result):
 
 
 @dataclass(frozen=True, slots=True)
+class EarlierLogsData(Result):
+    """Saved logs that end at `until`. ``--snapshot`` selects them with the id `snapshot`."""
+
+    until: datetime
+    snapshot: str
+
+
+@dataclass(frozen=True, slots=True)
 class ChangesData(Result):
-    """The changes after the time `since`, oldest first."""
+    """The changes after the time `since`, oldest first.
+
+    `earlier` is set if a part of that time lies in other saved logs, which were not read.
+    """
 
     cluster: ClusterData
     since: datetime
     changes: tuple[LoggedChangeData, ...]
+    earlier: EarlierLogsData | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +58,7 @@ class ChangesRequest:
 
     `repository` may have logs that the server has purged, or those of a server that is gone. If it is on
     a PVC, the request sends a copy of itself that is not `on_this_machine` to the Job that mounts it.
+    `snapshot` is the id of a backup, whose saved logs are read in place of the newest.
     """
 
     command: ClassVar[str] = "get changes"
@@ -55,6 +67,7 @@ class ChangesRequest:
     rows: int
     repository: RepositoryRequest | None = None
     on_this_machine: bool = True
+    snapshot: str = ""
 
     def perform(self, run: Execution) -> ChangesData:
         """Let the engine find the transactions in the database's logs."""
@@ -70,12 +83,19 @@ class ChangesRequest:
         if saves_logs and (data := self._from_job(run)):
             return data
         context = run.context(self.cluster)
-        options = self._saved_logs(run) if saves_logs else None
+        access = self._saved_logs(run) if saves_logs else None
+        options = access.options if access else None
         changes = engine.hooks.changes(
             context=context, cluster=cluster, since=self.since, rows=self.rows, options=options
         )
         rows = tuple(LoggedChangeData(**asdict(change)) for change in changes)
-        return ChangesData(ClusterData.of(cluster), self.since, rows)
+        return ChangesData(ClusterData.of(cluster), self.since, rows, self._earlier(access))
+
+    def _earlier(self, access: LogAccess | None) -> EarlierLogsData | None:
+        earlier = access.earlier_logs() if access else None
+        if earlier is None or earlier.until < self.since:
+            return None
+        return EarlierLogsData(earlier.until, earlier.backup)
 
     def _from_job(self, run: Execution) -> ChangesData | None:
         """Return the result of the Job that mounts the repository. None if there is no such Job."""
@@ -86,20 +106,22 @@ class ChangesRequest:
         except Interrupted:
             raise
         except HastewardError as error:
-            _warn_of_repository(run, error)
+            self._do_without_repository(run, error)
             return None
         return data
 
-    def _saved_logs(self, run: Execution) -> RecoveryOptions | None:
+    def _saved_logs(self, run: Execution) -> LogAccess | None:
         """Return access to the saved logs. A repository that cannot be read must not hide the server's."""
-        options = untargeted_options(run, self.cluster, self.repository)
+        access = LogAccess(run, self.cluster, self.repository, snapshot=self.snapshot)
         try:
-            options.chains()
+            access.options.chains()
         except HastewardError as error:
-            _warn_of_repository(run, error)
+            self._do_without_repository(run, error)
             return None
-        return options
+        return access
 
-
-def _warn_of_repository(run: Execution, error: HastewardError) -> None:
-    run.warn("changes.repository", f"only the server's own logs are read: {error.message}")
+    def _do_without_repository(self, run: Execution, error: HastewardError) -> None:
+        """Warn of the error. Raise it if saved logs were named, because the server's are other ones."""
+        if self.snapshot:
+            raise error
+        run.warn("changes.repository", f"only the server's own logs are read: {error.message}")

@@ -43,6 +43,8 @@ def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
             took = duration(data.restore_seconds)
             yield f"The archive is {paint.good('verified')}: recovered in {took}, and all data can be read"
             yield f"  last commit: {format_moment(data.last_commit.astimezone())}"
+            if data.saved_until:
+                yield f"  the saved logs end at {format_moment(data.saved_until.astimezone())}"
         case "verified":
             took = duration(data.restore_seconds)
             yield f"{about} is {paint.good('verified')}: restored in {took}, and nothing differs"

@@ -96,6 +96,7 @@ class NativeVerifyRequest:
             dry_run=run.dry_run,
             plan=run.recorder.plan,
             last_commit=last_commit,
+            saved_until=planned.saved_until,
         )
 
 

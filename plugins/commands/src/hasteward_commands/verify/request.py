@@ -64,6 +64,7 @@ class VerifyData(Result):
 
     A job tests each series of the cluster. Then this is the worst result, and `others` are the rest.
     With ``--method native`` there is no `snapshot`, and `lastCommit` is the newest that was recovered.
+    `savedUntil` is where the logs end if they were read from the repository.
     """
 
     cluster: ClusterData
@@ -76,6 +77,7 @@ class VerifyData(Result):
     plan: PlanData | None
     others: tuple[SeriesDrillData, ...] = ()
     last_commit: datetime | None = None
+    saved_until: datetime | None = None
 
     @property
     def status(self) -> ExitCode:

@@ -133,7 +133,7 @@ def test_a_discard_replays_and_an_undo_needs_a_dump_from_before_its_restore(site
     site.said("restore", "--database", "b", "--yes")
     kept = site.sql(r"SHOW DATABASES LIKE 'hasteward\_old%'")
     swap = re.findall(r"GTID (\S+)\n.*RENAME TABLE `b`", site.sql("SHOW BINLOG EVENTS"))[0]
-    assert "in the middle of a restore" in site.refusal("--before", swap)
+    assert re.search("in the middle of a restore.* which began at 2", site.refusal("--before", swap))
     site.sql("INSERT INTO a.t VALUES (2, ''); CREATE VIEW a.v AS SELECT 1")
     site.said("restore", "--database", "a", "--yes")
     site.sql("FLUSH BINARY LOGS")

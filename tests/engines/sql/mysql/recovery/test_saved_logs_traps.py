@@ -7,6 +7,7 @@ import os
 import re
 import shutil
 import subprocess
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -62,7 +63,7 @@ def test_a_reset_log_that_repeats_file_offset_and_gtid_is_a_break(site: LoggedSi
     assert logs["backup"] == site.backups()[0]["id"]
     assert logs["until"]
     site.save_logs()
-    assert "the saved logs end at" in site.refusal("--at", in_the_hole)
+    assert re.search("the saved logs end at .* after the next backup", site.refusal("--at", in_the_hole))
     assert "replay 1 transaction of the saved" in planned(site, "--at", "latest", "--snapshot", first_base)
 
     # A second break within the hour is reported, but gets no backup.
@@ -284,3 +285,40 @@ def test_encrypted_logs_without_checksums_come_back_in_the_lost_servers_zone(tmp
         site.replace_server()
         site.said("restore", "--at", "latest", "--yes")
         assert (site.numbers(), site.sql("SELECT * FROM a.times")) == ("1,2", written)
+
+
+def test_a_replacement_whose_restore_was_killed_gets_no_backup(site: LoggedSite) -> None:
+    insert(site, 2)
+    site.save_logs()
+    site.replace_server(*LOGGING)
+    site.sql("CREATE DATABASE a; CREATE TABLE a.t (n INT PRIMARY KEY); INSERT INTO a.t VALUES (9)")
+    # The open transaction keeps the restore from replacing this schema.
+    with idle_after("BEGIN; SELECT * FROM a.t", "mariadb", site.server.socket):
+        restore = site.tool.start("restore", "--at", "latest", "--force", "--yes", *site.flags)
+        while not site.sql("SHOW DATABASES LIKE 'b'"):
+            assert restore.poll() is None, restore.communicate()
+            time.sleep(0.05)
+        restore.kill()
+        restore.communicate()
+
+    assert "making a backup" not in site.save_logs("--restart-chain", status=5)
+    site.said("restore", "--at", "latest", "--yes")
+    assert site.numbers() == "1,2"
+    assert "new ones are saved" in site.save_logs("--restart-chain", status=5)
+
+
+@needs_mysql
+def test_a_switch_to_gtids_is_a_break_but_no_loss_of_data() -> None:
+    with logged_site(mysql=True) as site:
+        site.said("backup")
+        insert(site, 2)
+        site.save_logs()
+        insert(site, 3)
+        site.sql("SET GLOBAL enforce_gtid_consistency = ON")
+        for mode in ("OFF_PERMISSIVE", "ON_PERMISSIVE", "ON"):
+            site.sql(f"SET GLOBAL gtid_mode = {mode}")
+
+        text = site.save_logs("--restart-chain", status=5)
+
+        assert re.search("has transactions without GTIDs.* new ones are saved", text)
+        site.save_logs()

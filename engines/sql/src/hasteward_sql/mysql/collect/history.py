@@ -156,6 +156,17 @@ def recorded_runs(context: EngineContext, server: Server) -> tuple[str, ...]:
     return Restores.read(_restores_text(record)).after("")
 
 
+def finished_restores(context: EngineContext, server: Server) -> list[str]:
+    """Return the restores whose data is all live. The record alone also names those that are under way."""
+    survey = read_survey(context, server)
+    unfinished = {
+        *survey.loading.values(),
+        *(entry.run for entry in incomplete_schemas(survey.marks)),
+        *(entry.of or entry.run for entry in survey.kept if entry.half),
+    }
+    return [run for run in survey.restores.in_effect if run not in unfinished]
+
+
 def _restores_text(rows: Mapping[str, bytes]) -> str:
     """Return the record's list of runs in the form that `Restores.read` parses, or "" if it has none."""
     return rows.get("restores", b"").decode(errors="replace")

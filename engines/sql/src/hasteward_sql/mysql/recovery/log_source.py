@@ -10,6 +10,7 @@ from __future__ import annotations
 import hashlib
 import io
 from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import BinaryIO, NamedTuple
@@ -164,10 +165,10 @@ class BinlogSource:
         return [name for name in read_schemas(self.logs.context, server) if not is_ours(name)]
 
     def restores(self) -> Collection[str]:
-        """Return the runs in the server's record of restores."""
-        from hasteward_sql.mysql.collect.history import recorded_runs
+        """Return the restores whose data is all live."""
+        from hasteward_sql.mysql.collect.history import finished_restores
 
-        return recorded_runs(self.logs.context, self.logs.server)
+        return finished_restores(self.logs.context, self.logs.server)
 
     def checks(self, keep_for: timedelta) -> Iterable[Check]:
         """Check the log's format, expiry and durability, and that a backup can get its position."""
@@ -230,8 +231,10 @@ def _has_seam(logs: BinaryLogs, saved: LogRange) -> bool:
     seam = _Seam.of_range(saved)
     at = seam.offset if seam else saved.end
     fetched = io.BytesIO()
-    try:
+    # The server may fail at an event after the seam, as after a switch to GTIDs. That is no loss of data.
+    with suppress(Refused):
         logs.fetch(saved.file, at, fetched.write, limit=saved.end - at + _SEAM_BYTES)
+    try:
         scan = _scan(fetched, saved.file, at, saved.end)
     except Refused:  # in another file, no event need begin at that offset
         return False

@@ -44,9 +44,12 @@ class SavedLogs(LogReader):
                 text += f"; the last moment that can be recovered is {format_utc(end.timestamp())}"
             raise incomplete_logs_error(text)
         if moment and moment > self.saved.until:
+            hint = "give that time, or --at latest for all that was saved"
+            if self.saved.is_outdated:  # `latest` then means the later data
+                hint = "give that time, or one after the next backup"
             raise Refused(
                 f"the saved logs end at {format_utc(self.saved.until.timestamp())}, before that moment",
-                hint="give that time, or --at latest for all that was saved",
+                hint=hint,
                 code="recovery.logs_end",
             )
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 
 from hasteward import (
     ClusterRef,
@@ -17,6 +19,7 @@ from hasteward import (
     Manifest,
     PhaseStarted,
     Refused,
+    Restores,
     RestoreSource,
     ScratchLocation,
     Selection,
@@ -34,6 +37,7 @@ from hasteward_sql.mysql.dump.run import dump
 from hasteward_sql.mysql.facts.manifest import DoubtEntry, catalog_of
 from hasteward_sql.mysql.facts.quoting import account, identifier
 from hasteward_sql.mysql.recovery.replay_settings import ReplaySettings, has_zones_of
+from hasteward_sql.mysql.recovery.route import format_utc
 from hasteward_sql.mysql.recovery.visibility import Visibility
 from hasteward_sql.mysql.scratch import MysqlScratch, start
 
@@ -113,9 +117,18 @@ def check_no_restore_in_progress(scratch: MysqlScratch, selection: Selection) ->
     if run := interrupted_run(selected, survey.loading) or next(loading, ""):
         raise Refused(
             f"at that moment, run {run} of hasteward was in the middle of a restore or an undo",
-            hint="recover to a moment before or after that run",
+            hint=f"recover to a moment before or after that run{_beginning(survey.restores, run)}",
             code="recovery.during_restore",
         )
+
+
+def _beginning(restores: Restores, run: str) -> str:
+    """Return the words that say when `run` began. If it ended with the server, nothing else tells that."""
+    for entry in restores.entries:
+        with suppress(ValueError):  # older releases stored no time
+            if entry.run == run:
+                return f", which began at {format_utc(datetime.fromisoformat(entry.when).timestamp())}"
+    return ""
 
 
 @dataclass(frozen=True, slots=True)
