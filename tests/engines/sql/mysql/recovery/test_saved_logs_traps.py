@@ -322,3 +322,22 @@ def test_a_switch_to_gtids_is_a_break_but_no_loss_of_data() -> None:
 
         assert re.search("has transactions without GTIDs.* new ones are saved", text)
         site.save_logs()
+
+
+@pytest.mark.parametrize("mysql", BOTH)
+def test_a_replay_that_fails_names_the_time_up_to_which_a_lost_server_comes_back(mysql: bool) -> None:
+    with logged_site("--binlog-format=ROW", mysql=mysql) as site:
+        site.said("backup")
+        insert(site, 2)
+        site.sql("SET sql_log_bin = 0; CREATE TABLE a.unlogged (n INT PRIMARY KEY)")
+        moment()
+        site.sql("INSERT INTO a.unlogged VALUES (1)")
+        moment()
+        insert(site, 3)
+        site.save_logs()
+        site.replace_server(*LOGGING)
+
+        (time_of_change,) = re.findall("--at '(.*?)'", site.refusal("--at", "latest"))
+
+        site.said("restore", "--at", time_of_change, "--yes")
+        assert site.numbers() == "1,2"

@@ -9,6 +9,7 @@ import copy
 import re
 import zlib
 from collections.abc import Iterable, Iterator
+from datetime import datetime
 from itertools import chain
 
 from hasteward import EngineContext, HastewardError, Progress, Refused, RunFailed, Untried, download, upload
@@ -28,20 +29,27 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
 from hasteward_sql.mysql.recovery.binlog.logs import log_program
 from hasteward_sql.mysql.recovery.binlog.mysql_replay import replayable
 from hasteward_sql.mysql.recovery.binlog.reader import incomplete_logs_error
-from hasteward_sql.mysql.recovery.route import ReplayRoute
+from hasteward_sql.mysql.recovery.route import ReplayRoute, format_utc
 from hasteward_sql.mysql.recovery.scope import within_scope
 from hasteward_sql.mysql.recovery.tolerance import ReplayTolerance
 
 _CHUNK_BYTES = 1024 * 1024
 _ALTER_EVENT = re.compile(rb"(?is)(?>(?:\s|/\*.*?\*/|(?:--\s|#)[^\n]*)*)ALTER(?=\s+EVENT\b)")
-#: $1 follows the events, if the program $2 could print them all.
-#: A second session reports progress while the server answers.
-_REPLAY = r"""cd "$TMPDIR" && exec 5<replay && rm replay || exit
+#: Takes the arguments q and p. Leaves in p and o the program that prints events as SQL, and its options.
+_PRELUDE = r"""cd "$TMPDIR" || exit
 q=$1 p=$2 o= c=; shift 2
 [ $p = mysqlbinlog ] ||
   o='--skip-print-row-count --skip-annotate-row-events' c=--loose-skip-print-query-on-error
 command -v $p >/dev/null || p=mysqlbinlog
 case $($p --no-defaults --help) in *gtid-strict-mode*) o="$o --skip-gtid-strict-mode" ;; esac
+"""
+#: Prints the heading, with the time, of the event whose SQL is in line q.
+_LOCATE = r"""TZ=UTC $p --no-defaults $o --local-load="$TMPDIR/tmp" - <replayed 2>/dev/null | head -n "$q" |
+  tr -d '\0' | LC_ALL=C sed -n 's/^#\([0-9]\{6\} [ 0-9:]\{8\}\) server id .*/\1/p' | tail -n 1
+"""
+#: The SQL q follows the events, if they could all be printed.
+#: A second session reports progress while the server answers.
+_REPLAY = r"""exec 5<replay && mv replay replayed || exit
 while [ ! -e ended ] && echo 'SELECT 1;'; do sleep 0.25; done | "$@" --unbuffered 2>/dev/null |
   while read -r l; do read -r l </proc/self/fdinfo/5; echo "$l"; done &
 {
@@ -49,7 +57,8 @@ while [ ! -e ended ] && echo 'SELECT 1;'; do sleep 0.25; done | "$@" --unbuffere
     <&5 2>said && ! grep -q ERROR said && printf '%s\n' "$q"
 } | "$@" --binary-mode --comments --local-infile=1 $c | tail -c 200 >reached
 : >ended; wait
-cat reached; rm -f said ended reached tmp/SQL_LOAD*
+cat reached; ! grep -q 'reached ' reached || rm replayed
+rm -f said ended reached tmp/SQL_LOAD*
 """
 #: The log may have changed or dropped our account, as "all accounts without a password".
 _LAST = (
@@ -172,7 +181,7 @@ def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> list[
     last = "SELECT @reached;"
     if scratch.flavour is Flavour.MARIADB:
         last = _LAST.format(account(scratch.user, "localhost"))
-    argv = ["sh", "-c", _REPLAY, "sh", last, log_program(scratch), *client]
+    argv = ["sh", "-c", _PRELUDE + _REPLAY, "sh", last, log_program(scratch), *client]
     try:
         stderr = download(
             context, scratch.place, argv, watch, what="the replay", algorithm=scratch.algorithm
@@ -182,7 +191,7 @@ def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> list[
             f"the replay was interrupted ({error.code})", hint="run the same command again"
         ) from None
     if not tail.endswith(f"reached {route.gtid}\n".encode()):
-        raise _failure(stderr, route, log_program(scratch))
+        raise _failure(context, scratch, stderr, route)
     # XA transactions that were only prepared at the target had not been committed.
     for xid in _prepared_xids(context, scratch):
         scratch.run(context, f"XA ROLLBACK {xid}", what="rolling back a prepared transaction")
@@ -201,26 +210,43 @@ def _prepared_xids(context: EngineContext, scratch: Server) -> list[str]:
     return xids
 
 
-def _failure(stderr: str, route: ReplayRoute, program: str) -> HastewardError:
+def _time_of_line(context: EngineContext, scratch: Server, line: str) -> datetime | None:
+    """Return when the change began that has this line in the replayed SQL, or None if that is not found."""
+    argv = ["sh", "-c", _PRELUDE + _LOCATE, "sh", line, log_program(scratch)]
+    heading = bytearray()
+    try:
+        download(context, scratch.place, argv, heading.extend, what="the search", algorithm=scratch.algorithm)
+        return datetime.strptime(f"{heading.decode().strip()}Z", "%y%m%d %H:%M:%S%z")
+    except (RunFailed, ValueError):  # this must not hide the failure of the replay
+        return None
+
+
+def _failure(context: EngineContext, scratch: Server, stderr: str, route: ReplayRoute) -> HastewardError:
     """Return the error for a failed replay: Untried if the environment is at fault, otherwise Refused.
 
     The server's message is included only if it cannot contain row data, or another tenant's names.
     """
-    errors = re.findall(r"^ERROR (\d+) \(\w+\)(?: at line \d+)?: (.*)", stderr, re.MULTILINE)
-    number = int(errors[-1][0]) if errors else 0
+    errors = re.findall(r"^ERROR (\d+) \(\w+\)(?: at line (\d+))?: (.*)", stderr, re.MULTILINE)
+    digits, line, message = errors[-1] if errors else ("0", "", "")
+    number = int(digits)
     if not number or number in _ENVIRONMENT_ERRORS:
+        program = log_program(scratch)
         cause = f"error {number}" if number else f"{program} failed"
         return Untried(
             f"the replay stopped before {route.gtid}: {cause}",
             hint=f"the scratch server needs enough memory and space, and {program} of its version",
         )
-    text = errors[-1][1] if number in _ERRORS_WITHOUT_DATA else "its text may quote a row, and is not shown"
+    text = message if number in _ERRORS_WITHOUT_DATA else "its text may quote a row, and is not shown"
     if not route.visibility.is_whole:
         text = "its text may be about another schema, and is not shown"
+    # If the server is lost, nothing else tells up to when its logs can be recovered.
+    time = _time_of_line(context, scratch, line) if line else None
+    earlier = f" (--at '{format_utc(time.timestamp())}')" if time else ""
     return Refused(
         f"the replay failed with error {number} ({text}): the binary log needs something that the backup"
         " lacks, such as excluded rows, a pre-restore copy, a temporary table, a plugin,"
         " or a change under sql_log_bin=0",
-        hint="recover to a moment before that change, or after the next backup",
+        hint=f"recover to a moment before that change{earlier}, or after the next backup\n"
+        "for a plugin, or the keys of encrypted tables: --scratch-setting NAME=VALUE",
         code="recovery.replay",
     )
