@@ -13,7 +13,7 @@ import pytest
 from local_servers import mariadb_11_8
 
 from hasteward_lab.conformance import cheap_repository
-from hasteward_lab.mariadb import hand
+from hasteward_lab.mariadb import config, hand
 
 from tests.engines.galera.support.galera_logs import (
     ADVISED,
@@ -228,9 +228,22 @@ def test_live_logs_serve_without_saved_ones_also_from_the_member_of_an_earlier_b
 
 
 @pytest.mark.long
-def test_triage_names_what_an_incomplete_log_lacks(tmp_path: Path) -> None:
+def test_triage_names_what_an_incomplete_log_lacks_and_a_rolling_update_adds_it(tmp_path: Path) -> None:
     with logged_site(tmp_path, "log_bin\n") as site:
+        assert site.tool is not None
+        cheap_repository(site.tool.repository)
+        site.sql("db-0", LEDGER)
         assert "add log_slave_updates=ON, wsrep" in site.hasteward("triage")["data"]["recoveryHint"]
+
+        old_pods = set(site.pods().values())
+        site.lab.client.call("PATCH", site.lab.cluster_path, {"spec": {"myCnf": config.MY_CNF + ADVISED}})
+        site.lab.wait(lambda: old_pods.isdisjoint(site.pods().values()), 300)
+        site.settle()
+        site.hasteward("backup")
+        site.write(*MEMBERS)
+        site.save_logs()
+
+        assert site.recovered_number(*LATEST) == site.count
 
 
 def test_a_cluster_without_a_log_stays_green_and_only_doctor_names_the_settings(

@@ -138,7 +138,7 @@ class Write:
         webhook = self.context.webhooks.get(resource)
         if webhook is not None and not self.target.subresource:
             webhook(item, old)
-        if crd_version is not None:
+        if crd_version is not None or self.target.subresource == "status":
             return item
         item = admission.defaulted(resource, item)
         admission.check(resource, item, old)

@@ -110,6 +110,7 @@ class Pass:
                 desk.ensure(SECRETS, maker.secret(secret, fields))
         for body in maker.config_maps():
             desk.ensure(CONFIG_MAPS, body)
+            self._set_config(body["metadata"]["name"], body["data"])
         desk.ensure(ACCOUNTS, {"metadata": maker.meta(name)})
         if not auth:
             desk.ensure(CLUSTER_ROLE_BINDINGS, maker.delegation())
@@ -119,6 +120,12 @@ class Pass:
             desk.ensure(SERVICES, body)
             if body["metadata"]["name"] == f"{name}-primary":
                 self._set_service_selector(f"{name}-primary", body["spec"]["selector"])
+
+    def _set_config(self, config_map: str, files: Object) -> None:
+        def change(item: Object) -> None:
+            item["data"] = files
+
+        self._desk.store.modify(CONFIG_MAPS, self._desk.names.namespace, config_map, change)
 
     def _set_service_selector(self, service: str, selector: Object) -> None:
         def change(item: Object) -> None:
