@@ -54,6 +54,7 @@ def test_without_any_data_the_way_leads_to_a_backup() -> None:
 
     unheld, held = (report(CLUSTER, seen(*members, held=held)).hard_stop_remedy for held in (False, True))
 
+    assert "delete the MariaDB and its PVCs, and create it again" in unheld.splitlines()[0]
     assert unheld.endswith("hasteward get backups -e galera -c db -n db")
     assert held.splitlines()[0].endswith("hasteward undo -e galera -c db -n db --force")
 

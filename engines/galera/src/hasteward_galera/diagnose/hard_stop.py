@@ -36,7 +36,11 @@ def hard_stop_advice(cluster: ClusterRef, evidence: Evidence, analysis: Analysis
 def _no_data_advice(cluster: ClusterRef, evidence: Evidence) -> str:
     """Return the way to a backup. It can be restored once the operator has started an empty cluster."""
     backups = f"hasteward get backups {cluster.flags}"
-    restore = f"once the operator has started an empty cluster, restore a backup: {backups}"
+    # The operator's recovery finds no position on empty volumes, and fails forever, even if it is forced.
+    restore = (
+        "if the operator's recovery keeps failing, delete the MariaDB and its PVCs, and create it again\n"
+        f"once the operator has started an empty cluster, restore a backup: {backups}"
+    )
     if not evidence.cluster.held:
         return restore
     release = f"hasteward undo {cluster.flags} --force"
