@@ -270,12 +270,25 @@ def test_a_backup_made_by_hand_counts_if_none_was_due_since(hours: int, started:
     assert (reasons(site), site.started(BACKUP)) == ([], started)
 
 
-def test_a_cluster_that_was_created_again_has_an_hour_to_be_restored() -> None:
-    site = Site(START - timedelta(hours=2))
+def created_again(**spec: Any) -> Site:
+    site = Site(START - timedelta(hours=2), **spec)
     site.api.remove(BOXES, "db", "box")
     site._created = stamp(START)
     site.cluster("box", policy="default")
     site.restart()
+    return site
+
+
+def test_the_logs_of_a_cluster_that_was_created_again_do_not_wait_for_a_backup() -> None:
+    site = created_again(has_logs=True, logsSchedule="*/5 * * * *")
+
+    site.wait(12)
+
+    assert (site.started(TaskKind.LOGS), site.started(BACKUP)) == (["12:05", "12:10"], [])
+
+
+def test_a_cluster_that_was_created_again_has_an_hour_to_be_restored() -> None:
+    site = created_again()
 
     site.wait(59)
     assert (reasons(site), site.started(BACKUP)) == (["backup.missing"], [])

@@ -256,10 +256,15 @@ class Ledger:
         would become ``latest``.
         """
         created = self._creation_time(cluster)
-        newest_backup = self._censuses.newest_backup(cluster, promise.repository)
-        if promise.kind is TaskKind.BACKUP and created and newest_backup and newest_backup < created:
+        if promise.kind is TaskKind.BACKUP and created and self._is_recreated(cluster, promise.repository):
             return created + _RESTORE_GRACE if now < created + _RESTORE_GRACE else None
         return None
+
+    def _is_recreated(self, cluster: ClusterRef, repository: str) -> bool:
+        """Whether the repository has backups of the cluster's name, but only from before its creation."""
+        created = self._creation_time(cluster)
+        newest_backup = self._censuses.newest_backup(cluster, repository)
+        return bool(created and newest_backup and newest_backup < created)
 
     def _creation_time(self, cluster: ClusterRef) -> datetime | None:
         declared = self.managed[cluster].found.declared_by
@@ -409,11 +414,17 @@ class Ledger:
         return promised
 
     def _awaits_backup(self, subject: Subject, promise: Promise) -> bool:
-        """Whether the task must wait for the cluster's first backup."""
-        managed = self.managed.get(subject) if isinstance(subject, ClusterRef) else None
-        return managed is not None and awaits_first_backup(
-            promise, managed.found, managed.policy, self._records_of(subject)
-        )
+        """Whether the task must wait for the cluster's first backup.
+
+        The logs of a recreated cluster do not: their run reports where its predecessor's logs end, and makes
+        the backup as soon as these are restored.
+        """
+        if not isinstance(subject, ClusterRef) or subject not in self.managed:
+            return False
+        if promise.kind is TaskKind.LOGS and self._is_recreated(subject, promise.repository):
+            return False
+        managed = self.managed[subject]
+        return awaits_first_backup(promise, managed.found, managed.policy, self._records_of(subject))
 
     def _records_of(self, subject: Subject) -> dict[Promise, PromiseRecord]:
         """Return a subject's mutable records. They are read from its Kubernetes object on first use."""
