@@ -49,7 +49,7 @@ def scratch_namespace(options: DrillOptions) -> str:
     if not options.namespace:
         raise InvalidInput(
             "the scratch server needs a namespace for its pod, preferably a separate one",
-            hint="--scratch-namespace NAME   # verifyNamespace in a BackupPolicy; deploy/verify creates one",
+            hint="add --scratch-namespace hasteward-drills   # deploy/verify creates that namespace",
             code="setting.missing",
         )
     return options.namespace

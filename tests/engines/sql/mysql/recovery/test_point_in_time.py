@@ -274,7 +274,7 @@ def test_a_server_in_a_pod_is_recovered_in_a_pod_or_with_the_programs_of_this_ma
         asked = ("restore", *pod.where, "--before", accident["id"], "--database", "ledger", "--yes")
 
         assert "--scratch-namespace" in str(run(*asked, status=3))
-        assert "needs a host" in str(run(*asked, "--keep-server", status=3))
+        assert "not available" in str(run(*asked, "--keep-server", status=3))
         run(*asked, "--as", "copy", "--scratch-namespace", "drills")
         lab.wait(lambda: not drills.left())
         run(*asked, "--programs", "/usr/sbin")

@@ -134,7 +134,7 @@ def choose_site(
     """
     if context.via is None and options.keep:
         raise InvalidInput(
-            "--keep-server needs a host (--via)",
+            "--keep-server is not available for MariaDB or MySQL in a pod",
             hint="omit it; --database NAME --as COPY restores that moment beside the live data",
             code="option.not_offered",
         )
