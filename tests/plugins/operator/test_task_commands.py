@@ -26,6 +26,7 @@ from hasteward.scheduling.tasks import Task, TaskKind
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward.testing.toy.engine import ToyEngine
+from hasteward_operator.objects.models import DatabaseRestoreSpec
 from hasteward_operator.policies.kinds import REPOSITORIES
 from hasteward_operator.policies.rules import ClusterPolicy
 from hasteward_operator.task_commands import TaskCommands
@@ -164,3 +165,16 @@ def test_a_backup_records_the_schedule_of_its_policy(plugins: Plugins) -> None:
 
     _, request = session_of(command, plugins)
     assert (request.schedule, request.schedule_name) == ("7 2 * * *", "policy")
+
+
+@pytest.mark.parametrize("moment", [{"at": "latest"}, {"before": "0-1-7"}])
+def test_a_recovery_from_logs_gets_the_scratch_namespace_and_the_databases_of_the_policy(
+    plugins: Plugins, moment: dict[str, str]
+) -> None:
+    spec = DatabaseRestoreSpec.model_validate({"cluster": "box", **moment})
+    task = Task(TaskKind.PLAN, NOON, BOX, "near", values=spec.values())
+    policy = replace(POLICY, saves_logs=True, selection=Selection(databases=("shop",)))
+
+    command = TaskCommands(plugins).command(task, None, policy)
+
+    assert {"--scratch-namespace=drills", "--database=shop"} <= set(command)

@@ -11,6 +11,7 @@ from hasteward.domain.option import Value
 from hasteward.plugins import Plugins
 from hasteward.ports.discovery import FoundCluster
 from hasteward.scheduling.tasks import Purpose, Task, TaskKind
+from hasteward_commands.restore.command import AT, BEFORE
 from hasteward_operator.policies.kinds import location_of
 from hasteward_operator.policies.rules import ClusterPolicy
 
@@ -96,7 +97,8 @@ class TaskCommands:
             values |= _logs_values(policy)
         if policy and task.kind is TaskKind.VERIFY:
             values |= _scratch_values(policy)
-        recovers = task.kind is TaskKind.NATIVE_VERIFY or task.values.get("at") or task.values.get("before")
+        has_moment = task.values.get(AT.name) or task.values.get(BEFORE.name)
+        recovers = task.kind is TaskKind.NATIVE_VERIFY or has_moment
         if policy and policy.saves_logs and recovers:
             values |= _recovery_values(task, policy)
         # only ``undo RUN`` has a positional argument
