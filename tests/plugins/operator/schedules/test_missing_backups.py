@@ -287,6 +287,17 @@ def test_the_logs_of_a_cluster_that_was_created_again_do_not_wait_for_a_backup()
     assert (site.started(TaskKind.LOGS), site.started(BACKUP)) == (["12:05", "12:10"], [])
 
 
+def test_the_backup_that_restarts_its_logs_counts_at_once() -> None:
+    site = created_again(has_logs=True, logsSchedule="*/5 * * * *")
+    site.wait(4)
+    site.stored["near"].append(site.clock.now())
+    site.failing[TaskKind.LOGS] = Fate(1, facts={"logsBackup": "abcd"})
+
+    site.wait(5)
+
+    assert (reasons(site), site.started(BACKUP)) == ([], [])
+
+
 def test_a_cluster_that_was_created_again_has_an_hour_to_be_restored() -> None:
     site = created_again()
 

@@ -255,12 +255,12 @@ class Repositories:
     def _update_totals(self, name: str, task: Task, outcome: Outcome, now: datetime) -> None:
         """Add a backup or copy to the totals in the status, which avoids a STATS of the whole repository.
 
-        After the first backup, and after backups were removed, a STATS is scheduled instead.
+        After the first backup, one that restarts the logs, and after removals, a STATS is scheduled instead.
         """
         status = self.status(name)
         facts = outcome.facts
         wrote = outcome.is_done and task.kind in WRITING_KINDS
-        if facts.get("removed") or (wrote and status.get("snapshotCount") == 0):
+        if facts.get("removed") or facts.get("logsBackup") or (wrote and status.get("snapshotCount") == 0):
             self._stats_timers.set(name, now)
         elif wrote:
             # a Job of an earlier release reports only the size before compression
