@@ -79,6 +79,7 @@ def test_a_schema_that_the_logs_create_is_in_no_output_snapshot_or_kept_server(s
 def test_refusals_name_no_other_schema(site: LoggedSite) -> None:
     site.sql(NEIGHBOUR)
     site.said("backup")
+    assert "leaves out all databases but a" in site.said("restore", "--dry-run")
     as_statement = "SET binlog_format = STATEMENT"
     site.sql(f"{as_statement}; INSERT INTO canary.t VALUES (2)")
     assert "statements have used tables of other schemas" in site.refusal()

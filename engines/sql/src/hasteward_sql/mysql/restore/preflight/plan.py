@@ -655,7 +655,9 @@ def _scope_notes(
     skipped = [name for name in catalog_of(manifest)["schemas"] if name not in restored]
     if skipped:
         notes.append(f"in the snapshot, but not restored: {', '.join(skipped)}")
-    others = [name for name in existing if name not in catalog_of(manifest)["schemas"] and not is_ours(name)]
+    # What the backup leaves out on purpose may belong to other tenants, who must not be named.
+    selected = filter(manifest.selected.holds, existing)
+    others = [name for name in selected if name not in catalog_of(manifest)["schemas"] and not is_ours(name)]
     if others:
         notes.append(f"not in the snapshot, left as they are: {', '.join(others)}")
     if has_swaps:
