@@ -62,6 +62,9 @@ class LogSource(Protocol):
     def restores(self) -> Collection[str]:
         """Return the ids of the restores into the server that are complete, and were not undone."""
 
+    def require_current(self) -> None:
+        """Raise Refused if the server is a replica that lacks recent commits. Its log is saved before."""
+
 
 @dataclass(frozen=True, slots=True)
 class SavedRange:

@@ -180,7 +180,9 @@ class _LogRun:
     def perform(self, survey: LogSurvey) -> LogsResult:
         """Do what the survey calls for."""
         if isinstance(survey, NoChain):
-            return self._begin(survey.first)
+            begun = self._begin(survey.first)
+            survey.first.source.require_current()
+            return begun
         if isinstance(survey, ChainEnds):
             return self._answer_break(survey)
         try:
@@ -226,7 +228,11 @@ class _LogRun:
         elif newer and (moved := self._begin_if_readable(newer)):
             # The chain follows the backups to their member. Both logs reach the backup, so there is no hole.
             return moved
-        elif newer or (not self.writer.saved and self._needs_renewal(chain, seen)):
+        elif newer:
+            last = self.writer.renew(source, replace(last, seen=seen))
+        # A promoted replica's own commits are saved by now, but no renewal may show a stale one as current.
+        source.require_current()
+        if not self.writer.saved and self._needs_renewal(chain, seen):
             last = self.writer.renew(source, replace(last, seen=seen))
         if not (last.crash and self._backs_up_after_crash(last)):
             return self._result(source, last, chain.last_snapshot.id)

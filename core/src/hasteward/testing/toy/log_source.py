@@ -121,6 +121,9 @@ class ToyLogSource:
         """Return the restores in the server's record that were not undone."""
         return read_restores(self.context, self.place).in_effect
 
+    def require_current(self) -> None:
+        """Do nothing: a toy server follows no other."""
+
     def _seam(self, file: str, end: int) -> str:
         """Return the digest of a file up to `end`. Its name says nothing, because a reset repeats it."""
         return hashlib.sha256(self.files.get(file, "")[:end].encode()).hexdigest()[:16]

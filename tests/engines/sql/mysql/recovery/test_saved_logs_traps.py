@@ -235,6 +235,21 @@ def test_a_run_waits_for_no_lock_and_two_runs_may_overlap(site: LoggedSite) -> N
     assert "replay 1 transaction" in planned(site, "--at", "latest", "--keep-server")
 
 
+def test_a_replica_that_has_stopped_is_saved_but_does_not_pass_for_idle(site: LoggedSite) -> None:
+    site.sql("CHANGE MASTER TO MASTER_HOST = '127.0.0.1'")
+    assert "replication from 127.0.0.1 is stopped" in site.save_logs(status=21)
+    insert(site, 2)  # as after a promotion
+    assert "RESET REPLICA ALL if it was promoted" in site.save_logs(status=21)
+    pieces = site.pieces()
+
+    site.sql("RESET REPLICA ALL")
+    site.save_logs()
+    assert site.pieces() == pieces
+    site.replace_server()
+    site.said("restore", "--at", "latest", "--yes")
+    assert site.numbers() == "1,2"
+
+
 def test_a_restore_is_saved_like_any_write(site: LoggedSite) -> None:
     insert(site, 2)
     site.save_logs()

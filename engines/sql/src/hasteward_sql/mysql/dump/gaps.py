@@ -5,9 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from hasteward import EngineContext, Gap, RunFailed, Warned
-from hasteward_sql.gaps import LAG_SECONDS, or_without_rows, stale
-from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.gaps import or_without_rows, stale
+from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.look import read_look
+from hasteward_sql.mysql.collect.staleness import (
+    channel_staleness,
+    needed_privilege,
+    stopped_for_unknown_reason,
+)
 from hasteward_sql.mysql.dump.attempts import SavedSchema
 from hasteward_sql.mysql.dump.dump_program import ignored_tables
 from hasteward_sql.mysql.dump.selection import matching_tables
@@ -70,11 +75,9 @@ def _report_without_privilege(context: EngineContext, server: Server, look: Mysq
 
     Such a user can see that replication has stopped, but neither the reason nor the lag.
     """
-    mariadb = server.flavour is Flavour.MARIADB
-    needs = f"{server.user} needs {'SLAVE MONITOR' if mariadb else 'REPLICATION CLIENT'}"
+    needs = needed_privilege(server)
     if look.replication is Replication.STOPPED:
-        remedy = f"see SHOW REPLICA STATUS; to tell a promoted replica from a broken one, {needs}"
-        context.reporter.emit(stale("pause", "replication is stopped, or has lost its source", remedy))
+        context.reporter.emit(stale(*stopped_for_unknown_reason(server)))
     elif look.replication is Replication.RUNNING:
         text = f"the server is a replica; to see how far behind it is, {needs}"
         context.reporter.emit(Warned("dump.lag_unknown", text))
@@ -84,21 +87,6 @@ def _report_without_privilege(context: EngineContext, server: Server, look: Mysq
 
 
 def staleness(channel: Mapping[str, str]) -> Iterator[Gap]:
-    """Yield gaps if a row of SHOW SLAVE STATUS shows delayed, failing, stopped or lagging replication.
-
-    Only the numbers of errors are reported, because their texts quote rows.
-    """
-    what = f"replication from {channel['Master_Host']}"
-    delay = int(channel["SQL_Delay"])
-    threads = {channel["Slave_IO_Running"], channel["Slave_SQL_Running"]}
-    behind = channel["Seconds_Behind_Master"]
-    if delay > LAG_SECONDS:
-        yield stale("delay", f"{what} is delayed by {delay} s")
-    if error := int(channel["Last_SQL_Errno"]) or int(channel["Last_IO_Errno"]):
-        yield stale(
-            "source", f"{what} fails with error {error}", "fix the error that SHOW REPLICA STATUS shows"
-        )
-    elif "No" in threads:
-        yield stale("pause", f"{what} is stopped", "START REPLICA (RESET REPLICA ALL if it was promoted)")
-    elif behind != "NULL" and int(behind) > delay + LAG_SECONDS:
-        yield stale("lag", f"{what} is {behind} s behind", "let it catch up")
+    """Yield gaps if a row of SHOW SLAVE STATUS shows delayed, failing, stopped or lagging replication."""
+    for found in channel_staleness(channel):
+        yield stale(*found)

@@ -28,6 +28,8 @@ from hasteward import (
 from hasteward_sql.mysql.collect.binlog_status import grant_sql
 from hasteward_sql.mysql.collect.catalog import is_ours, read_schemas
 from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.look import read_look
+from hasteward_sql.mysql.collect.staleness import server_staleness
 from hasteward_sql.mysql.facts.manifest import catalog_of, position_of
 from hasteward_sql.mysql.recovery.base_backups import why_unfit
 from hasteward_sql.mysql.recovery.binlog.log_events import (
@@ -169,6 +171,19 @@ class BinlogSource:
         from hasteward_sql.mysql.collect.history import finished_restores
 
         return finished_restores(self.logs.context, self.logs.server)
+
+    def require_current(self) -> None:
+        """Raise Refused for a stale replica. A member of a cluster was judged when it was chosen."""
+        if self.member:
+            return
+        server = self.logs.server
+        for found in server_staleness(server, read_look(self.logs.context, server)):
+            if found.cause != "delay":
+                raise Refused(
+                    f"the server's log is saved, but may lack recent commits: {found.why}",
+                    hint=f"{found.remedy}; or save the logs of the primary",
+                    code="logs.stale",
+                )
 
     def checks(self, keep_for: timedelta) -> Iterable[Check]:
         """Check the log's format, expiry and durability, and that a backup can get its position."""
