@@ -44,12 +44,9 @@ class SavedLogs(LogReader):
                 text += f"; the last moment that can be recovered is {format_utc(end.timestamp())}"
             raise incomplete_logs_error(text)
         if moment and moment > self.saved.until:
-            hint = "give that time, or --at latest for all that was saved"
-            if self.saved.is_outdated:  # `latest` then means the later data
-                hint = "give that time, or one after the next backup"
             raise Refused(
                 f"the saved logs end at {format_utc(self.saved.until.timestamp())}, before that moment",
-                hint=hint,
+                hint="give that time, one after the next backup, or --at latest for the newest data",
                 code="recovery.logs_end",
             )
 
