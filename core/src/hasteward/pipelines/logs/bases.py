@@ -85,23 +85,30 @@ class BaseSearch:
         unspoiled = _newer_than(self.backups, self.spoiled)
         fit = (entry for entry in candidates if entry in unspoiled and not self._unallowed(entry, source))
         for entry in islice(fit, _MAX_EXAMINED):
-            try:
-                return self._examine(entry)
-            except Refused as refusal:
-                self.reason = self.reason or f"backup {entry.snapshot.short_id} {refusal.message}"
+            flaw = self._flaw(entry)
+            if not flaw:
+                try:
+                    return self._locate(entry)
+                except Refused as refusal:
+                    flaw = refusal.message
+            self.reason = self.reason or f"backup {entry.snapshot.short_id} {flaw}"
         return None
 
     def _unallowed(self, entry: SnapshotEntry, source: LogSource) -> list[str]:
         return unallowed(Selection.of(entry.snapshot.selection), self.allowed, source.databases)
 
-    def _examine(self, entry: SnapshotEntry) -> FoundBase:
-        """Return the backup as a base. Raise Refused, with the rest of a sentence, if it cannot be one."""
-        snapshot = entry.snapshot
-        if snapshot.incomplete:
-            raise Refused("may be incomplete", hint="make a backup", code="logs.no_base")
-        if snapshot.empty and entry.predecessor and self.follows_chain:
+    def _flaw(self, entry: SnapshotEntry) -> str:
+        """Return why the backup's data cannot be a base, as the rest of a sentence; "" if it can."""
+        if entry.snapshot.incomplete:
+            return "may be incomplete"
+        if entry.snapshot.empty and entry.predecessor and self.follows_chain:
             # Its chain would take the place of the one that has the data.
-            raise Refused("is of a server without data", hint="restore the server", code="logs.no_base")
+            return "is of a server without data"
+        return ""
+
+    def _locate(self, entry: SnapshotEntry) -> FoundBase:
+        """Find the backup in the log. Raise Refused, with the rest of a sentence, if it is not there."""
+        snapshot = entry.snapshot
         backup = StoredSections(
             self.context, self.repository, snapshot, partial(manifest_of, self.repository, entry)
         )

@@ -185,7 +185,7 @@ class BackupData(Result):
         text = f"the saved logs end at {format_moment(broken.until)}: {broken.reason}"
         if is_over:
             text += "; new ones are saved from the newest backup on"
-            hint = "nothing needs to be done, but the time between the two cannot be recovered"
+            hint = "nothing needs to be done, but any time from that end to the backup cannot be recovered"
             return error_data(RunFailed(text, hint=hint, code="logs.broken"))
         error = RunFailed(text, hint=f"to save logs again: hasteward backup {flags}", code="logs.broken")
         if broken.obstacle:
