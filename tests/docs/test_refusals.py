@@ -67,7 +67,6 @@ def test_every_refusal_includes_evidence(rows: list[dict[str, str]]) -> None:
         "gate.yes",
         "heal.reconciliation_off",
         "lease.none",
-        "logs.no_base",  # its caller puts the id of the backup before it
         "plan.hibernated",
         "plan.reconciliation_off",
         "plan.retention",
