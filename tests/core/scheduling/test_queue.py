@@ -50,7 +50,7 @@ def test_the_most_urgent_kind_starts_first() -> None:
         started += found
         waiting.ended(found[0], ended())
 
-    assert [one.kind for one in started] == kinds
+    assert [task.kind for task in started] == kinds
     assert (list(waiting.waiting), list(waiting.running)) == ([], [])
 
 

@@ -118,6 +118,11 @@ class Engine:
             info.dump_file, info.dump_format, features=info.features, saves_logs=self.supports("logs")
         )
 
+    def saves_logs(self, options: Mapping[str, Value]) -> bool:
+        """Return whether the data that `options` select has logs that can be saved."""
+        # Without the hook `logs`, `layout` is not asked: it may need options that only a backup has.
+        return self.supports("logs") and self.layout(options).saves_logs
+
     def require_features(self, wanted: Mapping[Feature, str], options: Mapping[str, Value]) -> None:
         """Raise InvalidInput if the engine does not offer a wanted feature.
 

@@ -406,7 +406,7 @@ def _promise_reasons(fact: Promised, now: datetime) -> Iterator[Reason]:
     promise = fact.promise
     record = fact.record
     breach = find_breach(promise, record, now)
-    # No retry mends a break in the saved logs.
+    # A retry cannot fix a break in the saved logs.
     has_time_left = breach is None and record.error != LOGS_BROKEN
     if record.error and record.due:
         # Ask as if the grace period were over, to get the failure's breach now.

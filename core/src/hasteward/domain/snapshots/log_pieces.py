@@ -2,7 +2,7 @@
 
 A piece is one snapshot with a range of one log file. It has no manifest: all that is known about it is in its
 tags, so that a listing shows whether the logs are complete. Neither kind of snapshot has the tag ``engine``,
-because earlier versions would take it for a backup.
+because releases before 0.2.2 would take it for a backup.
 """
 
 from __future__ import annotations

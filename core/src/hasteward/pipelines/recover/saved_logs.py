@@ -67,7 +67,7 @@ class ChainChoice:
     @cached_property
     def _all_chains(self) -> list[LogChain]:
         history = self.history
-        if not history.engine.layout(history.context.options).saves_logs:
+        if not history.engine.saves_logs(history.context.options):
             return []
         return log_chains(history.snapshots, str(history.saved_as))
 

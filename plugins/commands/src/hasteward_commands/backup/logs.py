@@ -84,7 +84,7 @@ class LogsRequest:
 
     def _save(self, run: Execution, options: LogsOptions) -> LogsResult:
         engine = run.engine(self.cluster, Capability.DUMP)
-        if not (engine.supports("logs") and engine.layout(self.cluster.options).saves_logs):
+        if not engine.saves_logs(self.cluster.options):
             raise InvalidInput(
                 f"--method logs: engine {engine.info.name} saves no logs of this kind of data",
                 hint="omit --method; `hasteward doctor` says whether it has point-in-time recovery",

@@ -79,7 +79,7 @@ class ChangesRequest:
                 hint="hasteward engines   (shows what each engine supports)",
                 code="engine.unsupported",
             )
-        saves_logs = engine.layout(self.cluster.options).saves_logs
+        saves_logs = engine.saves_logs(self.cluster.options)
         if saves_logs and (data := self._from_job(run)):
             return data
         context = run.context(self.cluster)

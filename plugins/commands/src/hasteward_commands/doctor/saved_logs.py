@@ -31,8 +31,7 @@ _ADD_A_JOB = (
 
 def has_logs(run: Execution, request: ClusterRequest) -> bool:
     """Return whether the cluster's kind of data has logs that can be saved."""
-    engine = run.engine(request)
-    return engine.supports("logs") and engine.layout(request.options).saves_logs
+    return run.engine(request).saves_logs(request.options)
 
 
 def read_logs(run: Execution, request: ClusterRequest) -> LogSource:

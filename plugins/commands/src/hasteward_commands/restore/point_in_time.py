@@ -71,7 +71,7 @@ class PointInTimeRequest(RestoreRequest):
     def perform(self, run: Execution) -> RestoreData:
         """Recover the point in time in a scratch server, and restore a dump of that server."""
         engine = run.engine(self.cluster, Capability.RECOVER, Capability.RESTORE)
-        if not engine.layout(self.cluster.options).saves_logs:
+        if not engine.saves_logs(self.cluster.options):
             self._require_own_logs()
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")

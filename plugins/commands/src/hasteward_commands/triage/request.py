@@ -136,7 +136,7 @@ class TriageRequest:
         data = replace(triage_data(report), plan=run.recorder.plan if run.dry_run else None)
         window = check_window(run, self.cluster) if self.warn else None
         # Logs that are replayed onto a backup are optional, and a triage reads no repository.
-        needs_backups = engine.layout(self.cluster.options).saves_logs
+        needs_backups = engine.saves_logs(self.cluster.options)
         if window and needs_backups and window.verdict is not CheckStatus.WARNING:
             window = None
         return replace(data, recovery=window.what, recovery_hint=window.remedy) if window else data

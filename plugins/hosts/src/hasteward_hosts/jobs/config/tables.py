@@ -227,7 +227,7 @@ class Jobs:
             return True
         try:
             settings = self._plan_entry(job, [cluster], repository=None).settings
-            return self._run.plugins.engine(settings.text("engine")).layout(settings.options()).saves_logs
+            return self._run.plugins.engine(settings.text("engine")).saves_logs(settings.options())
         except HastewardError:
             return False  # its backup job reports what is wrong with it
 
