@@ -125,7 +125,8 @@ def test_help_is_short_names_every_flag_and_has_examples_that_parse(
     flags = {setting.name: setting.flag for setting in installed().settings_of(command)}
     examples = page.partition("Examples:\n")[2].partition("\n\n")[0].splitlines()
 
-    assert len(page.splitlines()) <= 64
+    # `config show` lists the flags of all other commands.
+    assert len(page.splitlines()) <= (68 if command == "config show" else 64)
     assert page.endswith(f"hasteward {command} --help-all\n")
     assert [flag for flag in flags.values() if flag not in page] == []
     assert {flags[name] for name in installed()[command].essential} <= explained_flags(page)
