@@ -927,7 +927,7 @@ MOVED_NAMES = {
         "OLDER": "OLDER_SNAPSHOT",
         "dated": "describe_snapshot",
         "history_of": "fallback_backups",
-        "with_required": "newest_with_required",
+        "with_required": "pipelines.snapshots.holders.last_with_required",
     },
     "pipelines.snapshots.hold": {"holding": "hold_if_supported"},
     "pipelines.snapshots.manifests": {"encode": "encode_manifest"},

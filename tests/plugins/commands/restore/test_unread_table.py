@@ -62,7 +62,7 @@ def box(cli: Cli) -> Box:
 
 
 def printed(done: Done) -> list[str]:
-    return [line for line in done.err.splitlines() if "hasteward restore" in line]
+    return [line for line in (done.err + done.out).splitlines() if "hasteward restore" in line]
 
 
 def test_every_backup_exits_with_5_while_the_damage_lasts_even_the_first(box: Box) -> None:
@@ -88,21 +88,63 @@ def test_a_restore_refuses_to_empty_the_table_and_names_the_last_backup_with_it(
     assert f"the last backup that has them is {good} of " in done.err
     older, forced, table = printed(done)
     assert (box.run_printed(older).code, box.servers.live) == (0, ROWS)
-    assert (box.run_printed(forced).code, box.servers.live) == (0, WITHOUT_LOG)
+    assert (box.run_printed(forced).code, box.servers.live) == (5, WITHOUT_LOG)
     assert table.endswith(f"--snapshot {good} --database box --table audit_log --replace-table")
 
 
-def test_a_restore_of_that_table_alone_is_sent_to_the_older_backup(box: Box) -> None:
+@pytest.mark.parametrize("is_in_catalog", [True, False])
+def test_a_restore_of_that_table_alone_takes_the_last_backup_with_its_rows(
+    box: Box, is_in_catalog: bool
+) -> None:
+    box.backup()
+    good = box.backup()
+    box.damage(is_in_catalog=is_in_catalog)
+    newest = [box.backup() for _ in range(14)][-1]
+    one_table = ("restore", "--database", "box", "--yes", "--table")
+
+    unread = box(*one_table, "audit_log", "--as", "old")
+    intact = box(*one_table, "orders", "--as", "copy")
+
+    assert (unread.code, f"from snapshot {good}" in unread.out) == (0, True)
+    assert f"lacks table audit_log of database box, so an older one is used: {good}" in unread.err
+    assert (intact.code, f"from snapshot {newest}" in intact.out) == (0, True)
+
+
+def test_a_restore_of_that_table_from_a_named_backup_is_sent_to_the_older_backup(box: Box) -> None:
     good = box.backup()
     box.damage()
-    box.backup()
+    torn = box.backup()
 
-    done = box("restore", "--database", "box", "--table", "audit_log", "--as", "old", "--yes")
+    done = box(
+        "restore", "--snapshot", torn, "--database", "box", "--table", "audit_log", "--as", "old", "--yes"
+    )
 
     assert done.code == 3
     (older,) = printed(done)
     assert (older.endswith(f"--snapshot {good}"), box.run_printed(older).code) == (True, 0)
-    assert box("restore", "--database", "box", "--table", "orders", "--as", "copy", "--yes").code == 0
+
+
+def test_the_result_names_the_missing_rows_and_their_restore_but_a_dry_run_exits_with_0(box: Box) -> None:
+    good = box.backup()
+    box.damage()
+    box.backup()
+    assert box("restore", "--force", "--dry-run").code == 0
+
+    done = box("restore", "--database", "box", "--force", "--yes", "--output", "json")
+
+    (error,) = done.envelope["errors"]
+    data = done.envelope["data"]
+    assert (done.code, error["code"], data["missingRows"]) == (5, "restore.rows_missing", ["box.audit_log"])
+    assert data["missingRowsHints"] == [error["hint"]]
+    assert error["hint"].endswith(f"--snapshot {good} --database box --table audit_log --replace-table")
+
+
+def test_rows_that_the_user_has_excluded_leave_the_status_at_0(box: Box) -> None:
+    box.damage()
+    box.cli.toy.events = ()
+    box.backup("--exclude-table-data", "audit_log")
+
+    assert box("restore", "--yes", "--force").code == 0
 
 
 def test_a_restore_into_an_empty_server_says_how_to_get_the_table(box: Box) -> None:
@@ -113,8 +155,9 @@ def test_a_restore_into_an_empty_server_says_how_to_get_the_table(box: Box) -> N
 
     done = box("restore", "--yes")
 
-    assert (done.code, box.servers.live) == (0, WITHOUT_LOG)
-    (advice,) = (line for line in printed(done) if "for the rows of box.audit_log" in line)
+    assert (done.code, box.servers.live) == (5, WITHOUT_LOG)
+    assert "missing:  the rows of box.audit_log" in done.out
+    (advice,) = printed(done)
     assert advice.endswith(f"--snapshot {good} --database box --table audit_log --replace-table")
 
 
@@ -146,7 +189,8 @@ def test_a_copy_under_another_name_is_pointed_to_a_copy_of_the_older_backup(box:
 
     done = box("restore", "--from-cluster", "db/box", "--database", "box", "--as", "copy", "--yes")
 
-    (advice,) = (line for line in printed(done) if "for a copy of database box" in line)
+    assert (done.code, "for a copy of database box" in done.out) == (5, True)
+    (advice,) = printed(done)
     assert advice.endswith(f"--snapshot {good} --database box --from-cluster toy/db/box --as box_{good}")
     assert box.run_printed(advice).code == 0
 
@@ -169,7 +213,7 @@ def test_a_table_that_a_summary_of_gaps_hides_is_protected_too(box: Box) -> None
 
     done = box("restore", "--database", "box", "--table", "audit_log", "--as", "old", "--yes")
 
-    assert f"the last backup that has them is {good} of " in done.err
+    assert f"so an older one is used: {good} of " in done.err
 
 
 def test_a_comparison_of_the_table_is_sent_to_the_older_backup(box: Box) -> None:

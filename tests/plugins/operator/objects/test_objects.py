@@ -10,6 +10,7 @@ import json
 import shlex
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,7 @@ from hasteward.app.world import World
 from hasteward.cli.main import main
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, Refused
+from hasteward.domain.events import Gap
 from hasteward.ports.kubernetes import EVENTS, LEASES, SECRETS, ApiNotFound, Json, Resource
 from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
@@ -357,6 +359,23 @@ def test_a_bad_object_names_the_field_that_goes_on_without_it(site: Site) -> Non
     assert partial["skipped"] == [f"index by_name in box: {INDEX.reason}\n{INDEX.sql}"]
     assert not site.toy.toy.given[-1].force
     assert site.api.get(JOBS, NAMESPACE, partial["job"]), "its log has what the status may have shortened"
+
+
+def test_a_restore_without_the_rows_of_an_unread_table_succeeds_and_names_their_restore(site: Site) -> None:
+    unread = Gap("dump.unread_table", "log is torn", "box.log", missing=True, database="box")
+    toy: Any = site.toy.toy
+    whole = toy.dumped
+    toy.dumped = lambda *arguments: replace(whole(*arguments), catalog={"databases": ["box"]})
+    toy.events = (unread,)
+    site.done(BACKUPS, "torn")
+    toy.gives_up = ()
+    site.done(RESTORES, "back")
+
+    partial = site.confirm("back")
+
+    assert reason(partial) == ("Succeeded", "RowsMissing")
+    assert partial["message"].startswith("the backup is restored, but without the rows of box.log; hint: ")
+    assert f"--snapshot {site.snapshot[:8]} --database box --table log --replace-table" in partial["message"]
 
 
 def test_a_failed_plan_can_be_corrected(site: Site) -> None:

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 OBJECT_FAILED = "restore.object_failed"
 #: the code of a restore that is live without some objects
 OBJECTS_SKIPPED = "restore.objects_skipped"
+#: the code of a restore that is live without the rows of some tables, which nobody excluded
+ROWS_MISSING = "restore.rows_missing"
 #: the note in the plan of a restore with `RestoreOptions.may_skip`
 MAY_SKIP = (
     "indexes, constraints and views that cannot be created are skipped and listed with their SQL;"

@@ -8,9 +8,9 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Protocol
 
-from hasteward.domain.backups.contents import backup_contains, databases_in
+from hasteward.domain.backups.contents import databases_in
 from hasteward.domain.backups.loss_history import History, encode_history
 from hasteward.domain.backups.size_check import has_shrunk
 from hasteward.domain.backups.sizes import BackupPart, sizes_of
@@ -32,7 +32,7 @@ from hasteward.domain.snapshots.gaps import (
     incomplete_gap,
     new_gap,
 )
-from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotTags, SnapshotType
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags, SnapshotType
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, LostData, describe_losses
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.pins import Pin
@@ -41,6 +41,7 @@ from hasteward.domain.units import counted, size, some_of
 from hasteward.pipelines.backup.loss_check import LossCheck
 from hasteward.pipelines.backup.pins import pins_for_closed_gaps, record_pin
 from hasteward.pipelines.backup.previous_backups import EarlierBackups
+from hasteward.pipelines.snapshots.holders import LastGoodBackup, last_without_gap
 from hasteward.pipelines.snapshots.manifests import ManifestCache, ManifestReader
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.ports.context import EngineContext, RestoreSource
@@ -73,13 +74,6 @@ class _CleaningReporter(Protocol):
 
     def clean(self, text: str) -> str:
         """Return the text without them."""
-
-
-class _LastGoodBackup(NamedTuple):
-    """The last backup without a certain gap, if any, and whether it has the data that is now missing."""
-
-    entry: SnapshotEntry | None
-    has_data: bool
 
 
 class BackupComparison:
@@ -346,13 +340,15 @@ class BackupComparison:
             elif original := open_gaps.get(gap.key):
                 yield replace(original, text=gap.text, hint=gap.hint)
             else:
-                good = self._last_good_backup(event, gap.key, candidates, databases)
+                good = last_without_gap(
+                    self._earlier, event, key=gap.key, backups=candidates, databases=databases
+                )
                 gap = new_gap(event, self._tags, self._time, good.entry.snapshot if good.entry else None)
                 # Without a listing, assume that the missing data was there before.
                 is_lost = event.missing and (good.has_data or self.listed is None)
                 yield replace(gap, lost=is_lost, losses=self._unread_rows(event, good))
 
-    def _unread_rows(self, gap: Gap, good: _LastGoodBackup) -> tuple[StoredLoss, ...]:
+    def _unread_rows(self, gap: Gap, good: LastGoodBackup) -> tuple[StoredLoss, ...]:
         """Return the table of an `UNREAD_TABLE` gap as a loss, so that the gap can name its restore."""
         if gap.code != UNREAD_TABLE or good.entry is None or not good.has_data:
             return ()
@@ -361,50 +357,6 @@ class BackupComparison:
         if not sizes.size(table):
             return ()
         return (StoredLoss(sizes.kind(table), *table, sizes.size(table), 0, good.entry.snapshot.tags.run),)
-
-    def _last_good_backup(
-        self, gap: Gap, key: str, backups: Sequence[SnapshotEntry], databases: frozenset[str] | None
-    ) -> _LastGoodBackup:
-        """Return the newest of `backups` without the new `gap`, and whether it has the data that is missing.
-
-        In doubt the backup is assumed to have the data, so that the loss is reported. `key` identifies the
-        gap across backups, and `databases` are the databases in the new backup.
-        """
-        earlier = self._earlier
-        lacks_database = (
-            gap.missing and gap.database and databases is not None and gap.database not in databases
-        )
-        if lacks_database:  # a whole database is missing: find the last backup that has all of it
-            for entry in backups:
-                may_have_it = gap.database in (earlier.databases(entry) or ()) or earlier.is_unreadable(entry)
-                if may_have_it and gap.database not in entry.snapshot.incomplete:
-                    return _LastGoodBackup(entry, has_data=True)
-        good = next((entry for entry in backups if self._is_free_of_gap(entry, gap, key)), None)
-        if good is None or lacks_database or not gap.missing:
-            return _LastGoodBackup(good, has_data=False)
-        if not gap.database:  # a file or folder is missing
-            return _LastGoodBackup(earlier.last_with_entry(gap.subject, good), has_data=True)
-        # Something inside a database is missing. A table's subject is DATABASE.TABLE.
-        prefix = f"{gap.database}."
-        table = gap.subject.removeprefix(prefix) if gap.subject.startswith(prefix) else ""
-        manifest = earlier.manifest(good)
-        contained = backup_contains(manifest, [gap.database], table) if manifest else None
-        return _LastGoodBackup(good, has_data=contained is not False)
-
-    def _is_free_of_gap(self, entry: SnapshotEntry, gap: Gap, key: str) -> bool:
-        """Return whether the earlier backup `entry` is known not to have `gap`, whose key is `key`.
-
-        That is unknown if the backup could not record such a gap, did not select the gap's subject, or
-        summarised some of its gaps.
-        """
-        earlier = self._earlier
-        would_record_it = entry.records_gaps or gap.code == INCOMPLETE
-        if not would_record_it or not earlier.covers(entry, gap):
-            return False
-        return not any(
-            other.key == key or other.code == MORE_GAPS or (other.lost and other.subject == gap.subject)
-            for other in earlier.gaps(entry)
-        )
 
     def _limit_gaps(self, gaps: Sequence[StoredGap]) -> list[StoredGap]:
         """Keep the 20 most serious gaps, and summarise the rest as one gap, so that all fit into a tag.

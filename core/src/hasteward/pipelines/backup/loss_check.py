@@ -31,6 +31,7 @@ from hasteward.domain.snapshots.tags import NO_DATA, exclusions, inclusions, sel
 from hasteward.domain.units import size
 from hasteward.pipelines.backup.pins import pins_for_losses
 from hasteward.pipelines.backup.previous_backups import EarlierBackups
+from hasteward.pipelines.snapshots.holders import holder_of_copy
 
 #: The maximum number of gaps about lost data. Their tag has to fit into one argument of restic.
 _MAX_GAPS = 10
@@ -303,7 +304,7 @@ class LossCheck:
         name = alert.subject.container
         event = Gap(SHRUNK, "", subject=name, database=name if name in self._new.sizes.databases else "")
         oldest = min((loss.copy for loss in alert.missing.values()), key=lambda copy: copy.time)
-        good = earlier.holder_of(oldest)
+        good = holder_of_copy(earlier, oldest)
         gap = replace(
             new_gap(event, earlier.tags, earlier.time, good.snapshot if good else None), usual=alert.usual
         )
@@ -364,7 +365,7 @@ class LossCheck:
             part = loss.part
             is_news = not (loss.seems_renamed or self._is_silenced(part) or self._is_explained(part))
             if loss.kind in TABLE_KINDS and part.owner in self._new.sizes.of and is_news:
-                holder = self._earlier.holder_of(loss.best)
+                holder = holder_of_copy(self._earlier, loss.best)
                 snapshot = holder.snapshot.id if holder else ""
                 yield (
                     loss,

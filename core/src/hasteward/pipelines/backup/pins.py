@@ -16,6 +16,7 @@ from hasteward.domain.snapshots.lost_data import DataKind, LostData
 from hasteward.domain.snapshots.pins import Pin, PinnedPart
 from hasteward.domain.units import some_of
 from hasteward.pipelines.backup.previous_backups import MAX_MANIFEST_ATTEMPTS, EarlierBackups
+from hasteward.pipelines.snapshots.holders import holder_of_copy
 from hasteward.ports.repository import Repository
 
 #: the maximum length of a pin's reason, in bytes
@@ -73,7 +74,7 @@ def _pins_for(
     for loss in comparison.losses:
         reporting = _ids_of_reporting_gaps(loss, history, gaps)
         for copy in loss.copies:
-            holder = compared if copy.run == comparison.last.run else earlier.holder_of(copy)
+            holder = compared if copy.run == comparison.last.run else holder_of_copy(earlier, copy)
             backup = (holder or compared).snapshot
             groups[backup, bool(reporting)].append(loss)
             gap_ids[backup] |= reporting

@@ -9,9 +9,7 @@ from functools import cached_property
 
 from hasteward.domain.backups.contents import backups_to_probe, databases_in
 from hasteward.domain.backups.history import by_selection, last_compared, own_backups, was_compared
-from hasteward.domain.backups.loss_history import Copy
-from hasteward.domain.backups.size_check import NOISE_BYTES
-from hasteward.domain.backups.sizes import WHOLE, Sizes, comparable_sizes, entry_part, sizes_of
+from hasteward.domain.backups.sizes import WHOLE, Sizes, comparable_sizes, sizes_of
 from hasteward.domain.events import Gap
 from hasteward.domain.snapshots.forks import ForkedBranch, forked_branches
 from hasteward.domain.snapshots.gaps import FORKED, StoredGap, acceptance_times, accepted_ids, stored_gaps
@@ -137,39 +135,12 @@ class EarlierBackups:
                 return entry
         return None
 
-    def holder_of(self, copy: Copy) -> SnapshotEntry | None:
-        """Return the backup `copy`. If that is damaged or was pruned, the next has most of its data."""
-        intact = [entry for entry in self.named if not entry.damaged]
-        exact = (entry for entry in intact if entry.snapshot.tags.run == copy.run)
-        later = (
-            entry
-            for entry in reversed(self.comparable)
-            if not entry.damaged and entry.snapshot.time.timestamp() >= copy.time
-        )
-        return next(exact, None) or next(later, None)
-
     def sizes(self, entry: SnapshotEntry, compared_with: Manifest | None = None) -> Sizes:
         """Return the sizes of a backup; only the total if its manifest cannot be read."""
         manifest = self.manifest(entry)
         if manifest is None:
             return Sizes({WHOLE: entry.snapshot.size or 0})
         return comparable_sizes(manifest, compared_with) if compared_with else sizes_of(manifest)
-
-    def last_with_entry(self, name: str, last: SnapshotEntry) -> SnapshotEntry:
-        """Return the backup from which the missing top-level file or folder `name` can be restored.
-
-        Normally that is `last`, the last backup that did not report it missing. But `name` may have been gone
-        or nearly empty by then, so the older pinned backups are searched too. If none has it, `last` is
-        returned.
-        """
-        part = entry_part(name)
-        if part.container not in self.sizes(last).paths:
-            return last
-        pinned = [entry for entry in self.comparable if entry.pins and entry.position < last.position]
-        for entry in (last, *pinned[:_RECENT_MANIFESTS]):
-            if self.sizes(entry).size(part) > NOISE_BYTES:
-                return entry
-        return last
 
     def gaps(self, entry: SnapshotEntry) -> tuple[StoredGap, ...]:
         """Return a backup's gaps as they are stored in the tags of its manifest."""

@@ -26,8 +26,9 @@ from hasteward.pipelines.recover.run import recover_snapshot
 from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
 from hasteward.pipelines.snapshots.dump_choice import is_capture
 from hasteward.pipelines.snapshots.hold import snapshot_hold
+from hasteward.pipelines.snapshots.holders import last_with_rows
 from hasteward.pipelines.snapshots.manifests import manifest_of, require_format
-from hasteward.pipelines.snapshots.missing_rows import last_backups_with, missing_tables
+from hasteward.pipelines.snapshots.missing_rows import missing_tables
 from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.ports.comparison import CompareOptions, RowComparison
@@ -256,7 +257,7 @@ class ComparisonRun:
             unread = [table for table in unread if any(map(table.is_named, self.asked.tables))]
         if not unread:
             return
-        holders = last_backups_with(self.history.repository, source, unread[:NAMED_LOSSES])
+        holders = last_with_rows(self.history.repository, source, unread[:NAMED_LOSSES])
         for table, older in holders.items():
             text = (
                 f"snapshot {source.snapshot.short_id} lacks the rows of {table}, which could not be read;"

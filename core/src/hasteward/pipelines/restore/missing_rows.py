@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -14,11 +14,23 @@ from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES
 from hasteward.domain.units import some_of
 from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
-from hasteward.pipelines.snapshots.missing_rows import MissingTable, last_backups_with
+from hasteward.pipelines.snapshots.holders import last_with_rows
+from hasteward.pipelines.snapshots.missing_rows import MissingTable
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.repository import Repository
 
 _NO_HOLDER = "no earlier backup was found that has them"
+
+
+@dataclass(frozen=True, slots=True)
+class UnrestoredRows:
+    """The `tables` that a restore has left without their rows, although nobody excluded them.
+
+    `restores` are the commands that bring the rows back, each as ``PURPOSE: COMMAND``.
+    """
+
+    tables: tuple[str, ...] = ()
+    restores: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -41,7 +53,7 @@ class MissingRows:
     def _holders(self) -> dict[MissingTable, Snapshot]:
         """The last backup with the rows of each of the first few tables."""
         unread_first = sorted(self.tables, key=lambda table: not table.is_unread)
-        return last_backups_with(self.repository, self.entry, unread_first[:NAMED_LOSSES])
+        return last_with_rows(self.repository, self.entry, unread_first[:NAMED_LOSSES])
 
     @property
     def _last_with_all(self) -> Snapshot | None:
@@ -91,12 +103,15 @@ class MissingRows:
             code="snapshot.partial",
         )
 
-    def warnings(self) -> Iterator[Warned]:
-        """Yield what to say after the restore: which rows are missing, and how to get them."""
+    def warning(self) -> Warned:
+        """Return what to say after the restore. An older release that follows a Job shows only this."""
         text = f"the rows of {self.names} are not restored, because they could not be read for this backup"
-        yield Warned("restore.unread_table", text if self._holders else f"{text}; {_NO_HOLDER}")
-        for advice in self._follow_ups():
-            yield Warned("restore.unread_table", advice)
+        whereabouts = self._whereabouts or f"; {_NO_HOLDER}"
+        return Warned("restore.unread_table", f"{text}{whereabouts}")
+
+    def unrestored(self) -> UnrestoredRows:
+        """Return the tables and the restores that fill them, for the result of the restore."""
+        return UnrestoredRows(tuple(map(str, self.tables)), tuple(self._follow_ups()))
 
     def _follow_ups(self) -> list[str]:
         """Return the restores that add the missing rows afterwards, each with its purpose."""

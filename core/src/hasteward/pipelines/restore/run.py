@@ -33,7 +33,7 @@ from hasteward.pipelines.extract.run import extract
 from hasteward.pipelines.restore import destination
 from hasteward.pipelines.restore.existing_table import existing_table_hint
 from hasteward.pipelines.restore.live_copy import LiveCopy
-from hasteward.pipelines.restore.missing_rows import MissingRows
+from hasteward.pipelines.restore.missing_rows import MissingRows, UnrestoredRows
 from hasteward.pipelines.snapshots.branches import OTHER_BRANCH, branch_chooser, warnings_about_branch
 from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, LatestChooser
 from hasteward.pipelines.snapshots.dropped_data import OLDER_SNAPSHOT
@@ -81,6 +81,7 @@ class RestoreResult:
     """The result of a restore, and the ids of the snapshot that was used and of its manifest.
 
     `way_back` is the command that restores the replaced data, if that was saved in the repository.
+    `unrestored` names the tables whose rows could not be read for the backup.
     """
 
     snapshot: str
@@ -89,6 +90,7 @@ class RestoreResult:
     dry_run: bool = False
     manifest: str = ""
     way_back: str = ""
+    unrestored: UnrestoredRows = field(default_factory=UnrestoredRows)
 
 
 def restore(
@@ -147,11 +149,12 @@ def restore(
         with guarded(context, confirm=confirm, hold=hold, lock=cluster) as leased:
             # 6. act
             outcome, way_back = run.act(leased, entry, source)
+        unrestored = UnrestoredRows()
         if not (outcome.planned_only or request.options.table):
-            run.warn_of_unread_tables(entry, source.manifest)
+            unrestored = run.report_unread_tables(entry, source.manifest)
     seconds = round(context.clock.monotonic() - begun, 3)
     return RestoreResult(
-        entry.snapshot.id, outcome, seconds, outcome.planned_only, entry.manifest_id, way_back
+        entry.snapshot.id, outcome, seconds, outcome.planned_only, entry.manifest_id, way_back, unrestored
     )
 
 
@@ -383,11 +386,14 @@ class _RestoreRun:
             raise rows.refusal()
         return (f"the rows of {rows.names}, which are not in the backup",)
 
-    def warn_of_unread_tables(self, entry: SnapshotEntry, manifest: Manifest) -> None:
-        """Say which restored tables lack their rows though nobody excluded them, and how to get these."""
-        if unread := [table for table in self._missing_tables(entry, manifest) if table.is_unread]:
-            for warning in self._missing_rows(entry, unread).warnings():
-                self.context.reporter.emit(warning)
+    def report_unread_tables(self, entry: SnapshotEntry, manifest: Manifest) -> UnrestoredRows:
+        """Warn of the restored tables that lack their rows though nobody excluded them, and return these."""
+        unread = [table for table in self._missing_tables(entry, manifest) if table.is_unread]
+        if not unread:
+            return UnrestoredRows()
+        rows = self._missing_rows(entry, unread)
+        self.context.reporter.emit(rows.warning())
+        return rows.unrestored()
 
     def _missing_tables(self, entry: SnapshotEntry, manifest: Manifest) -> list[MissingTable]:
         """Return those of the tables to restore whose rows are not in the backup."""

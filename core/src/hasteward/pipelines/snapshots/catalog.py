@@ -30,9 +30,8 @@ from hasteward.pipelines.snapshots.dropped_data import (
     describe_snapshot,
     fallback_backups,
     is_proven_match,
-    is_tagged_with_required,
-    newest_with_required,
 )
+from hasteward.pipelines.snapshots.holders import describe_required, last_with_required
 from hasteward.pipelines.snapshots.manifests import read_manifest
 from hasteward.pipelines.snapshots.narrowed_selection import holds_databases, no_longer_saved
 from hasteward.ports.repository import Repository
@@ -117,15 +116,32 @@ def find_snapshot(
     if entry.damaged:
         entry = _fall_back_to_undamaged(entry, on_branch(best, entry.fork), wanted, tell)
     # A database or table that was asked for by name may have been dropped before the newest backup.
-    if wanted[0].required and not is_tagged_with_required(entry, wanted[0]):
-        entry = newest_with_required(
-            repository, fallback_backups(entry, unflagged, wanted), wanted[0], now, tell
+    if wanted[0].required:
+        entry = _fall_back_to_holder(
+            repository, fallback_backups(entry, unflagged, wanted), wanted[0], tell, now
         )
 
     _warn_if_partial(entry.snapshot, unflagged, wanted, tell, now)
     matching = [other for other in candidates if is_proven_match(other, wanted)]
     for warning in _warnings_about_latest(entry, matching, wanted[0].selected, now):
         tell(warning)
+    return entry
+
+
+def _fall_back_to_holder(
+    repository: Repository,
+    history: Sequence[SnapshotEntry],
+    wanted: SnapshotFilter,
+    warn: Callable[[Event], None],
+    now: datetime | None,
+) -> SnapshotEntry:
+    """Return the last backup in `history` with the required data, and warn if that is not the newest."""
+    newest = history[0].snapshot
+    entry = last_with_required(repository, history, wanted, warn)
+    if entry.snapshot.id != newest.id:
+        text = f"the newest backup, {newest.short_id}, lacks {describe_required(wanted)}"
+        text += f", so an older one is used: {describe_snapshot(entry.snapshot, now)}"
+        warn(Warned(OLDER_SNAPSHOT, text))
     return entry
 
 

@@ -14,7 +14,7 @@ from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.app.storage.error_order import repository_errors_first
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
-from hasteward.domain.restore.skipped_objects import OBJECTS_SKIPPED
+from hasteward.domain.restore.skipped_objects import OBJECTS_SKIPPED, ROWS_MISSING
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.units import some_of
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
@@ -83,7 +83,8 @@ class RestoreData(Result):
     triages other clusters, but not this one. `manifest` is the id of the snapshot's manifest.
     `take_over` is the command that restores a copy again with nothing switched off, if its original is gone.
     `recovery` is null unless a point in time was asked for; `snapshot` is then empty if none was saved.
-    `skipped` lists the objects that the restore went on without.
+    `skipped` lists the objects that the restore went on without. `missingRows` lists the tables whose rows
+    could not be read for the backup, and `missingRowsHints` the restores that bring these rows back.
     """
 
     cluster: ClusterData
@@ -101,24 +102,37 @@ class RestoreData(Result):
     take_over: str = ""
     recovery: PointInTimeData | None = None
     skipped: tuple[SkippedObjectData, ...] = ()
+    # These two are plain strings, because an older release cannot read a Job's result with a new class in it.
+    missing_rows: tuple[str, ...] = ()
+    missing_rows_hints: tuple[str, ...] = ()
 
     @property
     def status(self) -> ExitCode:
-        """The exit status: PARTIAL if an object was skipped."""
-        return ExitCode.PARTIAL if self.skipped else ExitCode.OK
+        """The exit status: PARTIAL if rows are missing that nobody excluded, or an object was skipped."""
+        return ExitCode.PARTIAL if self.missing_rows or self.skipped else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """The error that explains the status PARTIAL, if any."""
-        if not self.skipped:
-            return ()
-        titles = some_of([skipped.title for skipped in self.skipped])
-        error = RunFailed(
-            f"all rows are restored, but without {titles}",
-            hint="remove the cause, then run the SQL that is listed for each skipped object",
-            code=OBJECTS_SKIPPED,
-        )
-        return (error_data(error),)
+        """The errors that explain the status PARTIAL, if any; the more serious one first."""
+        errors = []
+        if self.missing_rows:
+            hint = "\n".join(self.missing_rows_hints)
+            error = RunFailed(
+                f"the backup is restored, but without the rows of {some_of(self.missing_rows)}",
+                hint=hint or "look for another backup that has them: hasteward get backups",
+                code=ROWS_MISSING,
+            )
+            errors.append(error_data(error))
+        if self.skipped:
+            titles = some_of([skipped.title for skipped in self.skipped])
+            restored = "the other rows" if self.missing_rows else "all rows"
+            error = RunFailed(
+                f"{restored} are restored, but without {titles}",
+                hint="remove the cause, then run the SQL that is listed for each skipped object",
+                code=OBJECTS_SKIPPED,
+            )
+            errors.append(error_data(error))
+        return tuple(errors)
 
     def summarize(self) -> dict[str, Any]:
         """Return the summary of this result that a Job reports to the operator."""
@@ -133,6 +147,9 @@ class RestoreData(Result):
         }
         if self.skipped:
             summary["skipped"] = [f"{item.title}: {item.reason}\n{item.sql}" for item in self.skipped]
+        if self.missing_rows:
+            summary["missingRows"] = self.missing_rows
+            summary["missingRowsHints"] = self.missing_rows_hints
         if self.recovery:
             summary |= self.recovery.summarize()
         return summary
@@ -216,6 +233,8 @@ class RestoreRequest:
             manifest=result.manifest,
             take_over=take_over if is_passive_copy else "",
             skipped=tuple(SkippedObjectData(**asdict(skipped)) for skipped in result.outcome.skipped),
+            missing_rows=result.unrestored.tables,
+            missing_rows_hints=result.unrestored.restores,
         )
 
     def _require_extract_privileges(self, run: Execution, engine: Engine, repository: Repository) -> None:

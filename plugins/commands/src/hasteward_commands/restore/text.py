@@ -24,7 +24,7 @@ _CHECKSUM = re.compile(r"digest verified|verified by (digest|restic)")
 def restore(
     data: RestoreData, paint: Paint, *, has_triage: bool = True, verbose: bool = False
 ) -> Iterable[str]:
-    """Yield what was restored, kept, checked and skipped, and the next commands; or the plan of a dry run.
+    """Yield what was restored, kept, checked and left out, and the next commands; or the plan of a dry run.
 
     `has_triage` says that the engine supports triage, which is then suggested. `verbose` adds the checksums.
     """
@@ -44,10 +44,7 @@ def restore(
     yield from (f"  kept:     {text}" for text in data.kept)
     yield from (f"  checked:  {text}" for text in data.checks if verbose or not _CHECKSUM.search(text))
     yield from (f"  off:      {text}" for text in data.switched_off)
-    for skipped in data.skipped:
-        yield f"  skipped:  {skipped.title}: {skipped.reason}"
-        # The SQL is not indented, because that would change its multi-line string literals.
-        yield from skipped.sql.splitlines()
+    yield from _left_out(data, paint)
     if data.take_over:
         yield f"This is a copy. If the original is gone for good, take its place: {data.take_over}"
     if data.undo.startswith("hasteward restore"):
@@ -57,6 +54,18 @@ def restore(
         yield f"Undo it: {data.undo}"
     if has_triage and not data.untriaged:
         yield f"Look at it: hasteward triage {flags(data.cluster)}"
+
+
+def _left_out(data: RestoreData, paint: Paint) -> Iterable[str]:
+    """Yield the rows and objects that the restore went on without, and how to get them."""
+    yield from (f"  missing:  the rows of {table}" for table in data.missing_rows)
+    for skipped in data.skipped:
+        yield f"  skipped:  {skipped.title}: {skipped.reason}"
+        # The SQL is not indented, because that would change its multi-line string literals.
+        yield from skipped.sql.splitlines()
+    if data.missing_rows_hints:
+        yield paint.bad("Rows are missing. To bring them back:")
+        yield from (f"  {hint}" for hint in data.missing_rows_hints)
 
 
 def _recovery(data: PointInTimeData, cluster: ClusterData, paint: Paint) -> Iterable[str]:

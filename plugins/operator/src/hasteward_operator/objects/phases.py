@@ -19,7 +19,7 @@ from datetime import datetime
 from hasteward.app.output.document import stamp
 from hasteward.app.output.gaps import gaps_of
 from hasteward.domain.errors import ExitCode, InvalidInput
-from hasteward.domain.restore.skipped_objects import OBJECT_FAILED, OBJECTS_SKIPPED
+from hasteward.domain.restore.skipped_objects import OBJECT_FAILED, OBJECTS_SKIPPED, ROWS_MISSING
 from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP, SHRUNK
 from hasteward.domain.units import some_of
 from hasteward.ports.kubernetes import Json, Resource
@@ -51,7 +51,12 @@ _REPORTED_FACTS = (
 )
 _MAX_MESSAGE = 2000
 _ID_LENGTH = 64
-_PARTIAL_REASONS = {SHRUNK: "Shrunk", "backup.incomplete": "Incomplete", OBJECTS_SKIPPED: "ObjectsSkipped"}
+_PARTIAL_REASONS = {
+    SHRUNK: "Shrunk",
+    "backup.incomplete": "Incomplete",
+    OBJECTS_SKIPPED: "ObjectsSkipped",
+    ROWS_MISSING: "RowsMissing",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -247,6 +252,10 @@ def _started_state(body: Json, runs: Tasks) -> ObjectState:
     code, message = failure_of(task, outcome)
     if code in SAVED_WITH_GAP or code == OBJECTS_SKIPPED:
         return _succeeded_state(outcome, fields, message, partial_code=code)
+    if code == ROWS_MISSING:
+        restores = outcome.facts.get("missingRowsHints") or ()
+        hints = "\n".join(f"on the command line, {restore}" for restore in restores)
+        return _succeeded_state(outcome, fields, with_hint(message, hints), partial_code=code)
     why = _failure_message(task, outcome)
     # A restore writes ``status.run`` just before it changes live data.
     run = (body.get("status") or {}).get("run")
@@ -284,7 +293,7 @@ def _deciding_run(runs: Tasks) -> tuple[Task, Outcome | None]:
 def _succeeded_state(outcome: Outcome, fields: Json, message: str, *, partial_code: str = "") -> ObjectState:
     """Return the state Succeeded, with the run's facts and gaps added to the status `fields`.
 
-    `partial_code` is the error code if a backup was saved with a gap, or a restore has skipped objects.
+    `partial_code` is the error code if a backup was saved with a gap, or a restore lacks objects or rows.
     """
     reported = {name: outcome.facts[name] for name in _REPORTED_FACTS if outcome.facts.get(name)}
     fields = fields | reported
