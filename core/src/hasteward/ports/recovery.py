@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -122,12 +122,23 @@ class PlannedRecovery:
 
     `base` is the id of the backup onto which logs are replayed, if any. `saved_until` is where the logs end
     if they are those in the repository.
+
+    `dropped` has the databases in `RecoveryOptions.selection` that the replayed logs drop and do not create
+    again, each with the id that `RecoveryTarget.before` takes to stop just before that. It MUST NOT have
+    those that hasteward's own restores and undos have dropped.
+
+    `without_rows` has database and name, as in `base`, of each selected table whose rows that backup lacks,
+    unless the replayed logs drop or truncate the table.
     """
 
     plan: Plan
     start: Callable[[], AbstractContextManager[RecoveredServer]]
     base: str = ""
     saved_until: datetime | None = None
+    dropped: Mapping[str, str] = field(default_factory=dict, hash=False)
+    without_rows: tuple[tuple[str, str], ...] = ()
+    #: all databases of users at the target, selected or not; None if that is not known. They are never shown.
+    databases: tuple[str, ...] | None = None
 
 
 @dataclass(frozen=True, slots=True)

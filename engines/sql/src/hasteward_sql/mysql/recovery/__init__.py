@@ -32,6 +32,7 @@ from hasteward import (
     RestoreOptions,
     RestoreSource,
     Reversal,
+    Selection,
     Step,
     Untried,
     Warned,
@@ -82,6 +83,8 @@ __all__ = ["changes", "recover", "window"]
 
 #: How many dumps `window` examines. Each costs a read of the repository; the real window may begin earlier.
 _WINDOW_DUMPS = 14
+#: how many dropped schemas a hint names
+_NAMED_DROPS = 5
 
 
 class RestorePreview(Protocol):
@@ -208,7 +211,14 @@ def recover(
     )
     start = partial(_run_recovery, cluster, logs, base, route, options, site=site, version=version)
     saved_until = logs.saved.until if isinstance(logs, SavedLogs) else None
-    return PlannedRecovery(plan, start, base.snapshot_id, saved_until)
+    return PlannedRecovery(
+        plan,
+        start,
+        base.snapshot_id,
+        saved_until,
+        dropped=route.dropped_schemas(options.selection),
+        without_rows=route.tables_without_rows(options.selection),
+    )
 
 
 def _first_route(
@@ -261,9 +271,14 @@ def _schemas_at_target(base: RestoreSource, route: ReplayRoute, options: Recover
     missing = [name for name in wanted if name not in names]
     if missing or not names:
         known = route.visibility.schemas(names) or "none"
+        drops = route.dropped_schemas(Selection(tuple(missing)) if missing else options.selection)
+        stops = [
+            f"the logs drop {name}; to stop just before that, give --before {transaction}"
+            for name, transaction in islice(drops.items(), _NAMED_DROPS)
+        ]
         raise InvalidInput(
             f"at that moment the server had no schema {', '.join(missing) or 'of a user'}",
-            hint=f"choose another moment, or a schema that it had: {known}",
+            hint="\n".join([*stops, f"choose another moment, or a schema that it had: {known}"]),
             code="restore.no_such_database",
         )
     return names

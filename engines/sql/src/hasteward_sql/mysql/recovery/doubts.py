@@ -45,6 +45,8 @@ class TableDoubt:
     lacking: tuple[LackingEntry, ...] = ()
     #: whether the cause lies in a key of the table, which TRUNCATE does not change
     outlasts_rows: bool = False
+    #: the table's name in the backup, if the backup has left out its rows
+    lacks_rows_of: ObjectName | None = None
 
     def joined(self, later: TableDoubt) -> TableDoubt:
         """Merge a later doubt about the same table into this one.
@@ -60,6 +62,7 @@ class TableDoubt:
             columns=self.columns | later.columns if are_columns_known else frozenset(),
             lacking=(*self.lacking, *also_lacking),
             outlasts_rows=self.outlasts_rows or later.outlasts_rows,
+            lacks_rows_of=self.lacks_rows_of or later.lacks_rows_of,
         )
 
 
@@ -98,6 +101,10 @@ class DoubtTracker:
         """Return a table's name as the server compares it: in lower case if the server ignores case."""
         name = ObjectName(schema, table)
         return name.lower() if self.lower_case else name
+
+    def schema_name(self, schema: str) -> str:
+        """Return a schema's name as the server compares it."""
+        return self.name(schema, "").schema
 
     def is_temporary(self, table: ObjectName) -> bool:
         """Return whether only temporary tables have had this name."""
@@ -170,13 +177,18 @@ class DoubtTracker:
         If it defines a trigger, view or routine, record which tables that uses. If it writes rows, set
         `has_statements`.
         """
-        schema = self.name(selected.decode(errors="replace"), "").schema
+        schema = self.schema_name(selected.decode(errors="replace"))
         statement = normalised(text, lower_case=self.lower_case)
         change = read_change(schema, statement)
         self.has_statements |= change.verb == "WRITE" or bool(change.access.writes)
         if not change.verb:
             self.programs.define(schema, statement)
         return change
+
+    def parse(self, selected: bytes, text: bytes) -> TableChange:
+        """Return what a statement does to tables, and record nothing. `selected` is its default schema."""
+        schema = self.schema_name(selected.decode(errors="replace"))
+        return read_change(schema, normalised(text, lower_case=self.lower_case))
 
     def _may_matter(self, write: bytes) -> bool:
         """Return whether a write could affect the tracked state, so that it is worth the cost of parsing."""

@@ -72,7 +72,8 @@ def read_start(logs: LogReader, base: RestoreSource, *, with_programs: bool = Fa
             reason = f"backup {base.snapshot_id[:8]} has left out its rows, so only newer rows come back"
             if name not in entry["tables"]:
                 reason = f"backup {base.snapshot_id[:8]} could not read it, so it does not come back"
-            tracker.add(tracker.name(schema, name), TableDoubt(reason, is_of_base=True))
+            doubt = TableDoubt(reason, is_of_base=True, lacks_rows_of=ObjectName(schema, name))
+            tracker.add(tracker.name(schema, name), doubt)
     if with_programs:
         _read_programs(logs, base, tracker)
     if "conditional_binlog" not in catalog:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from itertools import islice
 
-from hasteward import RecoveryTarget, Refused, counted
+from hasteward import RecoveryTarget, Refused, Selection, counted
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, OLD_PREFIX, SYSTEM, is_ours
 from hasteward_sql.mysql.facts.manifest import DoubtEntry
 from hasteward_sql.mysql.recovery.account_statements import is_attempted
@@ -34,6 +34,8 @@ from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
 from hasteward_sql.mysql.recovery.failures import restated
 from hasteward_sql.mysql.recovery.parsing.statements import effects, outline
 from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
+from hasteward_sql.mysql.recovery.parsing.table_changes import is_write
+from hasteward_sql.mysql.recovery.schema_drops import SchemaDrops
 from hasteward_sql.mysql.recovery.scope import ACCOUNT_TABLES, TIME_ZONE_TABLES, ReplayScope
 from hasteward_sql.mysql.recovery.visibility import Visibility
 
@@ -138,6 +140,30 @@ class ReplayRoute:
     with_unknown_code: set[ObjectName] = field(default_factory=set)
     #: the schemas that messages may name
     visibility: Visibility = field(default_factory=Visibility)
+    drops: SchemaDrops = field(default_factory=SchemaDrops)
+
+    def dropped_schemas(self, selection: Selection) -> dict[str, str]:
+        """Return the visible schemas of `selection` that the replay drops for good, with that transaction."""
+        existing = set(map(self.tracker.schema_name, self.schemas))
+        return {
+            schema: transaction
+            for schema, transaction in sorted(self.drops.transactions.items())
+            if schema not in existing and selection.holds(schema) and self.visibility.shows(schema)
+        }
+
+    def tables_without_rows(self, selection: Selection) -> tuple[ObjectName, ...]:
+        """Return the visible tables of `selection` that still lack the rows which the backup has left out.
+
+        They have their names in the backup, whatever the logs have renamed them to.
+        """
+        tables = set()
+        for table, doubt in self.tables.items():
+            origin = doubt.lacks_rows_of
+            if origin is None or is_ours(table.schema):
+                continue
+            if selection.holds(table.schema) and self.visibility.shows(origin.schema):
+                tables.add(origin)
+        return tuple(sorted(tables))
 
     def tables_in_doubt(self, *, only_of_base: bool = False) -> list[DoubtEntry]:
         """Return the visible tables that may be wrong after the replay.
@@ -263,9 +289,11 @@ def _track_event(event: LogEvent, cursor: LogCursor, route: ReplayRoute, scope: 
     route.tracker.take_statement(selected, text, cursor.gtid)
     # Note the use of schemas that a restore had kept. No dump has them, so an older backup may be needed.
     route.kept.update(name.decode(errors="replace") for name in _KEPT_TABLE.findall(text))
+    if not is_write(text) and text not in {b"BEGIN", b"COMMIT"}:
+        route.drops.take_change(route.tracker.parse(selected, text))
     # DDL is logged as a single statement without a commit.
     if cursor.single:
-        _track_schemas(text, route.schemas)
+        _track_schemas(text, cursor.gtid, route)
 
 
 def _track_rows(table: ObjectName, route: ReplayRoute, scope: ReplayScope) -> None:
@@ -305,15 +333,19 @@ def _track_failure(event: LogEvent, transaction: str, tracker: DoubtTracker) -> 
     raise incomplete_logs_error(f"{reason}, as in a non-transactional table")
 
 
-def _track_schemas(statement: bytes, schemas: set[str]) -> None:
-    """Update `schemas` if the statement creates or drops a schema."""
+def _track_schemas(statement: bytes, transaction: str, route: ReplayRoute) -> None:
+    """Update the route's schemas and drops if the statement creates or drops a schema."""
     for action, schema, table in effects(b"", outline(statement)):
         if table:
             continue
-        if action.startswith("DROP"):
-            schemas.discard(schema)
-        else:
-            schemas.add(schema)
+        if not action.startswith("DROP"):
+            route.schemas.add(schema)
+            continue
+        name = route.tracker.schema_name(schema)
+        # DROP DATABASE IF EXISTS is also logged if there is no such schema.
+        if spellings := {other for other in route.schemas if route.tracker.schema_name(other) == name}:
+            route.schemas -= spellings
+            route.drops.take_drop(name, transaction)
 
 
 def _timing_warnings(
