@@ -306,6 +306,7 @@ from .ports.logs import LogSource as LogSource
 from .domain.snapshots.log_pieces import LogPosition as LogPosition
 from .domain.snapshots.log_pieces import LogRange as LogRange
 from .ports.logs import LogBreak as LogBreak
+from .ports.logs import LogEvidence as LogEvidence
 from .ports.log_setup import LogAdvice as LogAdvice
 from .ports.log_setup import LogJob as LogJob
 from .ports.logs import SavedChain as SavedChain

@@ -18,8 +18,9 @@ from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.domain.recovery.request import PassedOver
     from hasteward.pipelines.recover.history import ClusterHistory
-    from hasteward.pipelines.recover.saved_logs import ChainChoice, EarlierLogs
+    from hasteward.pipelines.recover.saved_logs import SavedRoute
     from hasteward.ports.context import RestoreSource
     from hasteward.ports.logs import SavedChain
     from hasteward.ports.request import ClusterRequest, RepositoryRequest
@@ -45,9 +46,9 @@ class LogAccess:
         only_saved = self.is_test or bool(self.snapshot)
         return RecoveryOptions(backups=self._backups, chains=self._chains, only_saved=only_saved)
 
-    def earlier_logs(self) -> EarlierLogs | None:
+    def earlier_logs(self) -> PassedOver | None:
         """Return the saved logs that end before those of the `options`."""
-        return self._choice.earlier_logs if self._is_readable else None
+        return self._route.point.earlier if self._is_readable else None
 
     @property
     def _is_readable(self) -> bool:
@@ -68,17 +69,17 @@ class LogAccess:
         return ClusterHistory(run.engine(request), run.context(request), request.cluster, opened)
 
     @cached_property
-    def _choice(self) -> ChainChoice:
+    def _route(self) -> SavedRoute:
         from hasteward.adapters.lineage import default_lineage
-        from hasteward.pipelines.recover.saved_logs import ChainChoice
-        from hasteward.pipelines.snapshots.catalog import LATEST
+        from hasteward.domain.recovery.request import LATEST
+        from hasteward.pipelines.recover.saved_logs import SavedRoute
 
-        return ChainChoice(
+        return SavedRoute(
             self._history, RecoveryTarget(), default_lineage(), self.snapshot or LATEST, is_test=self.is_test
         )
 
     def _chains(self) -> Iterable[SavedChain]:
-        return self._choice.saved_chains if self._is_readable or self.snapshot else ()
+        return self._route.saved_chains if self._is_readable or self.snapshot else ()
 
     def _backups(self) -> Iterable[RestoreSource]:
         return self._history.bases()

@@ -37,6 +37,8 @@ class ServerLook:
     #: the databases that a restore has not finished loading
     half_loaded: tuple[str, ...] = ()
     branch: BranchPosition | None = None
+    #: as in `Identity`
+    boot: str = field(default="", kw_only=True)
 
     def states(self, databases: Collection[str] = ()) -> list[ServerState]:
         """Return the states of the server, for a command that works on `databases`."""

@@ -162,6 +162,9 @@ class EngineContext:
 
     `save_live_data` is for a `restore` that cannot keep the replaced data in the server. Call it after the
     plan was approved. Without `shells`, each short command starts a process of its own.
+
+    `origin` is a line of text that says which data a `restore` brings. An engine that has logs SHOULD record
+    it with the run in the server, and report it in `Identity.origins`.
     """
 
     kubernetes: Kubernetes
@@ -182,6 +185,7 @@ class EngineContext:
     is_unlocked: bool = False
     save_live_data: SaveLiveData = field(default=_no_live_copy, compare=False, repr=False)
     shells: Shells | None = field(default=None, compare=False, repr=False)
+    origin: str = ""
 
 
 class DumpSink(Protocol):

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import BinaryIO, Protocol
 
+from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.log_pieces import LogPosition, LogRange
 from hasteward.ports.context import RestoreSource
 
@@ -16,7 +17,8 @@ from hasteward.ports.context import RestoreSource
 class LogBreak:
     """Why a server's log does not continue what was saved.
 
-    `has_data` is whether the server still has the saved transactions; None if its log does not tell.
+    `has_data` is whether the log proves that the server still has the saved transactions, or that it lacks
+    some; None if it does not tell. The names and ages of files are no proof that it has them.
     """
 
     reason: str
@@ -60,10 +62,28 @@ class LogSource(Protocol):
         """Return the user's databases, whose changes the log may contain. Raise Refused if unknown."""
 
     def restores(self) -> Collection[str]:
-        """Return the ids of the restores into the server that are complete, and were not undone."""
+        """Return the ids of the restores into the server that are complete, and were not undone.
+
+        Core needs them if the hook `identify` reports no `Identity.origins`.
+        """
 
     def require_current(self) -> None:
         """Raise Refused if the server is a replica that lacks recent commits. Its log is saved before."""
+
+
+class LogEvidence(Protocol):
+    """What a `LogSource` SHOULD also offer. After a break, it shows that the server still has the saved data.
+
+    Both values are as in `Identity`, and MUST be read after `LogSource.sizes`.
+    """
+
+    @property
+    def branch(self) -> BranchPosition | None:
+        """The server's position, or None if it has none."""
+
+    @property
+    def boot(self) -> str:
+        """The word that changes when the server restarts."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -345,10 +345,14 @@ def _log_reasons(fact: SavedLogs, now: datetime) -> Iterator[Reason]:
     if fact.broken:
         code = LOGS_BROKEN
         text = f"the saved logs {end}: {fact.broken}"
-        if fact.base:
-            # A backup of a server that has lost data would become the newest, so the restore is shown first.
+        restore = _command_line("restore", f"{fact.flags} --at latest --snapshot {fact.base} --dry-run")
+        data = f"the data of {format_moment(fact.base_time)}" if fact.base_time else "the saved data"
+        if fact.base and fact.has_data is False:
+            text += f"; the server lacks {data}"
             hint = f"if the server has lost no data, back it up instead, for a new chain: {command}\n{hint}"
-            command = _command_line("restore", f"{fact.flags} --at latest --snapshot {fact.base} --dry-run")
+            command = restore
+        elif fact.base and fact.has_data is None:
+            hint = f"if the server has lost data, first go back to {data}: {restore}\n{hint}"
     elif fact.due and Deadline(fact.due, GRACE).has_passed(now):
         code = LOGS_LATE
         text = f"the saved logs {end}, and more were due at {utc_minute(fact.due)}"

@@ -167,10 +167,13 @@ class PointInTime:
 class SavedLogs:
     """A server's current chain of saved logs, as a repository shows it.
 
-    It can be recovered up to `until`, from the backup `base`; they are None and "" if no backup leads into
+    It can be recovered up to `until`; that is None if no backup leads into
     it. It was last up to date when `saved`, and more is `due` by the schedule that it records, even
     from an idle server. `broken` says why it does not go on. `has_crashed` means that no backup has followed
     a crash. `hole` is the last period before `until` that cannot be recovered.
+
+    After a break, ``--at latest`` with the backup `base` restores the newest saved data, which is of
+    `base_time`. `has_data` is whether the server is known to have that data, or to lack it; None if unknown.
     """
 
     repository: str
@@ -182,6 +185,8 @@ class SavedLogs:
     broken: str = ""
     has_crashed: bool = False
     hole: tuple[datetime, datetime] | None = None
+    base_time: datetime | None = None
+    has_data: bool | None = None
 
 
 Fact = (

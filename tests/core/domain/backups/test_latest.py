@@ -141,7 +141,7 @@ def test_the_answer_says_whose_the_snapshot_is_and_which_is_the_newest_of_all(
 def test_a_restored_cluster_takes_the_snapshots_of_its_origin_and_says_that_they_are_anothers() -> None:
     found, wanted = entries("system=1", "system=2"), [SnapshotFilter(type="backup")]
 
-    got = latest(found, wanted, Identity({"system": "3"}, FULL), force=False, origin={"system": "1"})
+    got = latest(found, wanted, Identity({"system": "3"}, FULL), force=False, origins=[{"system": "1"}])
 
     assert got == Latest(found[1], IdentityMatch.OTHER, found[0])
 

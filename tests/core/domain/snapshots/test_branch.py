@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import pytest
+from made_snapshots import at
 
-from hasteward.domain.snapshots.branch import BranchMatch, BranchPosition, match_branch
+from hasteward.domain.snapshots.branch import BranchPosition
+from hasteward.domain.snapshots.relation import DataState, Relation, relate
 
 
 def on(position: dict[str, int], past: dict[str, int] | None = None, forgotten: int = 0) -> BranchPosition:
@@ -17,24 +19,24 @@ PROMOTED = on({"b": 150}, {"a": 100})
 @pytest.mark.parametrize(
     ("earlier", "later", "expected"),
     [
-        pytest.param(on({"a": 5}), on({"a": 9}), BranchMatch.SAME, id="more commits"),
-        pytest.param(on({"a": 9}), on({"a": 5}), BranchMatch.SAME, id="a lagging replica"),
-        pytest.param(on({"a": 100}), PROMOTED, BranchMatch.SAME, id="a failover without loss"),
-        pytest.param(on({"a": 101}), PROMOTED, BranchMatch.OTHER, id="a failover that loses a commit"),
-        pytest.param(PROMOTED, on({"a": 100}), BranchMatch.OTHER, id="an idle old primary"),
-        pytest.param(PROMOTED, on({"a": 900}), BranchMatch.OTHER, id="a busy old primary"),
-        pytest.param(PROMOTED, on({"c": 900}, {"a": 100}), BranchMatch.OTHER, id="a second promotion"),
-        pytest.param(PROMOTED, on({"c": 900}, {"a": 100}, 150), BranchMatch.SAME, id="a forgotten line"),
-        pytest.param(on({"a": 2, "b": 8}), on({"a": 3, "b": 5}), BranchMatch.OTHER, id="two writers"),
-        pytest.param(on({"a": 2, "b": 8}), on({"a": 2, "b": 5}), BranchMatch.SAME, id="lag on one line"),
-        pytest.param(on({"a": 5}), on({"z": 9}), BranchMatch.UNRELATED, id="no common line"),
-        pytest.param(PROMOTED, BranchPosition("new", {"b": 900}), BranchMatch.UNRELATED, id="an upgrade"),
+        pytest.param(on({"a": 5}), on({"a": 9}), Relation.FOLLOWS, id="more commits"),
+        pytest.param(on({"a": 9}), on({"a": 5}), Relation.FOLLOWS, id="a lagging replica"),
+        pytest.param(on({"a": 100}), PROMOTED, Relation.FOLLOWS, id="a failover without loss"),
+        pytest.param(on({"a": 101}), PROMOTED, Relation.FORK, id="a failover that loses a commit"),
+        pytest.param(PROMOTED, on({"a": 100}), Relation.FORK, id="an idle old primary"),
+        pytest.param(PROMOTED, on({"a": 900}), Relation.FORK, id="a busy old primary"),
+        pytest.param(PROMOTED, on({"c": 900}, {"a": 100}), Relation.FORK, id="a second promotion"),
+        pytest.param(PROMOTED, on({"c": 900}, {"a": 100}, 150), Relation.FOLLOWS, id="a forgotten line"),
+        pytest.param(on({"a": 2, "b": 8}), on({"a": 3, "b": 5}), Relation.FORK, id="two writers"),
+        pytest.param(on({"a": 2, "b": 8}), on({"a": 2, "b": 5}), Relation.FOLLOWS, id="lag on one line"),
+        pytest.param(on({"a": 5}), on({"z": 9}), Relation.UNKNOWN, id="no common line"),
+        pytest.param(PROMOTED, BranchPosition("new", {"b": 900}), Relation.FOLLOWS, id="an upgrade"),
     ],
 )
 def test_a_later_position_continues_an_earlier_one_unless_it_lacks_commits(
-    earlier: BranchPosition, later: BranchPosition, expected: BranchMatch
+    earlier: BranchPosition, later: BranchPosition, expected: Relation
 ) -> None:
-    assert match_branch(earlier, later) is expected
+    assert relate(DataState("a", at(1), position=earlier), DataState("b", at(2), position=later)) is expected
 
 
 def test_the_tag_keeps_its_format_and_has_no_comma() -> None:

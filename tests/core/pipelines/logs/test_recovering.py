@@ -11,11 +11,12 @@ import pytest
 from logged_toy import HOUR, LoggedToy, started
 
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
+from hasteward.domain.recovery.passed_over import NEWER_LOGS
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.pipelines.logs.reading import open_piece
 from hasteward.pipelines.recover.run import recover
-from hasteward.pipelines.recover.saved_logs import ChainChoice
-from hasteward.pipelines.restore.run import NEWER_LOGS, RestoreParameters, restore
+from hasteward.pipelines.recover.saved_logs import SavedRoute
+from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
 from hasteward.ports.repository import LockPurpose
@@ -50,7 +51,7 @@ def test_a_named_backup_selects_its_chain_and_only_the_saved_logs() -> None:
     site.save()
     unnamed = site.back_up()
     with pytest.raises(InvalidInput, match="no saved logs continue"):
-        site.recover(snapshot=unnamed)
+        site.recover(site.moment(), snapshot=unnamed)
     site.recover(snapshot=first)
     assert site.rows == first_rows
 
@@ -147,7 +148,7 @@ def test_a_hole_is_not_crossed_and_both_sides_can_be_recovered() -> None:
     assert site.saved_rows() == site.rows
     with pytest.raises(Refused, match="no backup and logs lead"):
         site.saved_rows(in_the_hole)
-    parts = ChainChoice(site.history(), RecoveryTarget()).saved_chains
+    parts = SavedRoute(site.history(), RecoveryTarget()).saved_chains
     assert [(part.may_go_on, len(list(part.backups()))) for part in parts] == [(True, 1), (False, 1)]
     assert site.saved_rows(parts[1].until) == before_the_hole
 
@@ -157,7 +158,7 @@ def test_the_logs_of_a_namesake_are_not_restored_into_a_server_with_data() -> No
     namesake = LoggedToy(beside=site)
     with pytest.raises(Refused, match="no backup that is known to be of this"):
         namesake.recover(command="hasteward restore")
-    assert ChainChoice(namesake.history(), RecoveryTarget()).saved_chains == []
+    assert SavedRoute(namesake.history(), RecoveryTarget()).saved_chains == []
     namesake.recover(options=RestoreOptions(force=True))
     assert namesake.rows == site.rows
 
@@ -165,13 +166,13 @@ def test_the_logs_of_a_namesake_are_not_restored_into_a_server_with_data() -> No
 def test_a_server_without_a_chain_of_its_own_gets_no_other() -> None:
     namesake = LoggedToy(beside=started())
     namesake.back_up()
-    assert ChainChoice(namesake.history(), RecoveryTarget(latest=True)).saved_chains == []
+    assert SavedRoute(namesake.history(), RecoveryTarget(latest=True)).saved_chains == []
 
 
 def test_a_server_that_cannot_be_identified_gets_no_logs_unasked() -> None:
     site = started()
     site.world.on_call = FailNth(1, match="exec")
-    choice = ChainChoice(site.history(), RecoveryTarget(latest=True), command="hasteward restore")
+    choice = SavedRoute(site.history(), RecoveryTarget(latest=True), command="hasteward restore")
     with pytest.raises(Refused, match="could not be identified"):
         _ = choice.saved_chains
 
@@ -179,8 +180,8 @@ def test_a_server_that_cannot_be_identified_gets_no_logs_unasked() -> None:
 def test_an_engine_without_identifiers_takes_the_newest_logs() -> None:
     site = started()
     history = site.history()
-    vars(history)["live"] = None
-    assert len(ChainChoice(history, RecoveryTarget(), command="hasteward restore").saved_chains) == 1
+    vars(history)["look"] = None
+    assert len(SavedRoute(history, RecoveryTarget(), command="hasteward restore").saved_chains) == 1
 
 
 def test_the_user_chooses_between_a_much_smaller_successor_and_the_lost_server() -> None:
@@ -200,7 +201,7 @@ def test_a_restore_test_takes_the_saved_logs_until_they_are_abandoned() -> None:
     site = started()
 
     def is_tested() -> bool:
-        return bool(ChainChoice(site.history(), RecoveryTarget(), is_test=True).saved_chains)
+        return bool(SavedRoute(site.history(), RecoveryTarget(), is_test=True).saved_chains)
 
     site.clock.sleep(3 * HOUR)
     assert is_tested()
@@ -227,33 +228,34 @@ def test_a_piece_with_other_bytes_is_not_read_to_its_end(is_size_known: bool) ->
         piece.read(len(content) if is_size_known else -1)
 
 
-def warns_of_newer_logs(site: LoggedToy) -> bool:
+def notes_newer_logs(site: LoggedToy) -> bool:
     site.world.approval.answer = False
-    site.world.reporter.events.clear()
-    site.world.restore(site.world.engine)
-    site.world.approval.answer = True
-    return NEWER_LOGS in site.warnings
+    world = site.world
+    result = restore(world.engine, world.context(), world.cluster, site.repository, RestoreParameters())
+    world.approval.answer = True
+    assert NEWER_LOGS not in site.warnings
+    return NEWER_LOGS in [data.code for data in result.passed_over]
 
 
 def test_a_plain_restore_mentions_the_logs_that_go_on_after_its_backup() -> None:
     site = started()
-    assert warns_of_newer_logs(site)
+    assert notes_newer_logs(site)
     site.back_up()
-    assert not warns_of_newer_logs(site)
+    assert not notes_newer_logs(site)
     site.save()
-    assert not warns_of_newer_logs(site)
+    assert not notes_newer_logs(site)
 
     site.back_up()
     site.logs.write()
     site.save_after(site.chains[0].last_snapshot.id)
-    assert warns_of_newer_logs(site)
+    assert notes_newer_logs(site)
     site.forget(*(backup.id for backup in site.stored(SnapshotType.BACKUP)[:2]))
-    assert not warns_of_newer_logs(site)
+    assert not notes_newer_logs(site)
 
 
 def test_an_engine_that_saves_no_logs_gets_no_chains() -> None:
     history = replace(started().history(), engine=load_engine(ToyEngine()))
-    assert ChainChoice(history, RecoveryTarget(latest=True)).saved_chains == []
+    assert SavedRoute(history, RecoveryTarget(latest=True)).saved_chains == []
 
 
 def test_a_backup_that_may_be_incomplete_is_no_base_of_a_recovery() -> None:
@@ -287,9 +289,9 @@ def test_a_backup_of_a_server_that_was_not_restored_does_not_hide_the_earlier_lo
     site.save()
     assert warns_of_earlier_logs(site)
 
-    earlier = ChainChoice(site.history(), RecoveryTarget(latest=True)).earlier_logs
+    earlier = SavedRoute(site.history(), RecoveryTarget()).point.earlier
     assert earlier
-    assert site.saved_rows(snapshot=earlier.backup) == rows
+    assert site.saved_rows(snapshot=earlier.backup.id) == rows
 
 
 @pytest.mark.parametrize("is_automatic", [True, False])
@@ -302,8 +304,9 @@ def test_a_break_that_has_lost_no_data_is_no_reason_to_go_back(is_automatic: boo
     assert not warns_of_earlier_logs(site)
 
 
-def test_without_identifiers_any_break_may_have_been_a_loss() -> None:
+def test_a_reset_after_a_restart_may_have_been_a_loss() -> None:
     site = started()
+    site.logs.restart()
     site.logs.reset()
     site.save()
     site.back_up()
@@ -321,7 +324,7 @@ def test_the_logs_of_a_living_namesake_are_no_earlier_logs() -> None:
     namesake.save()
     site.logs.write()
     site.save()
-    assert ChainChoice(namesake.history(), RecoveryTarget()).earlier_logs is None
+    assert SavedRoute(namesake.history(), RecoveryTarget()).point.earlier is None
 
 
 def test_logs_that_have_lost_their_backup_are_no_earlier_logs() -> None:
@@ -329,7 +332,7 @@ def test_logs_that_have_lost_their_backup_are_no_earlier_logs() -> None:
     site.forget(site.stored(SnapshotType.BACKUP)[0].id)
     site.back_up()
     site.save()
-    assert ChainChoice(site.history(), RecoveryTarget()).earlier_logs is None
+    assert SavedRoute(site.history(), RecoveryTarget()).point.earlier is None
 
 
 def test_an_id_that_the_newest_logs_lack_leads_to_the_earlier_ones() -> None:

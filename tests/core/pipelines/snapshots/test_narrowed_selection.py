@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from hasteward.domain.recovery.request import Holdings
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import selection_tag
@@ -28,7 +29,7 @@ def latest(backups: list[Backup], **wanted: Any) -> tuple[int, list[str]]:
         time = datetime(2026, 1, 1, tzinfo=UTC) + timedelta(days=day)
         listed.append(SnapshotEntry(Snapshot(f"{day:08}", time, "db/box/dump", tags, ""), proven=True))
     entry = find_snapshot(
-        FakeRepository(), "latest", SnapshotFilter(**wanted), listed=listed, tell=warnings.append
+        FakeRepository(), "latest", SnapshotFilter(**wanted), holdings=Holdings(listed), tell=warnings.append
     )
     return int(entry.snapshot.id), [warning.text for warning in warnings]
 
@@ -62,6 +63,6 @@ def test_the_warning_names_the_last_whole_backup() -> None:
     _, (warning,) = latest([(0, "a", ""), (1, "a", ROWS)])
 
     assert warning == (
-        "the newest backup, 00000001, leaves out the rows of public.log*; for the last one that does not,"
-        " give --snapshot 00000000 of 2026-01-01 00:00:00 UTC"
+        "the newest backup, 00000001, leaves out the rows of public.log*, which an older one has;"
+        " for snapshot 00000000 of 2026-01-01 00:00:00 UTC: --snapshot 00000000"
     )

@@ -94,9 +94,10 @@ def test_a_skipped_newer_snapshot_is_reported_with_its_owner(shared: Shared, who
 
     assert shared.restore("1/a") == PROD
     text = f"snapshot {newer} is newer and has this name, but {whose}, so it is not used"
-    assert Warned("snapshot.passed_over", f"{text} (--snapshot {newer} selects it)") in (
-        shared.world.reporter.events
-    )
+    (warning,) = (event for event in shared.world.reporter.events if isinstance(event, Warned))
+    assert warning.code == "snapshot.passed_over"
+    assert warning.text.startswith(f"{text}; for snapshot {newer} of 2026-01-02 ")
+    assert warning.text.endswith(f" UTC: hasteward restore ... --snapshot {newer}")
 
 
 def test_a_newer_snapshot_whose_identifiers_cannot_be_compared_is_not_called_anothers(shared: Shared) -> None:

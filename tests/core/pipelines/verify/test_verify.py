@@ -21,9 +21,10 @@ from hasteward.domain.errors import (
     Untried,
 )
 from hasteward.domain.events import Progress, Warned
+from hasteward.domain.recovery.request import LATEST_VERIFIED
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.verdict import VerdictResult
-from hasteward.pipelines.snapshots.catalog import LATEST_VERIFIED, find_snapshot, list_backups
+from hasteward.pipelines.snapshots.catalog import find_snapshot, list_backups
 from hasteward.pipelines.verify.verdict import VerifyResult
 from hasteward.plugins import Engine
 from hasteward.testing import Approval, ToyEngine, ToyWorld

@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from hasteward.domain.errors import RunFailed, Unproven
+from hasteward.domain.recovery.named import snapshot_by_id
 from hasteward.domain.snapshots.listing import Snapshot, entries
-from hasteward.pipelines.snapshots.catalog import snapshot_by_id, with_selection
+from hasteward.pipelines.snapshots.catalog import with_selection
 from hasteward.pipelines.snapshots.manifests import read_manifest
 
 if TYPE_CHECKING:

@@ -28,9 +28,9 @@ from hasteward.cli.inputs import Inputs
 from hasteward.cli.render.hints import indented_hint
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter, SnapshotType
 from hasteward.domain.units import some_of
-from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
 from hasteward.ports.host import HostRef
 from hasteward.ports.request import RepositoryRequest
 

@@ -1,4 +1,4 @@
-"""Find the snapshot that ``latest`` means, if several clusters have the same name."""
+"""The first rule for ``latest``: whose snapshots a cluster may take, if several have the same name."""
 
 from __future__ import annotations
 
@@ -31,14 +31,14 @@ def latest(
     cluster: Identity,
     *,
     force: bool,
-    origin: Mapping[str, str] | None = None,
+    origins: Sequence[Mapping[str, str]] = (),
 ) -> Latest | None:
     """Choose the snapshot that ``latest`` means, without mistaking another cluster of the same name.
 
     The choice is the newest proven snapshot of the first group that has one:
 
     1. the cluster's own snapshots;
-    2. those of the cluster that its data was restored from (the identifiers in `origin`);
+    2. those of the servers that its data has come from (the identifiers in `origins`);
     3. all snapshots under the name, if the server has no user data or with `force`;
     4. snapshots whose identifiers are missing or cannot be compared.
 
@@ -51,7 +51,10 @@ def latest(
         if own := _newest_matching(entries, wanted, cluster, match):
             return Latest(own, match, newest)
     for match in (IdentityMatch.SAME, IdentityMatch.CHANGED):
-        if inherited := _newest_matching(entries, wanted, Identity(origin or {}), match):
+        of_origins = (
+            _newest_matching(entries, wanted, Identity(origin), match) for origin in origins if origin
+        )
+        if inherited := max(filter(None, of_origins), key=lambda entry: entry.position, default=None):
             return Latest(inherited, IdentityMatch.OTHER, newest)
     newest_match = match_identity(cluster.identifiers, newest.snapshot.identifiers)
     if cluster.empty or force:

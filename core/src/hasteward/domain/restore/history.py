@@ -50,12 +50,13 @@ class Restores:
     undo can be repeated.
 
     `undoable` are the runs that can be undone. Where clusters can share the target, `subjects` maps each run
-    to the databases that it worked on.
+    to the databases that it worked on. `origins` maps each restore to its `EngineContext.origin`.
     """
 
     entries: tuple[_HistoryEntry, ...] = ()
     undoable: frozenset[str] = frozenset()
     subjects: Mapping[str, RunSubject] = field(default_factory=dict, compare=False)
+    origins: Mapping[str, str] = field(default_factory=dict, compare=False)
 
     @classmethod
     def read(cls, text: str, kept: Iterable[KeptBy] = ()) -> Restores:
@@ -101,6 +102,21 @@ class Restores:
         rows = {run: astuple(subject) for run, subject in self.subjects.items() if run in needed}
         return json.dumps(rows, separators=(",", ":"))
 
+    @property
+    def origins_text(self) -> str:
+        """The JSON that stores the `origins`, apart from `text` like the subjects."""
+        needed = self._needed_runs()
+        rows = {run: origin for run, origin in self.origins.items() if run in needed and origin}
+        return json.dumps(rows, separators=(",", ":"))
+
+    def with_origins(self, text: str) -> Restores:
+        """Return a copy that knows the origins in a stored `origins_text`. Damaged text is ignored."""
+        try:
+            stored = {str(run): str(origin) for run, origin in json.loads(text).items()}
+        except (ValueError, AttributeError):
+            return self
+        return replace(self, origins={**self.origins, **stored})
+
     def _needed_runs(self) -> set[str]:
         """Return the runs that must stay in the stored history, so that an undo chooses correctly.
 
@@ -135,9 +151,9 @@ class Restores:
             return self
         return replace(self, subjects=subjects)
 
-    def about(self, run: str, subject: RunSubject) -> Restores:
-        """Return a copy that records which databases and cluster `run` works on."""
-        return replace(self, subjects={**self.subjects, run: subject})
+    def about(self, run: str, subject: RunSubject, origin: str = "") -> Restores:
+        """Return a copy that records which databases and cluster `run` works on, and which data it brings."""
+        return replace(self, subjects={**self.subjects, run: subject}, origins={**self.origins, run: origin})
 
     def within(self, share: ServerShare) -> Restores:
         """Return a copy with only the runs that concern one cluster of a shared server, for `to_undo`.

@@ -6,13 +6,16 @@ positions in the history show that one of them lacks the other's commits.
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from enum import Enum, auto
 from urllib.parse import parse_qsl, urlencode
 
 _POSITION = "at:"
 _PAST = "left:"
+_WRITES = "writes"
+#: A command decodes the listing several times, and a large repository has some thousand backups.
+_CACHED_TAGS = 8192
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,12 +28,16 @@ class BranchPosition:
     `position` has the last number on each line that the server is on. `past` has the number at which it left
     each earlier line, or an upper bound if that is not known. A server that does not remember all its earlier
     lines gives `forgotten_until`: any commit up to that number may be part of its past.
+
+    `writes` are the lines on which this very server issues the numbers; None if that is not known. A position
+    is evidence that a server has another's commits only if they are given.
     """
 
     history: str
     position: Mapping[str, int]
     past: Mapping[str, int] = field(default_factory=dict)
     forgotten_until: int = 0
+    writes: tuple[str, ...] | None = None
 
     @property
     def name(self) -> str:
@@ -39,10 +46,27 @@ class BranchPosition:
 
     def contains(self, other: BranchPosition) -> bool:
         """Return whether a server on this branch has, or may have, every commit of `other`."""
+        return self._covers(other, self.forgotten_until)
+
+    def has_reached(self, other: BranchPosition) -> bool:
+        """Return whether the numbers of `other` are reached on lines that this server remembers."""
+        return self._covers(other, 0)
+
+    def _covers(self, other: BranchPosition, on_other_lines: int) -> bool:
         reached = {**self.past, **self.position}
         return self.history == other.history and all(
-            reached.get(line, self.forgotten_until) >= number for line, number in other.position.items()
+            reached.get(line, on_other_lines) >= number for line, number in other.position.items()
         )
+
+    def is_behind(self, other: BranchPosition) -> bool:
+        """Return whether this position is on the same lines as `other`, and not ahead on any of them."""
+        return self.position.keys() == other.position.keys() and other.contains(self)
+
+    def has_left(self, other: BranchPosition) -> bool:
+        """Return whether the two have a common past, but this position lacks more of `other` than by lag."""
+        if self.history != other.history or self.contains(other) or self.is_behind(other):
+            return False
+        return not {*self.position, *self.past}.isdisjoint({*other.position, *other.past})
 
     @property
     def tag(self) -> str:
@@ -52,45 +76,30 @@ class BranchPosition:
         pairs += [(_PAST + line, number) for line, number in self.past.items()]
         if self.forgotten_until:
             pairs.append(("forgotten", self.forgotten_until))
+        if self.writes is not None:
+            pairs += [(_WRITES, line) for line in self.writes or [""]]
         return urlencode(pairs, safe=":")
 
     @classmethod
     def of(cls, tag: str) -> BranchPosition | None:
         """Decode the value of a tag ``branch``. Return None if it is empty or invalid."""
-        values = dict(parse_qsl(tag))
-        try:
-            position = _numbers_by_line(values, _POSITION)
-            past = _numbers_by_line(values, _PAST)
-            branch = cls(values["history"], position, past, int(values.get("forgotten", 0)))
-        except (KeyError, ValueError):
-            return None
-        return branch if position else None
+        return _decode(tag) if tag else None
+
+
+@functools.lru_cache(maxsize=_CACHED_TAGS)
+def _decode(tag: str) -> BranchPosition | None:
+    pairs = parse_qsl(tag, keep_blank_values=True)
+    values = dict(pairs)
+    writes = tuple(line for key, line in pairs if key == _WRITES and line) if _WRITES in values else None
+    try:
+        position = _numbers_by_line(values, _POSITION)
+        past = _numbers_by_line(values, _PAST)
+        branch = BranchPosition(values["history"], position, past, int(values.get("forgotten", 0)), writes)
+    except (KeyError, ValueError):
+        return None
+    # A server that has issued no number yet has a position too: it shows that a log was reset.
+    return branch if position or writes else None
 
 
 def _numbers_by_line(values: Mapping[str, str], prefix: str) -> dict[str, int]:
     return {key.removeprefix(prefix): int(value) for key, value in values.items() if key.startswith(prefix)}
-
-
-class BranchMatch(Enum):
-    """How a later reading of a branch relates to an earlier reading."""
-
-    #: the later reading continues the earlier reading
-    SAME = auto()
-    #: they have a common past, but the later reading lacks commits of the earlier reading
-    OTHER = auto()
-    #: no common past is known
-    UNRELATED = auto()
-
-
-def match_branch(earlier: BranchPosition, later: BranchPosition) -> BranchMatch:
-    """Return whether `later` continues `earlier`.
-
-    Being behind on the same lines is no fork: a replica lags, and a log that is reset counts from the start.
-    """
-    is_behind = earlier.position.keys() == later.position.keys() and earlier.contains(later)
-    if is_behind or later.contains(earlier):
-        return BranchMatch.SAME
-    common_lines = {*earlier.position, *earlier.past} & {*later.position, *later.past}
-    if earlier.history == later.history and common_lines:
-        return BranchMatch.OTHER
-    return BranchMatch.UNRELATED

@@ -7,13 +7,14 @@ system identifier, and a resource that is created again has a new UID.
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from urllib.parse import parse_qsl, urlencode
 
 from hasteward.domain.reading import Known, Reading, Unread
-from hasteward.domain.snapshots.branch import BranchMatch, BranchPosition, match_branch
+from hasteward.domain.snapshots.branch import BranchPosition
 
 _NOT_REPORTED: Reading[bool] = Unread("the engine does not report it")
 
@@ -25,11 +26,17 @@ class Identity:
     `identifiers` maps kinds in words with hyphens (``system-identifier``) to values; none is a secret, and no
     other cluster has the same value. `data` is whether the server holds user data; it is Unread if the server
     could not be asked. `branch` is None if the database has no branches, or if the server does not tell.
+
+    `boot` is a short word that is equal only while this very server runs without a restart; "" if unknown.
+    `origins` are the `EngineContext.origin` of each restore that is complete and was not undone, newest
+    first.
     """
 
     identifiers: Mapping[str, str] = field(default_factory=dict)
     data: Reading[bool] = _NOT_REPORTED
     branch: BranchPosition | None = None
+    boot: str = ""
+    origins: tuple[str, ...] = ()
 
     @property
     def empty(self) -> bool:
@@ -72,7 +79,7 @@ def has_changed(earlier: Identity, later: Identity) -> bool:
     if earlier.empty and isinstance(later.data, Known) and not later.empty:
         return True
     if earlier.branch and later.branch:
-        return match_branch(earlier.branch, later.branch) is BranchMatch.OTHER
+        return later.branch.has_left(earlier.branch)
     return False
 
 
@@ -83,7 +90,13 @@ def to_tag(identifiers: Mapping[str, str]) -> str:
 
 def from_tag(value: str) -> dict[str, str]:
     """Decode the value of an `identity` tag into identifiers by kind. This reverses `to_tag`."""
-    return dict(parse_qsl(value))
+    return dict(_pairs_in(value))
+
+
+@functools.lru_cache(maxsize=256)
+def _pairs_in(value: str) -> tuple[tuple[str, str], ...]:
+    """Decode a tag. The result is cached, because all backups of a server have the same value."""
+    return tuple(parse_qsl(value))
 
 
 def describe(identifiers: Mapping[str, str]) -> str:

@@ -94,7 +94,7 @@ class SnapshotEntry:
     one (see the module `order`). If `records_gaps` is False, an older release made the backup, and its gaps
     are unknown. `pins` protect the backup from pruning after a loss of data. `fork` is set if the backup
     is from after a fork, on a branch that has a rival or was given up. `databases_tag` lists the
-    backup's databases, if the engine has announced them.
+    backup's databases, if the engine has announced them, and `history_tag` is as in the module `forks`.
     """
 
     snapshot: Snapshot
@@ -113,6 +113,7 @@ class SnapshotEntry:
     pins: tuple[Pin, ...] = ()
     fork: ForkedBranch | None = None
     databases_tag: str = field(default="", compare=False)
+    history_tag: str = field(default="", compare=False)
 
     @property
     def position(self) -> order.Times:
@@ -218,7 +219,7 @@ def entries(snapshots: Sequence[Snapshot], now: datetime | None = None) -> list[
         listing = _with_pins(listing, pins)
     if gaps_by_manifest:
         listing = _with_gaps(listing, gaps_by_manifest, accepted)
-    if forks := forked_branches(proven_backups(listing), acceptance_times(snapshots)):
+    if forks := forked_branches(proven_backups(listing), acceptance_times(snapshots), history_tags(listing)):
         listing = [_with_fork(entry, forks.get(entry.snapshot.id)) for entry in listing]
     return listing
 
@@ -230,6 +231,11 @@ def proven_backups(listing: Sequence[SnapshotEntry]) -> list[Snapshot]:
         for entry in reversed(listing)
         if entry.proven and entry.snapshot.tags.type == SnapshotType.BACKUP
     ]
+
+
+def history_tags(listing: Iterable[SnapshotEntry]) -> dict[str, str]:
+    """Return the `history_tag` of each backup that has one, by its id."""
+    return {entry.snapshot.id: entry.history_tag for entry in listing if entry.history_tag}
 
 
 def _with_fork(entry: SnapshotEntry, fork: ForkedBranch | None) -> SnapshotEntry:
@@ -266,6 +272,7 @@ def _data_entries(
             verdict=verdicts.get(verdict_subject(snapshot.tree, manifest.tree)),
             records_gaps=bool(manifest.tags.gaps),
             databases_tag=manifest.tags.databases,
+            history_tag=manifest.tags.history,
         )
         listing.append(entry)
     return listing

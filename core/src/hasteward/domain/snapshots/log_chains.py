@@ -91,6 +91,15 @@ class LogChain:
         return self.own_break or next(since_last, None)
 
     @property
+    def ending_breaks(self) -> list[StoredBreak]:
+        """The records about the `open_break`, oldest first."""
+        return [
+            found
+            for found in self.breaks
+            if self.is_of(found.snapshot.identifiers) or made_at(found.snapshot) > made_at(self.last_snapshot)
+        ]
+
+    @property
     def named_bases(self) -> list[ChainBase]:
         """The backups that the pieces name, newest first. They may have been pruned."""
         # A run with an old listing can name an earlier base again, so the first mention of each decides.
@@ -188,19 +197,6 @@ def log_chains(snapshots: Sequence[Snapshot], cluster: str = "") -> list[LogChai
         in_order = sorted(breaks[subject, chain_id], key=lambda found: made_at(found.snapshot))
         chains.append(LogChain(subject, chain_id, current, superseded, tuple(in_order)))
     return sorted(chains, key=lambda chain: (chain.id.number, chain.until, chain.id.run), reverse=True)
-
-
-def newer_logs(snapshots: Sequence[Snapshot], backup: Snapshot) -> LogChain | None:
-    """Return the chain that goes on after a backup, if one does."""
-    for chain in log_chains(snapshots, cluster_of(backup)):
-        if base := chain.base_of(backup):
-            saved = chain.last.range
-            return chain if base.position != (saved.file, saved.end) else None
-        # A chain passes over a backup that has no position, or that its runs have not listed yet.
-        is_within = chain.named_bases[-1].time < backup.time and not chain.precedes(backup)
-        if is_within and _is_backup(backup) and chain.is_of(backup.identifiers):
-            return chain
-    return None
 
 
 def furthest_chain(chains: Sequence[LogChain]) -> LogChain:

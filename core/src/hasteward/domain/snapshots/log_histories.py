@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple
 
-from hasteward.domain.snapshots.identity import IdentityMatch, match_identity
-from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
+from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import LogChain, StoredPiece
 from hasteward.domain.snapshots.log_pieces import ChainBase
+from hasteward.domain.snapshots.relation import is_same_server
 
 
 class StoredBase(NamedTuple):
@@ -97,17 +97,10 @@ def log_histories(chains: Iterable[LogChain]) -> list[LogHistory]:
             group
             for group in groups
             if group[0].cluster == chain.cluster
-            and is_same_server(group[0].last_snapshot, chain.last_snapshot)
+            and is_same_server(group[0].last_snapshot.identifiers, chain.last_snapshot.identifiers)
         ]
         if later and not chain.open_break:
             later[-1].append(chain)
         else:
             groups.append([chain])
     return [LogHistory(tuple(group)) for group in groups]
-
-
-def is_same_server(first: Snapshot, second: Snapshot) -> bool:
-    """Return whether two snapshots under one cluster name have the same identifiers, or both have none."""
-    if first.tags.identity == second.tags.identity:
-        return True
-    return match_identity(first.identifiers, second.identifiers) is IdentityMatch.SAME

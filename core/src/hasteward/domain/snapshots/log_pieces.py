@@ -13,6 +13,7 @@ from datetime import UTC, datetime
 from typing import NamedTuple
 from urllib.parse import parse_qsl, urlencode
 
+from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.tags import Snapshot, SnapshotType
 
 
@@ -29,7 +30,8 @@ class LogRange:
 
     `seam` lets the engine recognise the end of the range in the server's log. `details` are whatever else the
     engine needs to replay it without the server. They are stored in a tag, so they must be short.
-    `follows_crash` means that the server did not close the previous file.
+    `follows_crash` means that the server did not close the previous file. For `LogSource.check`, core sets
+    `branch` to the `LogEvidence.branch` of the run that has saved the range.
     """
 
     file: str
@@ -38,6 +40,7 @@ class LogRange:
     seam: str = ""
     details: Mapping[str, str] = field(default_factory=dict, hash=False)
     follows_crash: bool = field(default=False, compare=False)
+    branch: BranchPosition | None = field(default=None, compare=False)
 
     @property
     def length(self) -> int:
@@ -166,9 +169,10 @@ class LogPiece:
 class BreakRecord:
     """The record that a run has found that the server's log does not continue a chain.
 
-    With `tries_backup`, that run went on to make the backup for a new chain. `has_lost_data` means that
-    the server lacked saved transactions. `spoiled` is the run of the newest backup while the log was off or
-    filtered: the log lacks changes after that backup and all earlier ones, but will not show that.
+    `is_continued` is whether there was evidence that the server had the saved data; None if the run could not
+    look for any. With `tries_backup`, that run went on to make the backup for a new chain. `has_lost_data`
+    means that the server lacked saved transactions. `spoiled` is the run of the newest backup while the log
+    was off or filtered: the log lacks changes after that backup and all earlier ones, but will not show that.
     """
 
     chain: ChainId
@@ -176,6 +180,7 @@ class BreakRecord:
     tries_backup: bool = False
     has_lost_data: bool = False
     spoiled: str = ""
+    is_continued: bool | None = None
 
     @property
     def tag(self) -> str:
@@ -187,6 +192,7 @@ class BreakRecord:
                 "backup": int(self.tries_backup),
                 "lost": int(self.has_lost_data),
                 "spoiled": self.spoiled,
+                "continued": "" if self.is_continued is None else int(self.is_continued),
             }
         )
 
@@ -197,12 +203,15 @@ class BreakRecord:
             return None
         values = _decoded(snapshot.tags.logs)
         try:
+            # Release 0.2.2 recorded its verdict only by making a backup.
+            verdict = values.get("continued", "1" if values["backup"] == "1" else "")
             return cls(
                 ChainId.parse(values["chain"]),
                 values["reason"],
                 tries_backup=values["backup"] == "1",
                 has_lost_data=values["lost"] == "1",
                 spoiled=values["spoiled"],
+                is_continued=verdict == "1" if verdict else None,
             )
         except (KeyError, ValueError):
             return None

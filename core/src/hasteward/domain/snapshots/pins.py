@@ -42,6 +42,9 @@ class Pin:
     The backup is identified by `path`, `run` and `time`, which stay the same in a copy. The protection begins
     at `since`. If `gaps` account for the whole loss, accepting them releases the backup. If the lost
     `parts` are named, later pins for these can take its place.
+
+    `left_by` is set if the data may have been lost in a break. It is the identity tag of the backup that
+    may lack this backup's commits.
     """
 
     path: str
@@ -53,6 +56,7 @@ class Pin:
     reason: str
     gaps: tuple[str, ...] = ()
     parts: tuple[PinnedPart, ...] = ()
+    left_by: str | None = None
 
     @classmethod
     def on(
@@ -97,6 +101,7 @@ class Pin:
                 reason=values["reason"],
                 gaps=tuple(values["gaps"].split()),
                 parts=tuple(map(_parse_part, values.get("parts", "").split())),
+                left_by=values.get("left_by"),
             )
         except (KeyError, ValueError, OverflowError):
             return None
@@ -104,6 +109,7 @@ class Pin:
     @property
     def tag(self) -> str:
         """The value of the record's tag ``pin``."""
+        after_break = {} if self.left_by is None else {"left_by": self.left_by}
         return urlencode(
             {
                 "path": self.path,
@@ -115,6 +121,7 @@ class Pin:
                 "reason": self.reason,
                 "gaps": " ".join(self.gaps),
                 "parts": " ".join(f"{key}.{size}.{recurs:d}" for key, size, recurs in self.parts),
+                **after_break,
             }
         )
 

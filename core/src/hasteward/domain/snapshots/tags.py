@@ -60,15 +60,16 @@ class SnapshotTags:
     `identity` holds the cluster's identifiers, encoded by `domain.snapshots.identity.to_tag`. For `selection`
     see `domain.snapshots.series`, for `zone` see `domain.zone`, and for `packs` and `settles` see
     `domain.snapshots.damage`. `incomplete` names the databases that a restore or a migration was changing,
-    encoded like a selection. For `branch` see `domain.snapshots.branch`.
+    encoded like a selection. For `branch` and `boot` see `Identity`, and for `restored` see
+    `domain.snapshots.origins`.
 
     `host` and `version` are the machine and the hasteward version that made a backup. `schedule` says when
     the next backups are due, in `zone`, and `schedule_name` is the job that makes them. See `text_tag` for
     their encoding.
 
-    Only manifests have `follows` (see `domain.snapshots.order`), `gaps` (see `domain.snapshots.gaps`) and
-    `databases`. The last lists the backup's databases, encoded like a selection, if the engine has announced
-    them and they are not too many.
+    Only manifests have `follows` (see `domain.snapshots.order`), `gaps` (see `domain.snapshots.gaps`),
+    `history` (see `domain.snapshots.forks`) and `databases`. The last lists the backup's databases, encoded
+    like a selection, if the engine has announced them and they are not too many.
 
     A verdict has `subject`, `verdict` and `seconds`: the snapshot that was tested, the result, and how long
     the restore took. A tree has `path`, because restic records the directories as its paths. A recovered
@@ -108,6 +109,9 @@ class SnapshotTags:
     branch: str = ""
     logs: str = ""
     details: str = ""
+    boot: str = ""
+    restored: str = ""
+    history: str = ""
 
     def pairs(self) -> list[str]:
         """Return the tags as ``key=value`` strings in a fixed order, leaving out empty values."""

@@ -18,6 +18,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Event, Gap, Warned
 from hasteward.domain.snapshots.branch import BranchPosition
+from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.gaps import (
     INCOMPLETE,
     MORE_GAPS,
@@ -39,7 +40,7 @@ from hasteward.domain.snapshots.pins import Pin
 from hasteward.domain.snapshots.tags import selection_of
 from hasteward.domain.units import counted, size, some_of
 from hasteward.pipelines.backup.loss_check import LossCheck
-from hasteward.pipelines.backup.pins import pins_for_closed_gaps, record_pin
+from hasteward.pipelines.backup.pins import pins_for_break, pins_for_closed_gaps, record_pin
 from hasteward.pipelines.backup.previous_backups import EarlierBackups
 from hasteward.pipelines.snapshots.holders import LastGoodBackup, last_without_gap
 from hasteward.pipelines.snapshots.manifests import ManifestCache, ManifestReader
@@ -122,6 +123,8 @@ class BackupComparison:
         self.history: dict[str, list[Any]] | None = None
         #: a fingerprint of the new backup, which the caller may pass to the next one as `Baseline.last`
         self.baseline = ""
+        #: the manifest's tag `history`; see `domain.snapshots.forks`
+        self.history_tag = ""
 
     def emit(self, event: Event) -> None:
         """Pass an event on to the run's reporter, and collect it if it is a gap.
@@ -225,9 +228,9 @@ class BackupComparison:
         sizes = sizes_of(manifest)
         databases = databases_in(manifest.catalog)
         self._reported |= {(INCOMPLETE, name): incomplete_gap(name) for name in selection_of(incomplete)}
-        # With the branch in the fingerprint, the first backup after a failover looks for a fork.
+        # With these in the fingerprint, the first backup after a failover or a restart looks for a break.
         branch = BranchPosition.of(self._tags.branch)
-        branch_names = [branch.name] if branch else []
+        branch_names = [branch.name, self._tags.boot] if branch else []
         self.baseline = digest(sizes.fingerprint, *sorted(databases or ()), *branch_names)
         is_usual = known.usual_size is not None and not has_shrunk(manifest.size, known.usual_size)
         if is_usual and known.last in {"", self.baseline} and not self._reported:
@@ -251,6 +254,8 @@ class BackupComparison:
         if self._tags.type == SnapshotType.BACKUP:
             self._pins += findings.pins
             self._pins += pins_for_closed_gaps(earlier, self.stored)
+            self._pins += pins_for_break(earlier)
+            self.history_tag = earlier.history_tag
         by_run = {entry.snapshot.tags.run: entry.snapshot for entry in earlier.named if not entry.damaged}
         self.gaps = tuple(
             gap.shown(earlier.accepted, by_run.get(gap.good_run), self._tags.selection, by_run.get)
@@ -305,6 +310,13 @@ class BackupComparison:
             named = self.losses[:NAMED_LOSSES]
             text = describe_losses(named, len(self.losses) - len(named))
             self.emit(Warned("backup.lost_table", f"since the last backup, {text}"))
+        for pin in self._pins:
+            if pin.left_by is not None and (left := self._earlier.of_run(pin.run)):
+                text = (
+                    f"the server may lack commits of snapshot {describe_snapshot(left.snapshot)}, as when"
+                    " older files were put back; that backup is kept, and every restore names it"
+                )
+                self.emit(Warned("backup.break", text))
         if self.seen:
             self._record_accepted_gaps()
 

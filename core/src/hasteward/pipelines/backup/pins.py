@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 
 from hasteward.domain.backups.history import last_compared, was_compared
 from hasteward.domain.backups.loss_history import History
 from hasteward.domain.backups.losses import TABLE_KINDS, Comparison, SizeLoss, without_trivial
 from hasteward.domain.backups.size_check import NOISE_BYTES
 from hasteward.domain.backups.successors import family_of
+from hasteward.domain.recovery.timeline import doubt_id
 from hasteward.domain.snapshots.gaps import SHRUNK, StoredGap, digest, truncate_text
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotTags, SnapshotType
 from hasteward.domain.snapshots.lost_data import DataKind, LostData
@@ -175,6 +177,14 @@ def pins_for_closed_gaps(earlier: EarlierBackups, gaps: Sequence[StoredGap]) -> 
     for entry in earlier.named:
         if ids := closed.get(entry.snapshot.id):
             yield Pin.on(entry.snapshot, earlier.time, f"gap {some_of(ids)} has closed", ids)
+
+
+def pins_for_break(earlier: EarlierBackups) -> Iterator[Pin]:
+    """Yield a pin for each backup whose commits the new backup may lack. Every restore names these."""
+    for entry in earlier.left_behind():
+        backup = entry.snapshot
+        pin = Pin.on(backup, earlier.time, "later backups may lack its commits", [doubt_id(backup.tags.run)])
+        yield replace(pin, left_by=earlier.tags.identity)
 
 
 def record_pin(repository: Repository, earlier: EarlierBackups, pin: Pin, stall_seconds: float) -> None:

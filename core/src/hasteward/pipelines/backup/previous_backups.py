@@ -11,7 +11,8 @@ from hasteward.domain.backups.contents import backups_to_probe, databases_in
 from hasteward.domain.backups.history import by_selection, last_compared, own_backups, was_compared
 from hasteward.domain.backups.sizes import WHOLE, Sizes, comparable_sizes, sizes_of
 from hasteward.domain.events import Gap
-from hasteward.domain.snapshots.forks import ForkedBranch, forked_branches
+from hasteward.domain.recovery.timeline import Timeline
+from hasteward.domain.snapshots.forks import ForkedBranch, forked_branches, history_tag
 from hasteward.domain.snapshots.gaps import FORKED, StoredGap, acceptance_times, accepted_ids, stored_gaps
 from hasteward.domain.snapshots.listing import (
     Snapshot,
@@ -19,10 +20,13 @@ from hasteward.domain.snapshots.listing import (
     SnapshotFilter,
     SnapshotTags,
     entries,
+    history_tags,
     on_branch,
     proven_backups,
 )
+from hasteward.domain.snapshots.log_chains import cluster_of, log_chains
 from hasteward.domain.snapshots.manifest import Manifest
+from hasteward.domain.snapshots.relation import NOW
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import EXCLUDED, inclusions, selection_of
 from hasteward.pipelines.snapshots.manifests import ManifestReader
@@ -38,6 +42,10 @@ def _without_fork_gaps(entry: SnapshotEntry, fork: ForkedBranch | None) -> Snaps
     if entry.fork is None and fork is None:
         return entry
     return replace(entry, fork=fork, gaps=tuple(gap for gap in entry.gaps if gap.code != FORKED))
+
+
+def _left_behind(timeline: Timeline, new: Snapshot) -> list[SnapshotEntry]:
+    return timeline.left_behind(replace(timeline.backup_state(new), time=NOW))
 
 
 class EarlierBackups:
@@ -70,7 +78,12 @@ class EarlierBackups:
         proven = [entry for entry in entries(listed, time) if entry.proven and wanted.matches(entry.snapshot)]
         new = Snapshot(id="", time=time, path=path, tags=tags, tree="")
         given_up = acceptance_times(listed) | dict.fromkeys(accepted, time)
-        forks = forked_branches([*proven_backups(proven), new], given_up)
+        with_new = [*proven_backups(proven), new]
+        forks = forked_branches(with_new, given_up, history_tags(proven))
+        #: the tag `history` of the new backup's manifest
+        self.history_tag = history_tag(with_new, history_tags(proven))
+        self._new = new
+        self._on_all_branches = proven
         #: the new backup's branch, if it has a rival
         self.fork = forks.get(new.id)
         # A stale primary must not be compared with the real one, which would report or close its losses.
@@ -122,6 +135,17 @@ class EarlierBackups:
         old = inclusions(entry.snapshot.selection)
         new = inclusions(selection_of(self.tags.selection))
         return old <= new if old else not new
+
+    def left_behind(self) -> list[SnapshotEntry]:
+        """Return the backups whose commits the new backup may lack, because the server has gone back."""
+        # A backup that could not list its predecessors has pinned none of them.
+        compared = [entry for entry in self._on_all_branches if was_compared(entry)]
+        if not _left_behind(Timeline(compared), self._new):
+            return []
+        # Saved logs may have the evidence that the backups lack. They are decoded only now, which takes time.
+        return _left_behind(
+            Timeline(compared, log_chains([*self._listed.values()], cluster_of(self._new))), self._new
+        )
 
     def of_run(self, run: str) -> SnapshotEntry | None:
         """Return the backup that the run with this id has made, or None if it is gone."""

@@ -21,10 +21,10 @@ from hasteward.domain.errors import InvalidInput, RepositoryLocked, SourceLost
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan
 from hasteward.domain.reading import Unread, why_not
-from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.damage import known_damage
+from hasteward.domain.snapshots.descriptions import describe_incomplete
 from hasteward.domain.snapshots.gaps import BackupGap
-from hasteward.domain.snapshots.identity import to_tag
+from hasteward.domain.snapshots.identity import Identity, to_tag
 from hasteward.domain.snapshots.listing import (
     PROOF,
     Snapshot,
@@ -36,13 +36,13 @@ from hasteward.domain.snapshots.listing import (
 )
 from hasteward.domain.snapshots.lost_data import LostData
 from hasteward.domain.snapshots.manifest import Manifest
+from hasteward.domain.snapshots.origins import DataOrigin
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import NO_DATA, text_tag
 from hasteward.pipelines.backup.gaps import Baseline
 from hasteward.pipelines.backup.sink import SnapshotSink, SnapshotTreeSink
 from hasteward.pipelines.backup.start import BackupStart, RepositoryBusy
 from hasteward.pipelines.common.approval import guarded, with_shared_host
-from hasteward.pipelines.snapshots.catalog import describe_incomplete
 from hasteward.pipelines.snapshots.hold import must_wait, shared_lock
 from hasteward.pipelines.snapshots.manifests import ManifestCache, read_manifest
 from hasteward.pipelines.snapshots.ownership import read_identifiers
@@ -178,8 +178,6 @@ def _dump_under_lease(
     context = with_shared_host(engine, context, cluster, reading=True)
     with guarded(context, lock=cluster) as leased:
         cluster_ids = identity.identifiers if identity else {}
-        is_empty = identity is not None and identity.empty
-        branch = identity.branch if identity else None
         result = save_dump(
             engine,
             leased,
@@ -187,8 +185,8 @@ def _dump_under_lease(
             repository,
             options,
             identity=cluster_ids,
-            empty=is_empty,
-            branch=branch,
+            empty=identity is not None and identity.empty,
+            look=identity,
             start=start,
         )
     if identity and isinstance(identity.data, Unread) and not cluster_ids and not result.dry_run:
@@ -219,14 +217,14 @@ def save_dump(
     *,
     identity: Mapping[str, str] | None = None,
     empty: bool = False,
-    branch: BranchPosition | None = None,
+    look: Identity | None = None,
     start: BackupStart | None = None,
 ) -> BackupResult:
     """Let the engine dump the cluster, and save the dump as a proven snapshot.
 
     The caller is responsible for the Lease and for the approval of the plan. `identity` are the cluster's
     identifiers, if the caller has read them already. `empty` means that the server holds no user data, and
-    `branch` is where it stands in its history. If the engine has chosen the member to dump, and that member
+    `look` tells where it stands in its history. If the engine has chosen the member to dump, and that member
     leaves the cluster, the dump begins again. Without a `start`, the caller has opened the repository.
     """
     layout = engine.layout(context.options)
@@ -238,7 +236,9 @@ def save_dump(
         identity=to_tag(read_identifiers(engine, context, cluster) if identity is None else identity),
         selection=layout.tag(selection),
         data=NO_DATA if empty else "",
-        branch=branch.tag if branch else "",
+        branch=look.branch.tag if look and look.branch else "",
+        boot=text_tag(look.boot) if look else "",
+        restored=replace(DataOrigin.of(look.origins), clusters=()).text if look else "",
         host=text_tag(context.run.host),
         version=__version__,
         schedule=text_tag(options.schedule),

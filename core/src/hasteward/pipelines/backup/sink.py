@@ -209,7 +209,7 @@ class SnapshotSink:
 
     def _manifest_tags(self) -> SnapshotTags:
         """Return the manifest's tags: those of the data, plus the backup's order, gaps and databases."""
-        tags = replace(self._tags, type=SnapshotType.MANIFEST)
+        tags = replace(self._tags, type=SnapshotType.MANIFEST, history=self.comparison.history_tag)
         return replace(tags, follows=self._follows, gaps=self._gaps, databases=self._databases)
 
     def write(self, data: bytes | memoryview) -> None:

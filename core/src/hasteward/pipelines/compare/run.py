@@ -11,6 +11,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import PhaseStarted, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES
 from hasteward.domain.snapshots.manifest import Manifest
@@ -23,7 +24,6 @@ from hasteward.pipelines.extract.run import extract
 from hasteward.pipelines.recover.hints import target_flags
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.recover.run import recover_snapshot
-from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
 from hasteward.pipelines.snapshots.dump_choice import is_capture
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.holders import last_with_rows
@@ -122,9 +122,8 @@ class ComparisonRun:
             self.require(Capability.DUMP)
             live = read_identity(history.engine, history.context, history.cluster) if references else None
         owner = live_owner(history, live, command, self.lineage)
-        branch = live.branch if live else None
         chosen = [
-            choose_side(history, reference, asked, owner=owner, branch=branch, command=command)
+            choose_side(history, reference, asked, owner=owner, live=live, command=command)
             for reference in references
         ]
         for entry in chosen:

@@ -4,21 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import partial
 
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Warned
-from hasteward.domain.snapshots.branch import BranchPosition
+from hasteward.domain.recovery.named import snapshot_by_id
+from hasteward.domain.recovery.owner import SnapshotOwner
+from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, Target
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, match_identity
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
 from hasteward.pipelines.compare.parameters import SIDES, CompareParameters, require_two_sides
 from hasteward.pipelines.recover.history import ClusterHistory
-from hasteward.pipelines.restore.destination import newest_unambiguous
-from hasteward.pipelines.snapshots.branches import branch_chooser, warnings_about_branch
-from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, LatestChooser, snapshot_by_id
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, member_of
 from hasteward.pipelines.snapshots.manifests import require_proven
-from hasteward.pipelines.snapshots.ownership import SnapshotOwner, describe_succession, if_identifying
+from hasteward.pipelines.snapshots.ownership import if_identifying
 from hasteward.ports.lineage import Lineage
 
 
@@ -77,17 +75,17 @@ def choose_side(
     asked: CompareParameters,
     *,
     owner: SnapshotOwner | None,
-    branch: BranchPosition | None,
+    live: Identity | None,
     command: str,
 ) -> SnapshotEntry:
     """Return the proven dump or capture that `reference` means, as one side of a comparison.
 
     ``latest`` must not mean a backup of another cluster with the same name, whose rows would all seem to be
     missing. So `owner`, the identified live cluster, chooses; if it is None, the name must be unambiguous.
-    After a fork it is of the live server's `branch`. `command` is the user's command, for hints.
+    After a fork it is of the `live` server's branch. `command` is the user's command, for hints.
     """
     context = history.context
-    chosen: LatestChooser = partial(owner.choose, context) if owner else partial(newest_unambiguous, command)
+    target = Target(live, owner, command, refuses_forks=True, refuses_namesakes=owner is None)
     entry = choose_dump(
         history.engine,
         history.repository,
@@ -96,21 +94,13 @@ def choose_side(
         cluster=history.cluster,
         instance=reference.instance,
         selected=asked.selection,
-        chosen=branch_chooser(branch, command, chosen),
+        target=target,
         tell=context.reporter.emit,
         now=context.clock.now(),
         databases=asked.databases,
         needs_last_commits=True,
     )
     require_proven(entry)
-    if reference.is_latest and entry.predecessor:
-        context.reporter.emit(
-            Warned("snapshot.successor", describe_succession(entry.snapshot, entry.predecessor))
-        )
-    if owner and not reference.is_latest:
-        owner.warn_unless_own(context, entry.snapshot)
-    for warning in warnings_about_branch(entry.snapshot, branch):
-        context.reporter.emit(warning)
     return entry
 
 

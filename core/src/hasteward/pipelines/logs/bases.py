@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from hasteward.domain.backups.history import has_ended
 from hasteward.domain.errors import Refused
+from hasteward.domain.recovery.break_verdict import BreakVerdict
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import LogChain, made_at
 from hasteward.domain.snapshots.log_pieces import ChainBase
@@ -18,7 +19,7 @@ from hasteward.pipelines.logs.exclusions import exclusion_error, unallowed
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.ports.context import EngineContext
-from hasteward.ports.logs import LogBreak, LogSource
+from hasteward.ports.logs import LogSource
 from hasteward.ports.repository import Repository
 
 #: how many backups a run examines; each costs a read of the repository
@@ -60,19 +61,20 @@ class BaseSearch:
         self._require_fit(self.backups, source)
         return self._newest_base(self.backups, source)
 
-    def next_base(self, source: LogSource, chain: LogChain, broken: LogBreak | None) -> FoundBase | None:
+    def next_base(self, source: LogSource, chain: LogChain, verdict: BreakVerdict | None) -> FoundBase | None:
         """Return the newest backup that can serve, and that the server's `chain` does not name yet.
 
-        Raise Refused if the backups have come to leave out what the logs would contain.
+        `verdict` is None unless the chain is broken. Raise Refused if the backups have come to leave out what
+        the logs would contain.
         """
         candidates = _after_base(self.backups, chain)
         if _has_left_series(self.backups, chain):
             self._require_fit(candidates, source)
         last_run = made_at(chain.last_snapshot)
-        if broken is None:
+        if verdict is None:
             unseen = _newer_than(self.backups, {chain.last.seen})
             candidates = [entry for entry in candidates if entry in unseen]
-        elif broken.has_data is False and chain.last_snapshot.time <= self.context.clock.now():
+        elif not verdict.has_data and chain.last_snapshot.time <= self.context.clock.now():
             # An earlier backup may fit what is left of the log. Its chain would hide the lost transactions.
             candidates = [entry for entry in candidates if made_at(entry.snapshot) > last_run]
         return self._newest_base(candidates, source)

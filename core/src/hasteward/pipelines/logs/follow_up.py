@@ -1,22 +1,21 @@
-"""Decide whether a backup follows a break or a crash by itself.
+"""When, and with which selection, a backup follows a break or a crash by itself.
 
-A backup of a server that has lost its data would become the newest, and hide the chain that has the data.
+Whether the server may be backed up at all is decided by `domain.recovery.break_verdict`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from datetime import datetime, timedelta
 
 from hasteward.domain.reading import Known
-from hasteward.domain.snapshots.identity import Identity, IdentityMatch, match_identity
+from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotEntry
-from hasteward.domain.snapshots.log_chains import NEW_CHAIN, LogChain, made_at
+from hasteward.domain.snapshots.log_chains import NEW_CHAIN, LogChain
 from hasteward.domain.snapshots.log_pieces import ChainBase
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.logs.stored import StoredLogs
 from hasteward.pipelines.logs.survey import ServerFacts
-from hasteward.ports.logs import LogBreak, LogSource
 
 #: the least time between two such backups
 PAUSE = timedelta(hours=1)
@@ -48,29 +47,3 @@ def base_selection(chain: LogChain, listing: Iterable[SnapshotEntry], default: S
     """Return what the chain's backup holds, or `default` if no such backup is left."""
     selections = (Selection.of(entry.snapshot.selection) for _, entry in chain.bases(listing))
     return next(selections, default)
-
-
-def has_data_of(
-    chain: LogChain, broken: LogBreak, source: LogSource, listing: Sequence[SnapshotEntry]
-) -> bool:
-    """Return whether the data that a server holds is known to be that of the broken chain."""
-    if _was_recovered_into(source, chain, listing):
-        return True
-    if broken.has_data is not None:
-        return broken.has_data
-    return match_identity(source.identifiers, chain.last_snapshot.identifiers) is IdentityMatch.SAME
-
-
-def _was_recovered_into(source: LogSource, chain: LogChain, listing: Sequence[SnapshotEntry]) -> bool:
-    """Return whether all databases of the chain were recovered, and restored into the server, since its end.
-
-    The restore of a plain backup does not count: the user may yet ask for the saved logs.
-    """
-    held = base_selection(chain, listing, Selection())
-    runs = {
-        entry.snapshot.tags.run
-        for entry in listing
-        if entry.snapshot.is_recovered and made_at(entry.snapshot) > made_at(chain.last_snapshot)
-        if not Selection.of(entry.snapshot.selection).lacks(held)
-    }
-    return bool(runs) and not runs.isdisjoint(source.restores())

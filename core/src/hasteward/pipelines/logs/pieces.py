@@ -24,9 +24,10 @@ from hasteward.domain.snapshots.log_pieces import (
     LogPosition,
     LogRange,
 )
-from hasteward.domain.snapshots.tags import SnapshotTags, SnapshotType
+from hasteward.domain.snapshots.tags import SnapshotTags, SnapshotType, text_tag
 from hasteward.ports.context import EngineContext
-from hasteward.ports.logs import LogSource
+from hasteward.ports.logs import LogEvidence, LogSource
+from hasteward.ports.optional import provides
 from hasteward.ports.repository import Repository, Saved, SaveStream
 
 #: The last piece is saved again, extended, until it has this size. So a GiB of logs leaves 16 snapshots.
@@ -41,6 +42,13 @@ def next_start(last: LogRange, sizes: Mapping[str, int], piece_bytes: int) -> Lo
     files = list(sizes)
     later = files[files.index(last.file) + 1 :]
     return LogPosition(later[0], 0) if later else None
+
+
+def with_evidence(tags: SnapshotTags, source: LogSource) -> SnapshotTags:
+    """Return the tags with the server's position and boot, if its log tells them."""
+    if not provides(source, LogEvidence):
+        return tags
+    return replace(tags, branch=source.branch.tag if source.branch else "", boot=text_tag(source.boot))
 
 
 @dataclass(slots=True)
@@ -129,7 +137,7 @@ class PieceWriter:
         until = source.until if is_up_to_date else piece.until
         piece = replace(piece, until=until, digest=digest.hexdigest(), is_partial=not is_up_to_date)
         tags = replace(self.tags, proof=PROOF, logs=piece.tag, details=piece.details_tag)
-        with self._saving(self.path, tags) as stream:
+        with self._saving(self.path, with_evidence(tags, source)) as stream:
             for chunk in _chunks(spool):
                 stream.write(chunk)
             self.saved.append((piece, stream.commit()))

@@ -14,17 +14,18 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.moment import format_moment
 from hasteward.domain.plan import Plan, Step
+from hasteward.domain.recovery.break_verdict import WayBack
 from hasteward.domain.snapshots.gaps import truncate_text
-from hasteward.domain.snapshots.identity import to_tag
+from hasteward.domain.snapshots.identity import may_be_same, to_tag
 from hasteward.domain.snapshots.listing import data_path, entries
-from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, log_chains
+from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, StoredBreak, log_chains
 from hasteward.domain.snapshots.log_histories import reachable_parts
 from hasteward.domain.snapshots.log_pieces import BreakRecord, ChainId, LogPiece
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import SnapshotTags, SnapshotType, text_tag
 from hasteward.pipelines.logs import follow_up
 from hasteward.pipelines.logs.bases import FoundBase
-from hasteward.pipelines.logs.pieces import PIECE_BYTES, PieceWriter
+from hasteward.pipelines.logs.pieces import PIECE_BYTES, PieceWriter, with_evidence
 from hasteward.pipelines.logs.stored import StoredLogs
 from hasteward.pipelines.logs.survey import (
     ChainEnds,
@@ -72,7 +73,8 @@ class BrokenChain:
 
     It can be recovered up to `until`, from the backup with the id `base`; that is "" if no backup leads
     there. `obstacle` says what keeps a new chain from starting, if it is more than the lack of a backup.
-    `has_data` is whether the server is known to have the chain's data.
+    `has_data` is whether the server is known to have the saved data, and `has_lost_data` whether it is known
+    to lack some. If it may, `way_back` leads to the newest saved data.
     """
 
     reason: str
@@ -80,6 +82,8 @@ class BrokenChain:
     base: str
     obstacle: str = ""
     has_data: bool = False
+    has_lost_data: bool = False
+    way_back: WayBack | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,7 +143,9 @@ def save_logs(
         schedule=text_tag(options.schedule),
     )
     writer = PieceWriter(context, repository, data_path(cluster, "logs"), tags, options.piece_bytes)
-    result = _LogRun(engine, context, cluster, options, stored, survey.server, writer).perform(survey)
+    result = _LogRun(engine, context, cluster, options, stored, survey.server, writer, surveyor).perform(
+        survey
+    )
     return replace(
         result,
         pieces=len(writer.saved),
@@ -165,6 +171,11 @@ def _step_from(found: FoundBase) -> Step:
     return Step(f"save the log that follows the backup of {format_moment(found.base.time)}")
 
 
+def _has_lost_data(survey: ChainEnds) -> bool:
+    """Return whether the server is known to lack saved data: it is empty, or its log is shorter."""
+    return not survey.verdict.has_data and (survey.live.empty or survey.broken.has_data is False)
+
+
 @dataclass(frozen=True, slots=True)
 class _LogRun:
     """The part of a run that writes to the repository."""
@@ -176,6 +187,7 @@ class _LogRun:
     stored: StoredLogs
     server: ServerFacts
     writer: PieceWriter
+    surveyor: LogSurveyor
 
     def perform(self, survey: LogSurvey) -> LogsResult:
         """Do what the survey calls for."""
@@ -192,9 +204,8 @@ class _LogRun:
                 raise
             self.stored.require_whole()
             broken = LogBreak(refusal.message, has_data=True)
-            return self._answer_break(
-                ChainEnds(self.server, survey.chain, broken, survey.source, survey.newer)
-            )
+            ending = self.surveyor.ending(self.server, survey.chain, broken, survey.source)
+            return self._answer_break(replace(ending, newer=survey.newer))
 
     def _begin(self, first: FoundBase) -> LogsResult:
         """Start a new chain from a backup."""
@@ -232,7 +243,7 @@ class _LogRun:
             last = self.writer.renew(source, replace(last, seen=seen))
         # A promoted replica's own commits are saved by now, but no renewal may show a stale one as current.
         source.require_current()
-        if not self.writer.saved and self._needs_renewal(chain, seen):
+        if not self.writer.saved and self._needs_renewal(chain, source, seen):
             last = self.writer.renew(source, replace(last, seen=seen))
         if not (last.crash and self._backs_up_after_crash(last)):
             return self._result(source, last, chain.last_snapshot.id)
@@ -240,12 +251,15 @@ class _LogRun:
         last = self.writer.renew(source, replace(last, tried=self.context.clock.now()))
         return replace(self._result(source, last), backup=self._selection(chain))
 
-    def _needs_renewal(self, chain: LogChain, seen: str) -> bool:
+    def _needs_renewal(self, chain: LogChain, source: LogSource, seen: str) -> bool:
         """Return whether an idle log has to be saved again, so that the repository shows that it goes on."""
         is_stale = abs(self.context.clock.now() - chain.last_snapshot.time) >= RENEWAL - _SLACK
         # Other machines can only tell that the job is late if a piece records its schedule.
         has_new_schedule = text_tag(self.options.schedule) not in {"", chain.last_snapshot.tags.schedule}
-        return is_stale or has_new_schedule or seen != chain.last.seen or chain.open_break is not None
+        # The piece of an earlier release lacks the evidence that a later break needs.
+        lacks_boot = not chain.last_snapshot.tags.boot and bool(with_evidence(self.writer.tags, source).boot)
+        has_news = has_new_schedule or lacks_boot or seen != chain.last.seen
+        return is_stale or has_news or chain.open_break is not None
 
     def _backs_up_after_crash(self, last: LogPiece) -> bool:
         if not self._is_backup_allowed():
@@ -260,28 +274,32 @@ class _LogRun:
     def _answer_break(self, survey: ChainEnds) -> LogsResult:
         """Record the break, and start a new chain if a backup allows that. Otherwise ask for a backup."""
         chain = survey.chain
-        report = BrokenChain(survey.broken.reason, chain.until, "", survey.obstacle)
+        has_data = survey.verdict.has_data
+        report = BrokenChain(
+            survey.broken.reason,
+            chain.until,
+            "",
+            survey.obstacle,
+            has_data=has_data,
+            has_lost_data=_has_lost_data(survey),
+            way_back=survey.verdict.way_back,
+        )
         if parts := reachable_parts(chain, self.stored.listing):
             # If a piece is lost, that is not the end of the chain.
             report = replace(report, until=parts[0].part.until, base=parts[0].bases[0].entry.snapshot.id)
         if survey.newer and (restarted := self._restart(survey, survey.newer, report)):
             return restarted
-        has_data = (
-            survey.source is not None
-            and self._holds_data()
-            and follow_up.has_data_of(chain, survey.broken, survey.source, self.stored.listing)
-        )
-        may_help = not follow_up.was_in_vain(self.server, chain.last.base)
-        backs_up = has_data and may_help and self._is_backup_allowed()
+        may_help = survey.source is not None and not follow_up.was_in_vain(self.server, chain.last.base)
+        backs_up = has_data and follow_up.holds_data(survey.live) and may_help and self._is_backup_allowed()
         self._record(survey, tries_backup=backs_up)
         backup = self._selection(chain) if backs_up else None
-        return LogsResult(broken=replace(report, has_data=has_data), backup=backup)
+        return LogsResult(broken=report, backup=backup)
 
     def _restart(self, survey: ChainEnds, first: FoundBase, report: BrokenChain) -> LogsResult | None:
         """Start the chain that follows a break, and report the break unless an earlier run has done so."""
         chain = survey.chain
         is_own = chain.is_of(self.server.identifiers)
-        if is_own:
+        if is_own or chain.open_break:
             # First, because no run looks at the old chain once the new one has a piece.
             self._record(survey)
         restarted = self._begin_if_readable(first)
@@ -305,14 +323,20 @@ class _LogRun:
             chain.id,
             truncate_text(survey.broken.reason, _MAX_REASON_BYTES),
             tries_backup=tries_backup,
-            has_lost_data=survey.broken.has_data is False,
+            has_lost_data=_has_lost_data(survey),
             spoiled="" if survey.source else self.server.newest_run,
+            is_continued=survey.verdict.has_data if survey.source else None,
         )
         earlier = [found.record for found in chain.breaks]
         is_new_loss = record.has_lost_data and not any(other.has_lost_data for other in earlier)
         spoils_more = record.spoiled not in {"", *(other.spoiled for other in earlier)}
-        if tries_backup or is_new_loss or spoils_more or not self._is_reported(chain):
+        verdicts = [found.record.is_continued for found in chain.breaks if self._was_found_here(found)]
+        is_new_verdict = record.is_continued is not None and verdicts[-1:] != [record.is_continued]
+        if tries_backup or is_new_loss or is_new_verdict or spoils_more or not self._is_reported(chain):
             self.writer.record_break(record)
+
+    def _was_found_here(self, found: StoredBreak) -> bool:
+        return may_be_same(self.server.identifiers, found.snapshot.identifiers)
 
     def _is_backup_allowed(self) -> bool:
         now = self.context.clock.now()

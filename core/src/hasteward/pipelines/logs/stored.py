@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 
+from hasteward.domain.recovery.timeline import Timeline
 from hasteward.domain.snapshots.identity import may_be_same
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.log_chains import LogChain, StoredBreak
@@ -14,7 +16,7 @@ class NeedsListing(Exception):
     """The repository has listed only the last piece, and the run has met something that needs more."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class StoredLogs:
     """The `chains` under a cluster's name and the repository's `listing`, both newest first.
 
@@ -26,6 +28,12 @@ class StoredLogs:
     listing: Sequence[SnapshotEntry]
     wanted: SnapshotFilter
     is_whole: bool
+
+    @cached_property
+    def timeline(self) -> Timeline:
+        """All that was saved under the cluster's name."""
+        backups = [entry for entry in self.listing if entry.proven and self.wanted.matches(entry.snapshot)]
+        return Timeline(backups, self.chains)
 
     def require_whole(self) -> None:
         """Raise NeedsListing if only the last piece was listed."""

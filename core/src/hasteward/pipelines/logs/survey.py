@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
-from hasteward.domain.snapshots.identity import describe
+from hasteward.domain.recovery.break_verdict import BreakVerdict, judge_break
+from hasteward.domain.snapshots.branch import BranchPosition
+from hasteward.domain.snapshots.identity import Identity, IdentityMatch, describe, match_identity
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import LogChain
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.logs.bases import BaseSearch, FoundBase
 from hasteward.pipelines.logs.exclusions import exclusion_error, unallowed
 from hasteward.pipelines.logs.stored import StoredLogs
-from hasteward.pipelines.snapshots.ownership import read_identifiers
+from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
-from hasteward.ports.logs import LogBreak, LogSource
+from hasteward.ports.logs import LogBreak, LogEvidence, LogSource
+from hasteward.ports.optional import provides
 from hasteward.ports.repository import Repository
 
 #: the refusals of an engine which show that the log lacks changes from now on
@@ -60,13 +63,16 @@ class ChainEnds:
     """The server's log does not continue `chain`: its newest, or else that of another server of its name.
 
     `source` is None if the log is off or filtered. `newer` is a backup from which a new chain can start, and
-    `obstacle` says why there is none, if that is known.
+    `obstacle` says why there is none, if that is known. `live` is the server's identity, and `verdict` says
+    whether it has the saved data.
     """
 
     server: ServerFacts
     chain: LogChain
     broken: LogBreak
     source: LogSource | None
+    live: Identity
+    verdict: BreakVerdict
     newer: FoundBase | None = None
     obstacle: str = ""
 
@@ -127,9 +133,9 @@ class LogSurveyor:
         self._stored.require_whole()
         first = search.first_base(source)
         if chains:
-            other = describe(chains[0].last_snapshot.identifiers)
-            broken = LogBreak(f"they are of another server, with {other}")
-            return ChainEnds(server, chains[0], broken, source, first, search.reason)
+            chain = max(self._stored.timeline.current_chains() or chains, key=lambda chain: chain.reached)
+            ending = self.ending(server, chain, _break_of_other_server(source, chain), source)
+            return self._with_base(ending, first, search.reason)
         if first is None:
             raise Refused(
                 f"the logs need a backup to start from, and {search.reason or 'this server has none'}",
@@ -147,10 +153,42 @@ class LogSurveyor:
             stored.require_whole()
         elif stored.is_whole and not chain.base_of_end(stored.listing):
             broken = LogBreak("the repository has lost their backup, or a piece after it", has_data=True)
-        newer = search.next_base(source, chain, broken)
-        if broken:
-            return ChainEnds(server, chain, broken, source, newer, search.reason)
-        return ChainGoesOn(server, chain, source, newer)
+        if broken is None:
+            return ChainGoesOn(server, chain, source, search.next_base(source, chain, None))
+        ending = self.ending(server, chain, broken, source)
+        newer = search.next_base(source, chain, ending.verdict)
+        return self._with_base(ending, newer, search.reason)
+
+    def ending(self, server: ServerFacts, chain: LogChain, broken: LogBreak, source: LogSource) -> ChainEnds:
+        """Ask the server what it holds, and judge whether it has the data of the broken chain."""
+        live = read_identity(self._engine, self._context, self._cluster) or Identity()
+        live = replace(
+            live, identifiers=server.identifiers, origins=live.origins or self._recoveries_in(source)
+        )
+        if provides(source, LogEvidence):
+            live = replace(live, branch=source.branch, boot=source.boot)
+        verdict = judge_break(self._stored.timeline, chain, live, is_in_log=bool(broken.has_data))
+        return ChainEnds(server, chain, broken, source, live, verdict)
+
+    def _with_base(self, ending: ChainEnds, newer: FoundBase | None, obstacle: str) -> ChainEnds:
+        """Add the backup that starts the next chain. The log's seam with it can be the missing evidence."""
+        verdict = ending.verdict
+        if newer and not verdict.has_data:
+            is_in_log = bool(ending.broken.has_data)
+            timeline = self._stored.timeline
+            verdict = judge_break(
+                timeline, ending.chain, ending.live, is_in_log=is_in_log, bases=[newer.base.run]
+            )
+        return replace(ending, verdict=verdict, newer=newer, obstacle=obstacle)
+
+    def _recoveries_in(self, source: LogSource) -> tuple[str, ...]:
+        """Return the origins of the restored recovered snapshots, for an engine that records none."""
+        snapshots = (entry.snapshot for entry in self._stored.listing)
+        recovered = [
+            snapshot.tags for snapshot in snapshots if snapshot.is_recovered and snapshot.tags.restored
+        ]
+        runs = source.restores() if recovered else ()
+        return tuple(tags.restored for tags in recovered if tags.run in runs)
 
     def _without_log(self, refusal: Refused) -> ChainEnds:
         """Return the survey of a server whose log is off or filtered.
@@ -159,9 +197,11 @@ class LogSurveyor:
         """
         stored = self._stored
         stored.require_whole()
-        server = self._facts(read_identifiers(self._engine, self._context, self._cluster))
-        chains = stored.chains_of(server.identifiers) or stored.chains
-        return ChainEnds(server, chains[0], LogBreak(refusal.message), source=None, obstacle=refusal.hint)
+        live = read_identity(self._engine, self._context, self._cluster) or Identity()
+        server = self._facts(live.identifiers)
+        chain, *_ = stored.chains_of(server.identifiers) or stored.chains
+        verdict = judge_break(stored.timeline, chain, live)
+        return ChainEnds(server, chain, LogBreak(refusal.message), None, live, verdict, obstacle=refusal.hint)
 
     def _facts(self, identifiers: Mapping[str, str]) -> ServerFacts:
         return ServerFacts(identifiers, self._stored.backups_of(identifiers))
@@ -183,15 +223,26 @@ def _find_break(source: LogSource, chain: LogChain) -> LogBreak | None:
     """Return why the log of `source` does not continue its server's chain, or None if it does."""
     last = chain.last
     if source.member == last.member:
-        found = source.check(last.range, last.until)
+        found = _check(source, chain)
     else:
         found = LogBreak(f"they are of {last.member}, whose log cannot be read any more")
     recorded = chain.own_break
     if recorded is None:
         return found
-    if found is None:
-        # The log looks whole again, as when a filter was removed.
-        return LogBreak(recorded.record.reason, has_data=True)
-    # A purge or a reset erases the signs of a loss.
-    has_lost_data = any(earlier.record.has_lost_data for earlier in chain.breaks)
-    return LogBreak(recorded.record.reason, False if has_lost_data else found.has_data)
+    # The log may look whole again, as when a filter was removed.
+    return LogBreak(recorded.record.reason, found.has_data if found else True)
+
+
+def _break_of_other_server(source: LogSource, chain: LogChain) -> LogBreak:
+    """Return the break of a chain with other identifiers. If only some differ, the log can have evidence."""
+    saved = chain.last_snapshot.identifiers
+    if match_identity(source.identifiers, saved) is not IdentityMatch.CHANGED:
+        return LogBreak(f"they are of another server, with {describe(saved)}")
+    found = _check(source, chain)
+    changed = {kind: value for kind, value in saved.items() if source.identifiers.get(kind, value) != value}
+    return LogBreak(f"the cluster no longer has the {describe(changed)}", found.has_data if found else True)
+
+
+def _check(source: LogSource, chain: LogChain) -> LogBreak | None:
+    saved = replace(chain.last.range, branch=BranchPosition.of(chain.last_snapshot.tags.branch))
+    return source.check(saved, chain.until)

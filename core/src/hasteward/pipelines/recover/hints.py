@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 
 from hasteward.domain.backups.contents import backup_contains
 from hasteward.domain.errors import HastewardError, Refused, Untried
 from hasteward.domain.moment import format_moment
+from hasteward.domain.recovery.request import LATEST, Holdings, Target, Wish
+from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.restore.existing_table import existing_table_hint
-from hasteward.pipelines.snapshots.catalog import LATEST
-from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
+from hasteward.pipelines.snapshots.catalog import find_point
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.ports.recovery import RecoveryOptions
 
@@ -73,35 +74,44 @@ def _suggest_nearest_backup(
     The last backup before the moment is preferred, because a later backup may contain the accident.
     """
     time = options.target.time
-    databases = options.selection.databases
     verb = "compare" if options.compares else "restore"
     is_replacement = history.live is not None and history.live.empty and not history.backups
     backups = history.intact_backups if is_replacement else history.backups
-    by_id = {entry.snapshot.id: entry for entry in backups}
-    snapshots = (entry.snapshot for entry in backups)
-    with_databases = [
-        backup for backup in snapshots if all(map(Selection.of(backup.selection).holds, databases))
+    databases = options.selection.databases
+    backups = [
+        entry for entry in backups if all(map(Selection.of(entry.snapshot.selection).holds, databases))
     ]
-    if not with_databases:
+    if not backups:
         error.message += f"; this cluster has no backup to {verb} instead"
         error.add_hint("`get backups` also lists those from before it was upgraded or created again")
         return
-    earlier = [backup for backup in with_databases if options.target.latest or history.precedes(backup, time)]
+    earlier = [entry for entry in backups if options.target.latest or history.precedes(entry.snapshot, time)]
     if not (earlier or time):
-        error.message += f"; the newest backup is {describe_snapshot(with_databases[0])}"
+        error.message += f"; the newest backup is {describe_snapshot(backups[0].snapshot)}"
         error.add_hint(
             f"no backup is known to precede {options.target.before}; `get backups` lists their times"
         )
         return
-    candidates = earlier or list(reversed(with_databases))
-    for backup in candidates[:_MAX_SEARCHED]:
-        if _may_restore(history, by_id[backup.id], options):
-            error.message += f"; the nearest backup is {describe_snapshot(backup)}"
+    candidates = [_latest_of(history, earlier, options)] if earlier else list(reversed(backups))
+    for entry in candidates[:_MAX_SEARCHED]:
+        if _may_restore(history, entry, options):
+            error.message += f"; the nearest backup is {describe_snapshot(entry.snapshot)}"
             if not earlier:
                 error.message += ", which is after that moment"
-            error.add_hint(f"to {verb} that backup: {command} --snapshot {backup.short_id}")
+            error.add_hint(f"to {verb} that backup: {command} --snapshot {entry.snapshot.short_id}")
             return
-    error.message += f"; the nearest backup, {describe_snapshot(candidates[0])}, lacks that database or table"
+    nearest = describe_snapshot(candidates[0].snapshot)
+    error.message += f"; the nearest backup, {nearest}, lacks that database or table"
+
+
+def _latest_of(
+    history: ClusterHistory, backups: Sequence[SnapshotEntry], options: RecoveryOptions
+) -> SnapshotEntry:
+    """Return the backup that ``latest`` would mean if the repository had only these."""
+    table = options.restore.table if options.restore else ""
+    selection = options.selection
+    wanted = replace(history.wanted, selected=selection, required=selection.databases, table=table)
+    return find_point(history.repository, Holdings(backups), Wish((wanted,)), Target(history.look)).entry
 
 
 def _may_restore(history: ClusterHistory, entry: SnapshotEntry, options: RecoveryOptions) -> bool:

@@ -13,7 +13,7 @@ from hasteward.domain.snapshots.identity import Identity, to_tag
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, entries
 from hasteward.pipelines.snapshots.dump_choice import dump_filter
 from hasteward.pipelines.snapshots.manifests import manifest_of
-from hasteward.pipelines.snapshots.ownership import identify
+from hasteward.pipelines.snapshots.ownership import if_identifying, read_identity
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
@@ -40,9 +40,14 @@ class ClusterHistory:
         return self.source or self.cluster
 
     @cached_property
+    def look(self) -> Identity | None:
+        """What the live cluster tells about itself; None if it does not, or the history is another's."""
+        return None if self.source else read_identity(self.engine, self.context, self.cluster)
+
+    @property
     def live(self) -> Identity | None:
         """The identity of the live cluster; None if it has no identifiers, or the history is another's."""
-        return None if self.source else identify(self.engine, self.context, self.cluster)
+        return if_identifying(self.look)
 
     @property
     def identity(self) -> str:

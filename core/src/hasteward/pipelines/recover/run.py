@@ -6,7 +6,7 @@ repairs go on meanwhile.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -14,31 +14,46 @@ from functools import partial
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, Refused, Untried
-from hasteward.domain.events import Planned, StepDone, Warned
+from hasteward.domain.events import Gap, Planned, StepDone, Warned
 from hasteward.domain.moment import format_moment
 from hasteward.domain.plan import Plan, Reversal, Step, outdated
+from hasteward.domain.recovery.named import snapshot_by_id
+from hasteward.domain.recovery.passed_over import OF_OTHER_HISTORY
+from hasteward.domain.recovery.request import LATEST, PassedOver, RecoveryPoint
 from hasteward.domain.restore.skipped_objects import MAY_SKIP
+from hasteward.domain.snapshots.descriptions import describe_snapshot
+from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotType, data_path, entries
+from hasteward.domain.snapshots.origins import DataOrigin
 from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.snapshots.tags import SnapshotTags
 from hasteward.pipelines.backup.run import base_tags, save_proven
 from hasteward.pipelines.backup.sink import SnapshotSink
 from hasteward.pipelines.recover.hints import suggesting_alternatives, target_flags
 from hasteward.pipelines.recover.history import ClusterHistory
-from hasteward.pipelines.recover.saved_logs import ChainChoice
+from hasteward.pipelines.recover.saved_logs import SavedRoute
 from hasteward.pipelines.restore import destination
 from hasteward.pipelines.restore.run import (
     RestoreParameters,
     RestoreResult,
     option_markers,
+    report_passed_over,
     restore,
     with_alternatives,
 )
-from hasteward.pipelines.snapshots.catalog import LATEST, snapshot_by_id
-from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
 from hasteward.pipelines.snapshots.hold import shared_lock
+from hasteward.pipelines.snapshots.manifests import manifest_of
+from hasteward.pipelines.snapshots.missing_rows import missing_tables
 from hasteward.ports.context import DumpOptions, DumpProof, RestoreOptions, RestoreOutcome
 from hasteward.ports.lineage import Lineage
-from hasteward.ports.recovery import KeptServer, LastCommit, PlannedRecovery, RecoveredServer, RecoveryOptions
+from hasteward.ports.recovery import (
+    KeptServer,
+    LastCommit,
+    PlannedRecovery,
+    RecoveredServer,
+    RecoveryOptions,
+    RecoveryTarget,
+)
 from hasteward.ports.repository import Repository
 
 #: how long a prune keeps a recovered snapshot
@@ -77,43 +92,49 @@ def recover(
     begun = context.clock.monotonic()
     engine.require(Capability.RECOVER)
     destination.require_offered(engine, context, request.options)
-    options = _with_restore(request, asked)
-    choice = ChainChoice(
+    is_restored = bool(request.options.databases) or not asked.keep
+    route = SavedRoute(
         history,
-        options.target,
+        asked.target,
         request.lineage,
         snapshot=request.snapshot,
-        command=f"{request.command} {target_flags(options)}" if options.restore else "",
+        command=f"{request.command} {target_flags(asked)}" if is_restored else "",
         force=request.options.force,
+        selection=request.selection.only(request.options.databases),
     )
-    recovery = _Recovery(history, options, choice, request.command)
+    options = _with_restore(request, asked, route) if is_restored else asked
+    recovery = _Recovery(history, options, route, request.command)
     try:
         planned = recovery.plan()
     except (Refused, Untried):
-        if options.keep or choice.newer_backup is None:
+        if options.keep or route.point.outdated is None:
             raise
-        return _restore_newer_backup(history, request, choice.newer_backup)
+        return _restore_newer_backup(history, request, route.point)
     replayed = recovery.replay(planned, spare)
     if replayed is None:
-        return RecoveryResult(RestoreResult("", RestoreOutcome(planned_only=True), 0.0, dry_run=True))
+        outcome = RestoreOutcome(planned_only=True)
+        return RecoveryResult(RestoreResult("", outcome, 0.0, dry_run=True, passed_over=recovery.passed_over))
 
     result = RestoreResult("", RestoreOutcome(), 0.0)
     if options.restore:
         request = replace(request, snapshot=replayed.snapshot, options=options.restore)
         result = _restore_recovered(history, request, replayed)
-    result = replace(result, seconds=round(context.clock.monotonic() - begun, 3))
+    seconds = round(context.clock.monotonic() - begun, 3)
+    result = replace(result, seconds=seconds, passed_over=recovery.passed_over)
     return RecoveryResult(
         result, replayed.last_commit, replayed.expires, replayed.server, planned.saved_until
     )
 
 
 def _restore_newer_backup(
-    history: ClusterHistory, request: RestoreParameters, backup: SnapshotEntry
+    history: ClusterHistory, request: RestoreParameters, point: RecoveryPoint
 ) -> RecoveryResult:
     """Answer ``--at latest`` with a backup, for a server that was lost before the next logs were saved."""
-    text = f"backup {describe_snapshot(backup.snapshot)} is newer than the saved logs, and takes their place"
+    backup = point.entry.snapshot
+    text = f"backup {describe_snapshot(backup)} is newer than the saved logs, and takes their place"
     history.context.reporter.emit(Warned("recovery.newer_backup", text))
-    request = replace(request, snapshot=backup.snapshot.id)
+    report_passed_over(history.context.reporter, point.passed_over, request.command)
+    request = replace(request, snapshot=backup.id, point=point)
     return RecoveryResult(
         restore(history.engine, history.context, history.cluster, history.repository, request)
     )
@@ -126,8 +147,9 @@ def recover_snapshot(
 
     Nothing is restored. `command` is the user's command, for hints. Return None in a dry run.
     """
-    choice = ChainChoice(history, asked.target, lineage)
-    recovery = _Recovery(history, replace(asked, compares=True), choice, command)
+    route = SavedRoute(history, asked.target, lineage, selection=asked.selection)
+    options = replace(asked, compares=True, selection=_saved_selection(route))
+    recovery = _Recovery(history, options, route, command)
     replayed = recovery.replay(recovery.plan())
     if replayed is None:
         return None
@@ -154,14 +176,16 @@ class _Recovery:
     """A recovery in a scratch server. `command` is the user's command, for hints."""
 
     def __init__(
-        self, history: ClusterHistory, asked: RecoveryOptions, choice: ChainChoice, command: str
+        self, history: ClusterHistory, asked: RecoveryOptions, route: SavedRoute, command: str
     ) -> None:
         self._history = history
         self._asked = asked
-        self._options = _with_backups(history, asked, choice)
-        self._choice = choice
+        self._options = _with_backups(history, asked, route)
+        self._route = route
         self._command = command
-        self._named = "" if choice.snapshot == LATEST else f" --snapshot {choice.snapshot}"
+        self._named = "" if route.snapshot == LATEST else f" --snapshot {route.snapshot}"
+        #: what a restore passes over; it is known once the plan is made
+        self.passed_over: tuple[PassedOver, ...] = ()
 
     def _suggesting_alternatives(self) -> AbstractContextManager[None]:
         return suggesting_alternatives(self._history, self._options, self._command, self._named)
@@ -170,12 +194,16 @@ class _Recovery:
         """Let the engine plan the recovery."""
         history = self._history
         spec = history.engine.require(Capability.RECOVER)
+        if self._named and self._route.point.outdated:
+            raise Refused(
+                f"no saved logs continue snapshot {self._route.point.entry.snapshot.short_id}",
+                hint="omit the moment for that backup as it is",
+                code="recovery.no_saved_logs",
+            )
         # A recovery changes no live data, so it gets an empty `check_lease`: the real one also triggers the
         # guards that run before the first such change.
         context = replace(history.context, check_lease=lambda: None)
         with self._suggesting_alternatives():
-            if self._asked.restore and self._asked.target.latest:
-                self._warn_of_earlier_logs()
             try:
                 return spec.recover(context=context, cluster=history.cluster, options=self._options)
             except Refused as refusal:
@@ -185,21 +213,45 @@ class _Recovery:
 
     def _suggest_earlier_logs(self, refusal: Refused) -> None:
         """Ids of transactions repeat in a new log, so the user has to say that an earlier one is meant."""
-        if self._asked.restore and (earlier := self._choice.earlier_logs):
+        if self._asked.restore and (earlier := self._route.point.earlier):
             refusal.add_hint(
-                f"if the id is from the saved logs that end at {format_moment(earlier.until)}:"
-                f" {self._command} {target_flags(self._asked)} --snapshot {earlier.backup}"
+                f"if the id is from the saved logs that end at {format_moment(earlier.time)}:"
+                f" {self._command} {target_flags(self._asked)} --snapshot {earlier.backup.short_id}"
             )
 
-    def _warn_of_earlier_logs(self) -> None:
-        """Warn of a break before the newest data: a backup may have followed it, but no restore."""
-        earlier = self._choice.earlier_logs
-        if earlier and not earlier.is_continued and not self._named:
-            text = (
-                f"the newest backup may lack data of the logs that broke at {format_moment(earlier.until)};"
-                f" to go back to that time: {self._command} --at latest --snapshot {earlier.backup}"
-            )
-            self._history.context.reporter.emit(Warned("recovery.earlier_logs", text))
+    def _report_choice(self, planned: PlannedRecovery) -> list[str]:
+        """Warn of what the restore passes over or leaves out, and return the lines for the plan."""
+        reporter = self._history.context.reporter
+        point = self._route.point
+        self.passed_over = point.passed_over
+        if planned.saved_until is None:
+            # The server's own logs reach the present, so no backup of that server has more.
+            self.passed_over = tuple(data for data in point.passed_over if data.code in OF_OTHER_HISTORY)
+        lines = list(report_passed_over(reporter, self.passed_over, self._command))
+        for warning in point.warnings:
+            reporter.emit(warning)
+        if self._asked.target.latest:
+            for database, change in planned.dropped.items():
+                flags = target_flags(replace(self._asked, target=RecoveryTarget(before=change)))
+                chain = f" --snapshot {planned.base[:8]}" if planned.saved_until else ""
+                text = (
+                    f"the logs drop database {database}; to stop before that: {self._command} {flags}{chain}"
+                )
+                reporter.emit(Warned("recovery.dropped", text))
+                lines.append(text)
+        return lines
+
+    def _states_in(self, planned: PlannedRecovery) -> frozenset[str]:
+        """Return the name of the chain's end, if the recovered dump has all of its databases up to there."""
+        point = self._route.point
+        end = point.end
+        if not (self._asked.target.latest and end and end.chain) or planned.saved_until != end.chain.until:
+            return frozenset()
+        dumped = self._asked.selection
+        has_all = not dumped.lacks(point.selection)
+        if planned.databases is not None:
+            has_all = all(dumped.holds(name) for name in planned.databases if point.selection.holds(name))
+        return frozenset([end.state.name] if has_all else [])
 
     def replay(
         self, planned: PlannedRecovery, spare: Callable[[], Repository] | None = None
@@ -214,6 +266,8 @@ class _Recovery:
         asked = self._asked
         expires = context.run.started + _LIFETIME
         plan = _complete_plan(history, planned.plan, asked, expires)
+        if asked.restore:
+            plan = replace(plan, notes=(*plan.notes, *self._report_choice(planned)))
         if planned.saved_until and asked.target.latest:
             note = f"the saved logs end at {format_moment(planned.saved_until)}; later commits are lost"
             plan = replace(plan, notes=(note, *plan.notes), about=(*plan.about, planned.base))
@@ -238,9 +292,14 @@ class _Recovery:
                         text = "the repository is read-only, so the recovered dump lasts only for this run"
                         context.reporter.emit(Warned("recovery.read_only", text))
                         store = spare()
-                    snapshot = _save_recovered(
-                        history, store, server, asked.selection, expires=expires, identity=identity
+                    tags = replace(
+                        _recovered_tags(history, asked.selection),
+                        identity=identity,
+                        expires=expires.isoformat(),
+                        restored=DataOrigin(self._states_in(planned)).text,
                     )
+                    gaps = _unread_tables(history, planned)
+                    snapshot = _save_recovered(history, store, server, asked.selection, tags, gaps=gaps)
             kept = server.keep() if asked.keep else None
             if kept:
                 context.reporter.emit(StepDone("recover", f"the server is kept as {kept.name}"))
@@ -248,7 +307,7 @@ class _Recovery:
         return _ReplayResult(plan, last, snapshot, store, expires if is_lasting else None, kept)
 
 
-def _with_backups(history: ClusterHistory, asked: RecoveryOptions, choice: ChainChoice) -> RecoveryOptions:
+def _with_backups(history: ClusterHistory, asked: RecoveryOptions, route: SavedRoute) -> RecoveryOptions:
     """Return the options with the target time in UTC, and with callbacks that list backups and saved logs.
 
     With the two ``flag_`` callbacks, the engine reports on which side of the target a backup really lies, so
@@ -262,22 +321,33 @@ def _with_backups(history: ClusterHistory, asked: RecoveryOptions, choice: Chain
         flag_earlier=history.earlier.add,
         later_backups=partial(history.later_bases, time),
         flag_later=history.later.add,
-        chains=lambda: choice.saved_chains,
-        only_saved=choice.only_saved,
+        chains=lambda: route.saved_chains,
+        only_saved=route.only_saved,
     )
 
 
-def _with_restore(request: RestoreParameters, options: RecoveryOptions) -> RecoveryOptions:
-    """Add to the recovery options which databases are dumped, and how they are restored afterwards.
-
-    A recovery brings back the whole server, but a cluster that is defined as some of its databases gets only
-    those. If the scratch server is kept and no database is named, nothing is restored.
-    """
-    if options.keep and not request.options.databases:
-        return options
-    selection = replace(request.selection.only(request.options.databases), exclude_table_data=())
+def _with_restore(request: RestoreParameters, options: RecoveryOptions, route: SavedRoute) -> RecoveryOptions:
+    """Add to the recovery options which databases are dumped, and how they are restored afterwards."""
+    selection = _saved_selection(route)
     return replace(
         options, selection=selection, restore=replace(request.options, databases=selection.databases)
+    )
+
+
+def _saved_selection(route: SavedRoute) -> Selection:
+    """Return the databases to dump. Unless some are named, they are those of the cluster's backups.
+
+    A recovery brings back the whole server, but a cluster that is defined as some of its databases gets only
+    those.
+    """
+    asked = replace(route.selection, exclude_table_data=())
+    if asked.databases:
+        return asked
+    saved = route.point.selection
+    if databases := tuple(filter(asked.holds, saved.databases)):
+        return Selection(databases)
+    return Selection(
+        exclude_databases=tuple(dict.fromkeys(asked.exclude_databases + saved.exclude_databases))
     )
 
 
@@ -336,28 +406,47 @@ def _identity_of_data(history: ClusterHistory, base: str) -> str:
     return snapshot_by_id(history.listing, base).snapshot.tags.identity
 
 
+def _recovered_tags(history: ClusterHistory, selection: Selection) -> SnapshotTags:
+    """Return the tags that every recovered snapshot of this `selection` has."""
+    layout = history.engine.layout(history.context.options)
+    tags = base_tags(history.context, history.saved_as, SnapshotType.RECOVERED, layout.format)
+    return replace(tags, selection=layout.tag(selection))
+
+
+def _unread_tables(history: ClusterHistory, planned: PlannedRecovery) -> list[Gap]:
+    """Return the gaps that a recovered snapshot inherits from its base: the rows that could not be read.
+
+    Without them, its restore would leave these tables empty and exit with 0.
+    """
+    if not planned.without_rows:
+        return []
+    base = snapshot_by_id(history.listing, planned.base)
+    gaps = []
+    for table in missing_tables(base, manifest_of(history.repository, base)):
+        if table.is_unread and (table.database, table.name) in planned.without_rows:
+            text = f"table {table} lacks the rows that could not be read for backup {base.snapshot.short_id}"
+            gaps.append(Gap(UNREAD_TABLE, text, str(table), missing=True, database=table.database))
+    return gaps
+
+
 def _save_recovered(
     history: ClusterHistory,
     store: Repository,
     server: RecoveredServer,
     selection: Selection,
+    tags: SnapshotTags,
     *,
-    expires: datetime,
-    identity: str,
+    gaps: Sequence[Gap],
 ) -> str:
     """Dump the scratch server into a recovered snapshot, dated at its last commit, and return the id."""
     context = history.context
     last = server.last_commit
     layout = history.engine.layout(context.options)
-    tags = replace(
-        base_tags(context, history.saved_as, SnapshotType.RECOVERED, layout.format),
-        identity=identity,
-        selection=layout.tag(selection),
-        expires=expires.isoformat(),
-    )
 
     def produce(sink: SnapshotSink) -> DumpProof:
         proof = server.dump(sink, DumpOptions(selection=selection, flag_incomplete=sink.flag_incomplete))
+        for gap in gaps:
+            sink.comparison.emit(gap)
         recovered = {"time": last.time.isoformat(), "position": last.position}
         return replace(proof, catalog=proof.catalog | {"recovered": recovered})
 

@@ -1,59 +1,37 @@
-"""Choose the saved logs for a recovery.
-
-A replacement has another identity than the server that it replaces. So the chain is found through the backup
-that ``latest`` would mean, with the same care for clusters that only share a name.
-"""
+"""Give an engine the saved logs of the recovery point."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property, partial
 from itertools import dropwhile
-from typing import NamedTuple
 
-from hasteward.domain.errors import InvalidInput, Refused
-from hasteward.domain.snapshots.identity import Identity
-from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, newest_proven
-from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, furthest_chain, log_chains, made_at
-from hasteward.domain.snapshots.log_histories import is_same_server, reachable_parts
-from hasteward.domain.snapshots.log_pieces import ChainBase
+from hasteward.domain.errors import Refused
+from hasteward.domain.recovery.owner import SnapshotOwner
+from hasteward.domain.recovery.point import find_recovery_point
+from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, RecoveryPoint, Target, Wish
+from hasteward.domain.snapshots.gaps import accepted_ids
+from hasteward.domain.snapshots.listing import SnapshotEntry
+from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, log_chains
+from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.pipelines.logs.reading import open_piece
 from hasteward.pipelines.recover.history import ClusterHistory
-from hasteward.pipelines.restore.destination import newest_unambiguous
-from hasteward.pipelines.snapshots.catalog import LATEST, find_snapshot
-from hasteward.pipelines.snapshots.ownership import SnapshotOwner, succession_error
 from hasteward.ports.lineage import Lineage
 from hasteward.ports.logs import SavedChain, SavedRange
 from hasteward.ports.recovery import RecoveryTarget
 
-
-class EarlierLogs(NamedTuple):
-    """Saved logs that end at `until`, before those that are used. ``--snapshot`` selects them by `backup`.
-
-    `is_continued` means that the server of the later logs is known to have had the data of these.
-    """
-
-    until: datetime
-    backup: str
-    is_continued: bool
-
-
-class _NamedChain(NamedTuple):
-    """The chain that continues the backup that the user has named, and that backup."""
-
-    chain: LogChain
-    base: ChainBase
+_NO_LOGS = RecoveryPoint(None)
 
 
 @dataclass(frozen=True)
-class ChainChoice:
-    """The choice of the chains that may lead to `target`.
+class SavedRoute:
+    """The backup and the saved logs that may lead to `target`, with the `selection` that is asked for.
 
-    `snapshot` names a backup whose chain is wanted. `command` is set if the result is restored: the choice is
-    then refused, and not just left empty, if it may be of another cluster; `force` allows that. `lineage`
-    knows the cluster that the data was restored from. With `is_test`, only a chain that goes on is chosen.
+    `snapshot` names a backup whose chain is wanted. `command` is set if the result is restored: logs that may
+    be another cluster's are then refused, and not just left out; `force` allows them. `lineage` knows the
+    cluster that the data was restored from. With `is_test`, only a chain that goes on is used.
     """
 
     history: ClusterHistory
@@ -63,18 +41,65 @@ class ChainChoice:
     command: str = ""
     force: bool = False
     is_test: bool = False
+    selection: Selection = WHOLE
+
+    @cached_property
+    def _saves_logs(self) -> bool:
+        return self.history.engine.saves_logs(self.history.context.options)
 
     @cached_property
     def _all_chains(self) -> list[LogChain]:
+        return log_chains(self.history.snapshots, str(self.history.saved_as)) if self._saves_logs else []
+
+    @cached_property
+    def point(self) -> RecoveryPoint:
+        """The recovery point. It has no backup if the engine saves no logs, or none may be taken."""
+        if not self._saves_logs:
+            return _NO_LOGS
         history = self.history
-        if not history.engine.saves_logs(history.context.options):
-            return []
-        return log_chains(history.snapshots, str(history.saved_as))
+        holdings = Holdings(
+            history.listing, self._all_chains, accepted_ids(history.snapshots), history.context.clock.now()
+        )
+        wanted = replace(history.wanted, selected=self.selection)
+        logs = LogUse.TO_END if self.target.latest else LogUse.TO_MOMENT
+        wish = Wish((wanted,), self.snapshot, logs, self.target.time)
+        if wish.is_named:
+            return find_recovery_point(holdings, wish)
+        # Without saved logs, the engine finds its backup among the server's own, and nothing is refused here.
+        may_refuse = bool(self.command and self._all_chains)
+        target = self._target(may_refuse=may_refuse)
+        try:
+            point = find_recovery_point(holdings, wish, target)
+        except Refused:
+            if may_refuse:
+                raise
+            return _NO_LOGS
+        if point.backup and target.owner and may_refuse:
+            target.owner.require_identity(point.backup.snapshot)
+        return point
+
+    def _target(self, *, may_refuse: bool) -> Target:
+        history = self.history
+        owner = None
+        if live := history.live:
+            origin = self.lineage.origin(live.identifiers) if self.lineage else {}
+            owner = SnapshotOwner(history.cluster, live, self.force, self.command, origin)
+        return Target(
+            history.look,
+            owner,
+            self.command,
+            refuses_forks=may_refuse and history.look is not None and history.look.empty,
+            refuses_namesakes=history.source is not None,
+            refuses_successor=may_refuse,
+        )
 
     @cached_property
     def saved_chains(self) -> list[SavedChain]:
         """The chains for `RecoveryOptions.chains`. Each part between two holes counts as a chain."""
-        chains = [] if self.newer_backup else self._chains
+        has_logs = self._all_chains or self.snapshot != LATEST
+        chains = self.point.chains if has_logs else ()
+        if self.is_test and chains and self._is_abandoned(chains[0]):
+            return []
         if self.history.source and not chains:
             raise Refused(
                 f"the repository has no saved logs of {self.history.source} for that moment",
@@ -88,47 +113,9 @@ class ChainChoice:
         """Whether the user has asked for saved logs, so that the server's own must not take their place."""
         return self.snapshot != LATEST or self.history.source is not None
 
-    @cached_property
-    def newer_backup(self) -> SnapshotEntry | None:
-        """For ``--at latest``: the newest backup, if it was made after the end of the saved logs."""
-        if self.target.latest and self._chains and self._is_outdated(self._chains[0]):
-            return self._anchor
-        return None
-
-    @cached_property
-    def earlier_logs(self) -> EarlierLogs | None:
-        """The chain before the chosen one. A new chain starts within minutes, and must not hide it."""
-        chains = self._all_chains
-        chosen = self._chains[0] if self._chains else None
-        if chosen and chosen.open_break and self._is_outdated(chosen):
-            chosen = None  # The server's own log has taken over.
-        if chosen:
-            chains = [chain for chain in chains[chains.index(chosen) + 1 :] if _leads_up_to(chain, chosen)]
-        for chain in chains:
-            if parts := reachable_parts(chain, self.history.listing):
-                backup = parts[0].bases[0].entry.snapshot.short_id
-                return EarlierLogs(parts[0].part.until, backup, is_continued=_is_continued(chain, chosen))
-        return None
-
-    @cached_property
-    def _chains(self) -> list[LogChain]:
-        """The chains of the server that the anchor is of, newest first."""
-        if self.snapshot != LATEST:
-            return [self._named.chain]
-        if self._anchor is None:
-            return []
-        chains = [chain for chain in self._all_chains if chain.is_of(self._anchor.snapshot.identifiers)]
-        if self.target.time:
-            return [chain for chain in chains if chain.named_bases[-1].time <= self.target.time]
-        if not chains:
-            return []
-        # Ids of transactions repeat in a new log, so only one chain is searched for them.
-        furthest = furthest_chain(chains)
-        return [] if self.is_test and self._is_abandoned(furthest) else [furthest]
-
     def _is_outdated(self, chain: LogChain) -> bool:
-        """Return whether the anchor has newer data than the chain."""
-        return self._anchor is not None and chain.precedes(self._anchor.snapshot)
+        """Return whether the newest backup up to the target has newer data than the chain."""
+        return self.snapshot == LATEST and chain.precedes(self.point.entry.snapshot)
 
     def _is_abandoned(self, chain: LogChain) -> bool:
         """Return whether a backup has followed these logs, and no job saves them any more."""
@@ -136,66 +123,13 @@ class ChainChoice:
         goes_on = is_recent and not chain.open_break
         return self._is_outdated(chain) and not goes_on
 
-    @cached_property
-    def _named(self) -> _NamedChain:
-        history = self.history
-        entry = find_snapshot(history.repository, self.snapshot, history.wanted, listed=history.listing)
-        for chain in self._all_chains:
-            if base := chain.base_of(entry.snapshot):
-                return _NamedChain(chain, base)
-        raise InvalidInput(
-            f"no saved logs continue snapshot {entry.snapshot.short_id}",
-            hint="omit --snapshot for the newest logs, or omit the moment for that backup as it is",
-            code="recovery.no_saved_logs",
-        )
-
-    @cached_property
-    def _anchor(self) -> SnapshotEntry | None:
-        """The backup that ``latest`` meant at the target, not counting those of an empty replacement.
-
-        None if the user has named the chain's backup.
-        """
-        if not self._all_chains or self.snapshot != LATEST:
-            return None
-        time = self.target.time
-        backups = [
-            entry
-            for entry in self.history.intact_backups
-            if not (entry.snapshot.empty and entry.predecessor) and not entry.snapshot.incomplete
-            if time is None or entry.snapshot.time <= time
-        ]
-        try:
-            return self._latest_of(backups)
-        except Refused:
-            if self.command:
-                raise
-            return None
-
-    def _latest_of(self, backups: Sequence[SnapshotEntry]) -> SnapshotEntry | None:
-        """Return the newest of the `backups` that the live cluster may take. Raise Refused if in doubt."""
-        history = self.history
-        identity = history.live or Identity()
-        origin = self.lineage.origin(identity.identifiers) if self.lineage else {}
-        owner = SnapshotOwner(history.cluster, identity, self.force, self.command, origin)
-        if history.source:
-            anchor = newest_unambiguous(self.command, backups, [SnapshotFilter()])
-        elif history.live is None:
-            anchor = newest_proven(backups, SnapshotFilter())
-        else:
-            anchor = owner.latest(backups, [SnapshotFilter()])
-        if anchor and history.live and self.command:
-            owner.require_identity(anchor.snapshot)
-        if anchor and anchor.predecessor and self.target.latest:
-            raise succession_error(anchor.snapshot, anchor.predecessor, self.command)
-        return anchor
-
     def _wanted_parts(self, chain: LogChain) -> list[LogChain]:
         """Return the chain's parts, newest first. The logs of a named backup end at the next hole."""
         parts = chain.parts()
-        if self.snapshot == LATEST or self.target.time:
+        base = chain.base_of(self.point.entry.snapshot)
+        if self.snapshot == LATEST or self.target.time or base is None:
             return parts
-        position = self._named.base.position
-        return list(dropwhile(lambda part: part.offset_of(position) is None, parts)) or parts
+        return list(dropwhile(lambda part: part.offset_of(base.position) is None, parts)) or parts
 
     def _parts_of(self, chain: LogChain) -> Iterator[SavedChain]:
         """Yield the parts of a chain between its holes, newest first."""
@@ -220,26 +154,6 @@ class ChainChoice:
                 may_go_on=may_go_on and is_last,
                 is_outdated=is_last and self._is_outdated(chain),
             )
-
-
-def _leads_up_to(earlier: LogChain, later: LogChain) -> bool:
-    """Return whether an older chain is of the same server or of its predecessor, and not of a namesake."""
-    is_own = is_same_server(earlier.last_snapshot, later.last_snapshot)
-    return is_own or earlier.reached <= made_at(later.pieces[0].snapshot)
-
-
-def _is_continued(earlier: LogChain, later: LogChain | None) -> bool:
-    """Return whether the data of an older chain is known to be in the backup that starts the `later` one."""
-    if later is None:
-        return False
-    records = [found.record for found in earlier.breaks]
-    # A run makes a backup only of a server that has the chain's data.
-    if any(record.tries_backup for record in records):
-        return True
-    if records and not earlier.last_snapshot.identifiers:
-        return False  # Without identifiers, a replacement looks like the same server.
-    is_own = is_same_server(earlier.last_snapshot, later.last_snapshot)
-    return is_own and not any(record.has_lost_data for record in records)
 
 
 def _nearest_first(bases: Sequence[SnapshotEntry], time: datetime | None) -> list[SnapshotEntry]:

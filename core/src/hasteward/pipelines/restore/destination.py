@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from hasteward.domain.backups.history import own_backups
 from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import InvalidInput, Refused
-from hasteward.domain.snapshots.identity import describe
-from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, newest_proven
+from hasteward.domain.errors import InvalidInput
+from hasteward.domain.recovery.backup_choice import incomplete_databases
+from hasteward.domain.snapshots.descriptions import describe_incomplete, describe_origin
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import PRE_RESTORE
-from hasteward.pipelines.snapshots.catalog import describe_incomplete, incomplete_databases
-from hasteward.pipelines.snapshots.dropped_data import is_proven_match
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions
 
@@ -98,42 +96,6 @@ def require_backups(listed: Sequence[SnapshotEntry], source: ClusterRef) -> None
         )
 
 
-def newest_unambiguous(
-    command: str, listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
-) -> SnapshotEntry | None:
-    """Return the snapshot that ``latest`` means with ``--from-cluster``, whose identity is not known.
-
-    Raises Refused if two clusters with this name were backed up during the same period, because the user
-    could mean either. `listed` is newest first. `command` is the user's command, for the hint.
-    """
-    newest = newest_proven(listed, *wanted)
-    if newest is None:
-        return None
-    ours = newest.snapshot
-    matching = [entry for entry in listed if is_proven_match(entry, wanted)]
-    own_ids = {entry.snapshot.id for entry in own_backups(matching, ours.tags.identity)}
-    others = [entry for entry in matching if entry.snapshot.id not in own_ids]
-    oldest_own = min(
-        entry.position for entry in matching if entry.snapshot.tags.identity == ours.tags.identity
-    )
-    if others and others[0].position >= oldest_own:
-        theirs = others[0].snapshot
-        raise Refused(
-            f"two clusters are backed up as {ours.cluster}: {_describe_origin(ours)},"
-            f" and {_describe_origin(theirs)}",
-            hint=f"for the first: {command} --snapshot {ours.short_id};"
-            f" for the second: {command} --snapshot {theirs.short_id}",
-            code="snapshot.namesakes",
-        )
-    return newest
-
-
-def _describe_origin(snapshot: Snapshot) -> str:
-    """Describe a snapshot by its id, its time and the identifiers of its cluster."""
-    identifiers = f"; {describe(snapshot.identifiers)}" if snapshot.identifiers else ""
-    return f"snapshot {snapshot.short_id} ({snapshot.time:%Y-%m-%d %H:%M:%S} UTC{identifiers})"
-
-
 def require_in_backup(manifest: Manifest, databases: Sequence[str], table: str) -> None:
     """Raise InvalidInput if the backup's selection has left out one of the databases, or the table's rows."""
     selected = manifest.selected
@@ -166,7 +128,7 @@ def emptied_tables(manifest: Manifest, options: RestoreOptions) -> list[str]:
 def plan_notes(snapshot: Snapshot, cluster: ClusterRef, options: RestoreOptions) -> Iterator[str]:
     """Yield the notes for a restore's plan: whose data goes where, and what the backup leaves out."""
     if options.from_cluster:
-        yield f"the data of {options.from_cluster}, {_describe_origin(snapshot)}, goes into {cluster}"
+        yield f"the data of {options.from_cluster}, {describe_origin(snapshot)}, goes into {cluster}"
     if snapshot.tags.reason == PRE_RESTORE:
         yield f"this is the data that the restore of {snapshot.time:%Y-%m-%d %H:%M:%S} UTC has replaced"
     elif snapshot.is_recovered:

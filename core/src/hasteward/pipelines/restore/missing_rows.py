@@ -10,10 +10,10 @@ from functools import cached_property
 from hasteward.domain.capability import Feature
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.events import Warned
+from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES
 from hasteward.domain.units import some_of
-from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
 from hasteward.pipelines.snapshots.holders import last_with_rows
 from hasteward.pipelines.snapshots.missing_rows import MissingTable
 from hasteward.ports.context import RestoreOptions

@@ -15,16 +15,17 @@ from hasteward.domain.backups.size_check import has_collapsed
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused
-from hasteward.domain.events import Event, StepDone, Warned
-from hasteward.domain.moment import format_moment
+from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan
+from hasteward.domain.recovery.owner import SnapshotOwner
+from hasteward.domain.recovery.point import OTHER_BRANCH
+from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, PassedOver, RecoveryPoint, Target
 from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
 from hasteward.domain.server_states import DataOperation, ServerState, reaction_to
-from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.gaps import SHRUNK
 from hasteward.domain.snapshots.identity import Identity, describe
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, entries, manifest_path
-from hasteward.domain.snapshots.log_chains import log_chains, newer_logs
+from hasteward.domain.snapshots.log_chains import log_chains
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.units import duration, size
@@ -34,27 +35,19 @@ from hasteward.pipelines.restore import destination
 from hasteward.pipelines.restore.existing_table import existing_table_hint
 from hasteward.pipelines.restore.live_copy import LiveCopy
 from hasteward.pipelines.restore.missing_rows import MissingRows, UnrestoredRows
-from hasteward.pipelines.snapshots.branches import OTHER_BRANCH, branch_chooser, warnings_about_branch
-from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, LatestChooser
-from hasteward.pipelines.snapshots.dropped_data import OLDER_SNAPSHOT
-from hasteward.pipelines.snapshots.dump_choice import choose_dump, is_capture
+from hasteward.pipelines.restore.origin import origin_of
+from hasteward.pipelines.snapshots.catalog import holdings_of
+from hasteward.pipelines.snapshots.dump_choice import choose_point, is_capture
 from hasteward.pipelines.snapshots.gap_notes import gap_note
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.manifests import manifest_of, require_format, require_proven
 from hasteward.pipelines.snapshots.missing_rows import MissingTable, missing_tables
-from hasteward.pipelines.snapshots.ownership import (
-    SnapshotOwner,
-    identify_while_opening,
-    if_identifying,
-    succession_error,
-)
+from hasteward.pipelines.snapshots.ownership import identify_while_opening, if_identifying
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
-from hasteward.ports.context import EngineContext, RestoreOptions, RestoreOutcome
+from hasteward.ports.context import EngineContext, Reporter, RestoreOptions, RestoreOutcome
 from hasteward.ports.lineage import Lineage
 from hasteward.ports.repository import Repository
-
-NEWER_LOGS = "snapshot.newer_logs"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +57,8 @@ class RestoreParameters:
     `snapshot` is an id, ``latest`` or ``latest-verified``. `options.instance` selects the capture of that
     member. `agreed` is True if the plan needs no confirmation. `command` is the user's command, for hints.
     `lineage` records which cluster the data came from. `selection` is what the cluster's backups are known to
-    hold. `plain_command` is `command` without the options of this restore.
+    hold. `plain_command` is `command` without the options of this restore. `point` is set if a recovery has
+    chosen the snapshot, and has reported what it passes over.
     """
 
     snapshot: str = LATEST
@@ -74,6 +68,7 @@ class RestoreParameters:
     lineage: Lineage | None = None
     selection: Selection = WHOLE
     plain_command: str = ""
+    point: RecoveryPoint | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +76,8 @@ class RestoreResult:
     """The result of a restore, and the ids of the snapshot that was used and of its manifest.
 
     `way_back` is the command that restores the replaced data, if that was saved in the repository.
-    `unrestored` names the tables whose rows could not be read for the backup.
+    `unrestored` names the tables whose rows could not be read for the backup. `passed_over` is the data
+    that was not taken, although it is newer or may hold other commits.
     """
 
     snapshot: str
@@ -91,6 +87,7 @@ class RestoreResult:
     manifest: str = ""
     way_back: str = ""
     unrestored: UnrestoredRows = field(default_factory=UnrestoredRows)
+    passed_over: tuple[PassedOver, ...] = ()
 
 
 def restore(
@@ -117,16 +114,16 @@ def restore(
     # On a shared server, a copy made with --as belongs to this cluster, whatever the cluster selects.
     share = replace(context.share, claims=copies_database)
     context = replace(context, databases=tuple(name for name in named if name), share=share)
-    identity = identify_while_opening(engine, context, cluster, repository)
-    branch = identity.branch if identity else None
-    run = _RestoreRun(engine, context, cluster, repository, request, if_identifying(identity), branch)
+    look = identify_while_opening(engine, context, cluster, repository)
+    run = _RestoreRun(engine, context, cluster, repository, request, if_identifying(look), look)
 
     # 1. choose
     chosen = run.choose()
     begun = context.clock.monotonic()
     entry = run.dump_of(chosen)
     if entry is None:
-        return RestoreResult(chosen.snapshot.id, RestoreOutcome(planned_only=True), 0.0, dry_run=True)
+        planned = RestoreOutcome(planned_only=True)
+        return RestoreResult(chosen.snapshot.id, planned, 0.0, dry_run=True, passed_over=run.passed_over)
     with run.opened(entry) as source:
 
         def confirm(plan: Plan) -> bool:
@@ -154,18 +151,26 @@ def restore(
             unrestored = run.report_unread_tables(entry, source.manifest)
     seconds = round(context.clock.monotonic() - begun, 3)
     return RestoreResult(
-        entry.snapshot.id, outcome, seconds, outcome.planned_only, entry.manifest_id, way_back, unrestored
+        entry.snapshot.id,
+        outcome,
+        seconds,
+        dry_run=outcome.planned_only,
+        manifest=entry.manifest_id,
+        way_back=way_back,
+        unrestored=unrestored,
+        passed_over=run.passed_over,
     )
 
 
-def _newer_logs(
-    snapshots: Sequence[Snapshot], listed: Sequence[SnapshotEntry], backup: Snapshot, command: str
-) -> Iterator[Warned]:
-    """Yield a warning if saved logs go on after this backup, and can be recovered."""
-    chain = newer_logs(snapshots, backup)
-    if chain and (base := chain.base_of_end(listed)):
-        text = f"the saved logs have newer data, up to {format_moment(chain.until)}; to get that"
-        yield Warned(NEWER_LOGS, f"{text}: {command} --at latest --snapshot {base.snapshot.short_id}")
+def report_passed_over(
+    reporter: Reporter, passed_over: Sequence[PassedOver], command: str
+) -> tuple[str, ...]:
+    """Warn of the data that is passed over, unless that is routine. Return all lines, for the plan."""
+    lines = tuple(data.line(command) for data in passed_over)
+    for data, line in zip(passed_over, lines, strict=True):
+        if not data.routine:
+            reporter.emit(Warned(data.code, line))
+    return lines
 
 
 class _Shrinkage(NamedTuple):
@@ -185,12 +190,13 @@ class _RestoreRun:
     repository: Repository
     request: RestoreParameters
     identity: Identity | None
-    #: where the target stands in its history; None if it does not tell
-    branch: BranchPosition | None
+    #: what the target has told about itself, even if that includes no identifiers
+    look: Identity | None
     #: checks that a snapshot is of this cluster; None with ``--from-cluster``, or if there is no identity
     owner: SnapshotOwner | None = None
     #: why the snapshot may not be the expected one; whoever confirms a plan must see it, too
     older: tuple[str, ...] = ()
+    passed_over: tuple[PassedOver, ...] = ()
     #: whether the target's log is being saved, and so will have the restore too
     is_logged: bool = False
 
@@ -202,66 +208,70 @@ class _RestoreRun:
     def choose(self) -> SnapshotEntry:
         """Return the snapshot to restore.
 
-        This also sets `owner`, for the later checks that the snapshot is this cluster's, and `older`, the
-        warnings that the plan repeats if the newest backup was passed over.
-
-        Raises Refused if ``latest`` is the backup of a cluster that was recreated or emptied: the user may
-        want the data from before that, and has to choose by id.
+        This also sets `owner`, for the later checks that the snapshot is this cluster's, `passed_over`, and
+        `older`, the lines that the plan repeats.
         """
         context = self.context
         request = self.request
-        command = request.command
         options = request.options
-        chosen: LatestChooser | None = None
+        source = options.from_cluster or self.cluster
         snapshots = self.repository.snapshots()
-        listed = entries(snapshots, context.clock.now())
+        holdings = holdings_of(
+            snapshots, context.clock.now(), str(source) if options.instance is None else ""
+        )
+        own_chains = log_chains(snapshots, str(self.cluster)) if options.from_cluster else holdings.chains
         identifiers = self.identity.identifiers if self.identity else {}
-        own_chains = [chain for chain in log_chains(snapshots, str(self.cluster)) if chain.is_of(identifiers)]
-        self.is_logged = bool(own_chains) and not own_chains[0].own_break
+        chain = next((chain for chain in own_chains if chain.is_of(identifiers)), None)
+        self.is_logged = chain is not None and not chain.own_break
         if options.from_cluster:
-            destination.require_backups(listed, options.from_cluster)
-            chosen = partial(destination.newest_unambiguous, command)
+            destination.require_backups(holdings.entries, options.from_cluster)
         elif self.identity is not None:
             origin = request.lineage.origin(self.identity.identifiers) if request.lineage else {}
             operation = DataOperation.ADD_TABLE if options.table else DataOperation.RESTORE
             force = reaction_to(ServerState.NAMESAKE, operation).admits(force=options.force)
-            self.owner = SnapshotOwner(self.cluster, self.identity, force, command, origin)
-            chosen = partial(self.owner.choose, context)
-
-        def report(event: Event) -> None:
-            context.reporter.emit(event)
-            if isinstance(event, Warned) and event.code in {OLDER_SNAPSHOT, OTHER_BRANCH, NEWER_LOGS}:
-                self.older += (event.text,)
-
-        entry = choose_dump(
+            self.owner = SnapshotOwner(self.cluster, self.identity, force, request.command, origin)
+        target = Target(
+            self.look,
+            self.owner,
+            request.command,
+            refuses_forks=True,
+            refuses_namesakes=bool(options.from_cluster),
+            refuses_successor=True,
+        )
+        point = choose_point(
             self.engine,
             self.repository,
             request.snapshot,
             self.engine.layout(context.options),
-            cluster=options.from_cluster or self.cluster,
+            cluster=source,
             instance=options.instance,
             selected=request.selection,
-            chosen=branch_chooser(self.branch, command, chosen),
-            tell=report,
-            now=context.clock.now(),
+            target=target,
+            tell=context.reporter.emit,
             databases=options.databases,
             table=options.table,
-            listed=listed,
+            holdings=holdings,
         )
-        if entry.predecessor and not self.by_id:
-            # --force does not override this, because it may have been given for another reason.
-            raise succession_error(entry.snapshot, entry.predecessor, command)
+        self._report(point)
         if not self.by_id:
-            self._check_size(entry)
-        elif self.owner:
-            self.owner.warn_unless_own(context, entry.snapshot)
-        if not options.from_cluster:
-            for warning in (
-                *warnings_about_branch(entry.snapshot, self.branch),
-                *_newer_logs(snapshots, listed, entry.snapshot, command),
-            ):
-                report(warning)
-        return entry
+            self._check_size(point.entry)
+        return point.entry
+
+    def _report(self, point: RecoveryPoint) -> None:
+        """Emit the warnings about the chosen data, and keep those that the plan repeats."""
+        request = self.request
+        for warning in point.warnings:
+            if warning.code != OTHER_BRANCH:
+                self.context.reporter.emit(warning)
+            elif not request.options.from_cluster:  # Another cluster is always on another branch.
+                self.context.reporter.emit(warning)
+                self.older += (warning.text,)
+        if request.point:
+            self.passed_over = request.point.passed_over
+            self.older += tuple(data.line(request.command) for data in self.passed_over)
+        else:
+            self.passed_over = point.passed_over
+            self.older += report_passed_over(self.context.reporter, point.passed_over, request.command)
 
     def _check_size(self, entry: SnapshotEntry) -> None:
         """Warn if the latest backup has shrunk, or raise Refused if it also comes from a new host.
@@ -469,7 +479,15 @@ class _RestoreRun:
         command = f"{request.command} --snapshot {entry.snapshot.short_id}"
         plain_command = request.plain_command or request.command
         copy = LiveCopy(self.engine, leased, self.cluster, self.repository, command, plain_command)
-        context = replace(leased, save_live_data=copy.save)
+        is_empty = self.look is not None and self.look.empty
+        end = request.point.end if request.point and request.point.outdated else None
+        origin = origin_of(
+            entry,
+            request.options,
+            states=[end.state.name] if end else [],
+            refilled=leased.clock.now() if is_empty else None,
+        )
+        context = replace(leased, save_live_data=copy.save, origin=origin.text)
         try:
             outcome = self.engine.hooks.restore(
                 context=context, cluster=self.cluster, source=source, options=request.options
@@ -497,9 +515,14 @@ class _RestoreRun:
             error.add_hint(f"{purpose}: {command} --snapshot {short_id} {error.forcing_flag}")
 
     def record_origin(self, chosen: SnapshotEntry) -> None:
-        """Record which cluster the data comes from, unless the restore only adds to the live data."""
-        if self.owner and self.request.lineage and not self.request.options.only_adds:
-            self.owner.record_origin(chosen.snapshot, self.request.lineage)
+        """Record which other cluster the data comes from, unless the restore only adds to the live data.
+
+        If the restore is interrupted, or restores one database at a time, the same command can then continue
+        without a confirmation.
+        """
+        owner, lineage = self.owner, self.request.lineage
+        if owner and lineage and owner.is_foreign(chosen.snapshot) and not self.request.options.only_adds:
+            lineage.remember(owner.identity.identifiers, chosen.snapshot.identifiers)
 
 
 def option_markers(options: RestoreOptions) -> tuple[str, ...]:

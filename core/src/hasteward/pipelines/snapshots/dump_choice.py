@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
-from functools import partial
+from typing import Any
 
 from hasteward.domain.capability import Capability, DumpLayout
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Event
+from hasteward.domain.recovery.request import Holdings, RecoveryPoint, Target, Wish
 from hasteward.domain.snapshots.listing import (
     Snapshot,
     SnapshotEntry,
@@ -19,12 +20,13 @@ from hasteward.domain.snapshots.listing import (
     data_path,
 )
 from hasteward.domain.snapshots.selection import WHOLE, Selection
-from hasteward.pipelines.snapshots.catalog import LatestChooser, find_snapshot
+from hasteward.pipelines.snapshots.catalog import find_point, holdings_of
 from hasteward.plugins import Engine
 from hasteward.ports.repository import Repository
 
 #: the `reason` tag of a dump that was made from a capture
 EXTRACT_REASON = "extract"
+_NOBODY = Target()
 
 
 def dump_filter(
@@ -66,7 +68,7 @@ def dump_and_capture_filters(
     return extracted, captured, dumped
 
 
-def choose_dump(
+def choose_point(
     engine: Engine,
     repository: Repository,
     reference: str,
@@ -75,21 +77,21 @@ def choose_dump(
     cluster: ClusterRef,
     instance: int | None,
     selected: Selection = WHOLE,
-    chosen: LatestChooser | None = None,
+    target: Target = _NOBODY,
     tell: Callable[[Event], None] = lambda _: None,
     now: datetime | None = None,
     databases: tuple[str, ...] = (),
     table: str = "",
     needs_last_commits: bool = False,
-    listed: Sequence[SnapshotEntry] | None = None,
-) -> SnapshotEntry:
-    """Return the snapshot that `reference` means: a dump, or a capture that can be turned into a dump.
+    holdings: Holdings | None = None,
+) -> RecoveryPoint:
+    """Return what `reference` means for the `target`: a dump, or a capture that can be turned into a dump.
 
     `reference` is an id or ``latest``. `instance` asks for what a repair has saved of that member, instead of
-    the cluster's backups. `databases` and `table` are what was asked for by name. `chosen` replaces the rule
-    that the newest candidate is taken, and `tell` receives warnings. With `needs_last_commits`, a capture
-    wins even if the engine prefers dumps, because a member can commit between its dump and its capture.
-    `listed` are the repository's entries, if the caller already has them.
+    the cluster's backups. `databases` and `table` are what was asked for by name. For `tell` see
+    `find_point`. With `needs_last_commits`, a capture wins even if the engine prefers dumps, because a member
+    can commit between its dump and its capture. `holdings` are the repository's, if the caller already has
+    them.
 
     Raises InvalidInput if the newest data of a member is a capture that the engine cannot turn into a dump.
     """
@@ -102,23 +104,21 @@ def choose_dump(
         extracted, captured, dumped = wanted
         wanted = (extracted, dumped, captured)
     files = engine.info.capture
-    find_among = partial(
-        find_snapshot,
+    has_unusable_captures = files is not None and instance is not None and not includes_captures
+    if files and has_unusable_captures:
+        # They are searched anyway, so that no older dump is silently taken.
+        wanted = (*wanted, dump_filter(files, cluster, instance))
+    point = find_point(
         repository,
-        reference,
-        chosen=chosen,
+        holdings or holdings_of(repository.snapshots(), now),
+        Wish(wanted, reference),
+        target,
         selections=engine.info.selections,
         tell=tell,
-        now=now,
-        listed=listed,
     )
-    if files is None or instance is None or includes_captures:
-        return find_among(*wanted)
-    # The engine cannot use captures. They are searched anyway, so that no older dump is silently taken.
-    entry = find_among(*wanted, dump_filter(files, cluster, instance))
-    if not is_capture(engine, entry):
-        return entry
-    capture = entry.snapshot
+    if not (files and has_unusable_captures and is_capture(engine, point.entry)):
+        return point
+    capture = point.entry.snapshot
     raise InvalidInput(
         f"snapshot {capture.short_id} holds the captured files of member {instance} ({capture.path}),"
         f" but engine {engine.info.name} cannot turn them into a dump",
@@ -126,6 +126,23 @@ def choose_dump(
         f" -o {files.file}",
         code="snapshot.files",
     )
+
+
+def choose_dump(
+    engine: Engine,
+    repository: Repository,
+    reference: str,
+    layout: DumpLayout,
+    *,
+    target: Target = _NOBODY,
+    tell: Callable[[Event], None] = lambda _: None,
+    **asked: Any,
+) -> SnapshotEntry:
+    """Return the snapshot of `choose_point` for a command that only reads it. `tell` gets all warnings."""
+    point = choose_point(engine, repository, reference, layout, target=target, tell=tell, **asked)
+    for warning in point.all_warnings(target.command):
+        tell(warning)
+    return point.entry
 
 
 def is_capture(engine: Engine, entry: SnapshotEntry) -> bool:

@@ -11,15 +11,17 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from hasteward.domain.backups.contents import backup_contains, backups_to_probe, excluded_tables
 from hasteward.domain.backups.history import own_backups
 from hasteward.domain.backups.size_check import NOISE_BYTES
-from hasteward.domain.backups.sizes import entry_part
+from hasteward.domain.backups.sizes import Sizes, entry_part
 from hasteward.domain.errors import RunFailed, Unproven
 from hasteward.domain.events import Event, Gap, Warned
-from hasteward.domain.snapshots.gaps import INCOMPLETE, MORE_GAPS, UNREAD_TABLE
+from hasteward.domain.recovery.completeness import may_lack_rows
+from hasteward.domain.snapshots.descriptions import describe_required, describe_snapshot
+from hasteward.domain.snapshots.gaps import INCOMPLETE, MORE_GAPS, UNREAD_TABLE, StoredGap
 from hasteward.domain.snapshots.listing import (
     Snapshot,
     SnapshotEntry,
@@ -31,15 +33,12 @@ from hasteward.domain.snapshots.listing import (
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import selection_of
-from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
 from hasteward.pipelines.snapshots.manifests import ManifestReader, read_manifest
 from hasteward.pipelines.snapshots.missing_rows import MissingTable, missing_tables
-from hasteward.pipelines.snapshots.narrowed_selection import may_lack_rows
 from hasteward.ports.repository import Repository
 
 if TYPE_CHECKING:
     from hasteward.domain.backups.loss_history import Copy
-    from hasteward.pipelines.backup.previous_backups import EarlierBackups
 
 #: how many manifests are read in search of the rows of one table
 _MAX_MANIFESTS = 5
@@ -91,12 +90,6 @@ def _is_listed_as_unread(entry: SnapshotEntry, database: str, table: str) -> boo
 
 
 # The database or table that a user has asked for by name
-
-
-def describe_required(wanted: SnapshotFilter) -> str:
-    """Return the databases or the table that `wanted` requires, for a message."""
-    databases = f"database {' or '.join(wanted.required)}"
-    return f"table {wanted.table} of {databases}" if wanted.table else databases
 
 
 def last_with_required(
@@ -226,6 +219,36 @@ def _has_rows(manifests: ManifestReader, table: MissingTable, entry: SnapshotEnt
 # The data that a new backup has lost
 
 
+class Predecessors(Protocol):
+    """The backups that precede a new backup. `EarlierBackups` implements this."""
+
+    @property
+    def named(self) -> Sequence[SnapshotEntry]:
+        """The backups at the same path, including those of other clusters with the same name."""
+
+    @property
+    def comparable(self) -> Sequence[SnapshotEntry]:
+        """The backups to compare the new backup with."""
+
+    def manifest(self, entry: SnapshotEntry) -> Manifest | None:
+        """Return a backup's manifest, or None if it cannot be read."""
+
+    def is_unreadable(self, entry: SnapshotEntry) -> bool:
+        """Return whether an attempt to read the backup's manifest has failed."""
+
+    def databases(self, entry: SnapshotEntry) -> frozenset[str] | None:
+        """Return the databases in a backup, or None if they are unknown."""
+
+    def sizes(self, entry: SnapshotEntry) -> Sizes:
+        """Return the sizes of a backup and its parts."""
+
+    def gaps(self, entry: SnapshotEntry) -> tuple[StoredGap, ...]:
+        """Return a backup's gaps as they are stored."""
+
+    def covers(self, entry: SnapshotEntry, gap: Gap) -> bool:
+        """Return whether the backup was meant to include the data that a new gap is about."""
+
+
 class LastGoodBackup(NamedTuple):
     """The last backup without a certain gap, if any, and whether it has the data that is now missing."""
 
@@ -234,7 +257,7 @@ class LastGoodBackup(NamedTuple):
 
 
 def last_without_gap(
-    earlier: EarlierBackups,
+    earlier: Predecessors,
     gap: Gap,
     *,
     key: str,
@@ -264,13 +287,13 @@ def last_without_gap(
     return LastGoodBackup(good, has_data=contained is not False)
 
 
-def _may_have_database(earlier: EarlierBackups, entry: SnapshotEntry, database: str) -> bool:
+def _may_have_database(earlier: Predecessors, entry: SnapshotEntry, database: str) -> bool:
     """Return whether a backup has all of `database`, or may have it because its manifest is unreadable."""
     may_have_it = database in (earlier.databases(entry) or ()) or earlier.is_unreadable(entry)
     return may_have_it and database not in entry.snapshot.incomplete
 
 
-def _is_free_of_gap(earlier: EarlierBackups, entry: SnapshotEntry, gap: Gap, key: str) -> bool:
+def _is_free_of_gap(earlier: Predecessors, entry: SnapshotEntry, gap: Gap, key: str) -> bool:
     """Return whether the earlier backup `entry` is known not to have `gap`, whose key is `key`.
 
     That is unknown if the backup could not record such a gap, did not select the gap's subject, or
@@ -285,7 +308,7 @@ def _is_free_of_gap(earlier: EarlierBackups, entry: SnapshotEntry, gap: Gap, key
     )
 
 
-def _last_with_file(earlier: EarlierBackups, name: str, last: SnapshotEntry) -> SnapshotEntry:
+def _last_with_file(earlier: Predecessors, name: str, last: SnapshotEntry) -> SnapshotEntry:
     """Return the backup from which the missing top-level file or folder `name` can be restored.
 
     Normally that is `last`, the last backup that did not report it missing. But `name` may have been gone or
@@ -299,7 +322,7 @@ def _last_with_file(earlier: EarlierBackups, name: str, last: SnapshotEntry) -> 
     return _first_with(candidates, lambda entry: earlier.sizes(entry).size(part) > NOISE_BYTES) or last
 
 
-def holder_of_copy(earlier: EarlierBackups, copy: Copy) -> SnapshotEntry | None:
+def holder_of_copy(earlier: Predecessors, copy: Copy) -> SnapshotEntry | None:
     """Return the backup `copy`. If that is damaged or was pruned, the next has most of its data."""
     exact = _first_with(
         earlier.named, lambda entry: not entry.damaged and entry.snapshot.tags.run == copy.run

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward.domain.backups.contents import databases_in, excluded_tables
+from hasteward.domain.recovery.completeness import may_lack_rows
 from hasteward.domain.snapshots.gaps import MORE_GAPS, UNREAD_TABLE
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.manifest import Manifest
-from hasteward.pipelines.snapshots.narrowed_selection import may_lack_rows
 
 
 @dataclass(frozen=True, slots=True)

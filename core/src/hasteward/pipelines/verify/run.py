@@ -17,15 +17,15 @@ from itertools import takewhile
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.events import Warned
-from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, entries
+from hasteward.domain.recovery.request import LATEST
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.pipelines.common.approval import guarded
-from hasteward.pipelines.snapshots.catalog import LATEST, find_snapshot
+from hasteward.pipelines.snapshots.catalog import find_snapshot, holdings_of
 from hasteward.pipelines.snapshots.dump_choice import dump_filter
 from hasteward.pipelines.snapshots.gap_notes import warnings_about_lacking_data
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.manifests import read_manifest, require_format
-from hasteward.pipelines.snapshots.ownership import describe_succession
 from hasteward.pipelines.verify.scratch_restore import RestoreTestRun
 from hasteward.pipelines.verify.verdict import VerdictWriter, VerifyResult
 from hasteward.plugins import Engine
@@ -64,20 +64,16 @@ def verify(
     layout = engine.layout(context.options)
     wanted = dump_filter(layout, cluster, request.instance, request.selection)
     warn = context.reporter.emit
-    now = context.clock.now()
-    listed = entries(repository.snapshots(), now)
+    holdings = holdings_of(repository.snapshots(), context.clock.now())
     entry = find_snapshot(
         repository,
         request.snapshot,
         wanted,
         selections=engine.info.selections,
         tell=warn,
-        now=now,
-        listed=listed,
+        holdings=holdings,
     )
-    if entry.predecessor and request.snapshot == LATEST:
-        warn(Warned("snapshot.successor", describe_succession(entry.snapshot, entry.predecessor)))
-    untried = _newer_unverified(listed, entry) if request.snapshot == LATEST else []
+    untried = _newer_unverified(holdings.entries, entry) if request.snapshot == LATEST else []
     for newer in untried:
         text = f"a newer backup of {', '.join(newer.selection) or 'the whole cluster'} was not tested"
         warn(Warned("verify.other_series", f"{text}; --snapshot {newer.short_id} tries it"))

@@ -40,6 +40,7 @@ class ToyLogs:
         pods = list(servers.files)
         self.files: dict[str, dict[str, str]] = {pod: {} for pod in (pods if has_members else pods[:1])}
         self._serials = itertools.count(1)
+        self._boots = 0
         servers.on_commit = self._log_commit
         servers.print_log = self._print
         self.reset()
@@ -51,12 +52,18 @@ class ToyLogs:
             self.servers.live = f"row {next(self._serials)}\n".encode() + self.servers.live
 
     def rotate(self) -> None:
-        """Close the current file and open the next, as a clean restart does."""
+        """Close the current file and open the next."""
         self._append("close")
         self._open_next()
 
+    def restart(self) -> None:
+        """Stop and start the servers cleanly, which also opens the next file."""
+        self._boots += 1
+        self.rotate()
+
     def crash(self, lost_events: int = 0) -> None:
         """Open the next file without closing the current one, which loses its last events. The rows stay."""
+        self._boots += 1
         for files in self.files.values():
             opening, *events = files[max(files)].splitlines(keepends=True)
             files[max(files)] = opening + "".join(events[: max(0, len(events) - lost_events)])
@@ -96,6 +103,7 @@ class ToyLogs:
 
     def roll_back(self, volume: ToyVolume) -> None:
         """Start the servers on an earlier copy of their volumes."""
+        self._boots += 1
         self.servers.identity = volume.identity
         self.servers.restores = volume.restores
         self.servers.live = volume.rows
@@ -128,6 +136,7 @@ class ToyLogs:
         state = {
             "now": int(self.clock.now().timestamp()),
             "identity": self.servers.identity,
+            "boot": f"{self.servers.identity}-{self._boots}",
             "is_member": self.has_members,
             "is_filtered": self.is_filtered,
             "files": {} if self.is_off else self.files.get(pod, {}),

@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from typing import BinaryIO, NamedTuple
 
 from hasteward.domain.errors import Refused
+from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.log_pieces import LogPosition, LogRange
 from hasteward.ports.context import EngineContext, RestoreSource
 from hasteward.ports.host import Place
@@ -44,7 +45,7 @@ def parse_events(start: LogPosition, content: str) -> Iterator[ToyEvent]:
 
 @dataclass(frozen=True, slots=True)
 class ToyLogSource:
-    """Implements `LogSource`. A toy's log is so small that `files` holds all of it."""
+    """Implements `LogSource` and `LogEvidence`. A toy's log is so small that `files` has all of it."""
 
     context: EngineContext
     place: Place
@@ -53,6 +54,8 @@ class ToyLogSource:
     until: datetime
     files: Mapping[str, str]
     is_filtered: bool
+    boot: str = ""
+    branch: BranchPosition | None = None
 
     @classmethod
     def at(cls, context: EngineContext, place: Place) -> ToyLogSource:
@@ -66,6 +69,7 @@ class ToyLogSource:
             until=datetime.fromtimestamp(state["now"], UTC),
             files=state["files"],
             is_filtered=state["is_filtered"],
+            boot=state["boot"],
         )
 
     @property
@@ -100,7 +104,7 @@ class ToyLogSource:
             return LogBreak(f"the log lacks what was saved of {saved.file}", has_data=False)
         if oldest.position.file <= saved.file:
             return LogBreak(f"{saved.file} was replaced")
-        return LogBreak(f"{saved.file} was purged before its end was saved", has_data=True)
+        return LogBreak(f"{saved.file} was purged before its end was saved")
 
     def read(self, start: LogPosition, limit: int, last: LogRange | None, into: BinaryIO) -> LogRange:
         """Write whole events from `start` on, until they take `limit` bytes or the file ends."""

@@ -31,7 +31,8 @@ class LoggingToyEngine(ToyEngine):
     def identify(self, context: EngineContext, cluster: ClusterRef) -> Identity:
         """Return the servers' number, and whether they have any row. An empty server can be backed up."""
         number, size = tell(context, place_of(context, cluster), "toywho").split()
-        return Identity({"toy-id": number}, Known(int(size) > len(END), "toywho"))
+        boot = self._live_log(context, cluster).boot
+        return Identity({"toy-id": number}, Known(int(size) > len(END), "toywho"), boot=boot)
 
     @hookimpl
     def dump(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar
 
@@ -13,15 +13,22 @@ from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.backups.history import open_gaps
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, Refused
+from hasteward.domain.moment import format_moment
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.snapshots.gaps import FORKED, BackupGap
-from hasteward.domain.snapshots.listing import SnapshotFilter, entries
+from hasteward.domain.recovery.timeline import doubt_id, name_of_end
+from hasteward.domain.snapshots.descriptions import describe_snapshot
+from hasteward.domain.snapshots.gaps import FORKED, BackupGap, accepted_ids
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, entries
+from hasteward.domain.snapshots.log_chains import cluster_of, log_chains
 from hasteward.domain.units import some_of
 from hasteward.pipelines.backup.gaps import record_acceptance
 from hasteward.ports.request import RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+
+#: the code under which data from before a break is accepted
+_BREAK = "backup.break"
 
 
 @dataclass(frozen=True, slots=True)
@@ -244,15 +251,36 @@ class ReadGaps:
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         repository.open()
-        listed = entries(repository.snapshots(), run.clock.now())
+        snapshots = repository.snapshots()
+        listed = entries(snapshots, run.clock.now())
         backups = [entry for entry in listed if self.wanted.matches(entry.snapshot)]
         requested: dict[str, BackupGap] = {}
         for entry in reversed(backups):  # oldest first, so that the newest version of a gap wins
             requested |= {gap.id: gap for gap in entry.gaps if gap.id in self.ids}
         tags = (entry.snapshot.tags for entry in backups)
         clusters = {ClusterRef(tag.engine, tag.namespace, tag.cluster) for tag in tags}
+        if self.ids - requested.keys():
+            requested |= {gap.id: gap for gap in _passed_over(snapshots, backups) if gap.id in self.ids}
         gaps = list(requested.values()) if self.ids else open_gaps(backups)
         return clusters, gaps
+
+
+def _passed_over(snapshots: Sequence[Snapshot], backups: Sequence[SnapshotEntry]) -> Iterator[BackupGap]:
+    """Yield a gap for each backup and each end of saved logs. A restore may have printed its id."""
+    accepted = accepted_ids(snapshots)
+    for entry in backups:
+        backup = entry.snapshot
+        gap_id = doubt_id(backup.tags.run)
+        text = f"later backups may lack commits of snapshot {describe_snapshot(backup)}"
+        yield BackupGap(
+            gap_id, _BREAK, "", text, backup.time, accepted=gap_id in accepted, last_without=backup.id
+        )
+    clusters = {cluster_of(entry.snapshot) for entry in backups}
+    for chain in log_chains(snapshots):
+        for part in chain.parts() if chain.cluster in clusters else ():
+            gap_id = doubt_id(name_of_end(part))
+            text = f"later backups may lack commits of the logs that end at {format_moment(part.until)}"
+            yield BackupGap(gap_id, _BREAK, "", text, part.until, accepted=gap_id in accepted)
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import permissions
@@ -16,7 +16,7 @@ from hasteward.domain.events import StepDone
 from hasteward.domain.snapshots.listing import SnapshotType, data_path
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN
 from hasteward.domain.snapshots.selection import WHOLE, Selection
-from hasteward.pipelines.logs.run import LogsOptions, LogsResult, save_logs
+from hasteward.pipelines.logs.run import BrokenChain, LogsOptions, LogsResult, save_logs
 from hasteward.pipelines.logs.stored import NeedsListing
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands.backup.request import BackupData, BackupRequest, BrokenLogsData, LogsData
@@ -62,7 +62,7 @@ class LogsRequest:
                 f" until the next backup: hasteward backup {cluster.flags}"
             )
             run.warn("logs.crashed", text)
-        broken = BrokenLogsData(**asdict(result.broken)) if result.broken else None
+        broken = _broken_data(result.broken) if result.broken else None
         return BackupData(
             cluster=ClusterData.of(cluster),
             snapshot=result.snapshot,
@@ -122,6 +122,20 @@ class LogsRequest:
                 f"that backup has failed, and is tried again in an hour: {error.message}",
             )
             return ""
+
+
+def _broken_data(broken: BrokenChain) -> BrokenLogsData:
+    newest, newest_time = broken.way_back or ("", None)
+    return BrokenLogsData(
+        reason=broken.reason,
+        until=broken.until,
+        base=broken.base,
+        obstacle=broken.obstacle,
+        has_data=broken.has_data,
+        has_lost_data=broken.has_lost_data,
+        newest=newest,
+        newest_time=newest_time,
+    )
 
 
 def _in_sum(before: LogsResult, after: LogsResult) -> LogsResult:

@@ -21,6 +21,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, ExitCode, InvalidInput, RunFailed
 from hasteward.domain.moment import format_moment
+from hasteward.domain.snapshots.descriptions import describe_incomplete
 from hasteward.domain.snapshots.gaps import INCOMPLETE, SHRUNK, truncate_text
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, describe_losses
@@ -30,7 +31,6 @@ from hasteward.kit.scratch.cleanup import remove_abandoned_folders
 from hasteward.pipelines.backup.member import save_member
 from hasteward.pipelines.backup.native import native_backup
 from hasteward.pipelines.backup.run import BackupOptions, backup
-from hasteward.pipelines.snapshots.catalog import describe_incomplete
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:
@@ -58,6 +58,10 @@ class BrokenLogsData(Result):
     They can be recovered up to `until`, from the backup `base`; that is empty if no backup leads there.
     `hasData` is whether the server is known to have their data. `obstacle` says what keeps a new chain from
     starting, if it is more than the lack of a backup.
+
+    `hasLostData` is whether the server is known to lack some of it. If it may, ``--at latest`` with the
+    snapshot `newest` restores the newest saved data, which is of `newestTime`; otherwise they are empty and
+    null.
     """
 
     reason: str
@@ -65,6 +69,9 @@ class BrokenLogsData(Result):
     base: str
     obstacle: str
     has_data: bool
+    has_lost_data: bool = False
+    newest: str = ""
+    newest_time: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,17 +190,31 @@ class BackupData(Result):
         """Return the error about a break in the saved logs. `is_over` means that a new chain has started."""
         flags = ClusterRef(self.cluster.engine, self.cluster.namespace, self.cluster.name).flags
         text = f"the saved logs end at {format_moment(broken.until)}: {broken.reason}"
+        way_back = ""
+        if broken.newest_time:
+            restore = f"hasteward restore {flags} --at latest --snapshot {broken.newest[:8]}"
+            way_back = f"go back to the data of {format_moment(broken.newest_time)}: {restore}"
         if is_over:
             text += "; new ones are saved from the newest backup on"
-            hint = "nothing needs to be done, but any time from that end to the backup cannot be recovered"
+            hint = "any time from that end to the backup cannot be recovered"
+            if broken.has_data:
+                hint = f"nothing needs to be done, but {hint}"
+            elif way_back:
+                hint += f"\nthat backup may lack saved data; if it does, {way_back}"
             return error_data(RunFailed(text, hint=hint, code="logs.broken"))
-        error = RunFailed(text, hint=f"to save logs again: hasteward backup {flags}", code="logs.broken")
-        if broken.obstacle:
-            error.hint = f"{broken.obstacle}\n{error.hint}"
-        if broken.base and not broken.has_data:
-            restore = f"hasteward restore {flags} --at latest --snapshot {broken.base[:8]}"
-            error.hint = f"if the server has lost data, first run: {restore}\n{error.hint}"
-        return error_data(error)
+        backup = f"hasteward backup {flags}"
+        if not way_back:
+            hints = [f"to save logs again: {backup}"]
+        elif broken.has_lost_data:
+            hints = [
+                f"the server lacks saved data; to {way_back}",
+                f"or keep it as it is, and save logs again: {backup}",
+            ]
+        else:
+            text += "; it is not known whether the server still has the saved data"
+            hints = [f"if it has, save logs again: {backup}", f"if it has lost data, {way_back}"]
+        hint = "\n".join(filter(None, (broken.obstacle, *hints)))
+        return error_data(RunFailed(text, hint=hint, code="logs.broken"))
 
     def _gap_error(self, gap: GapData) -> ErrorData:
         flags = ClusterRef(self.cluster.engine, self.cluster.namespace, self.cluster.name).flags

@@ -9,7 +9,8 @@ from datetime import datetime
 from hasteward.app.output.document import Result
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType
 from hasteward.domain.snapshots.log_chains import log_chains
-from hasteward.domain.snapshots.log_histories import LogHistory, is_same_server, log_histories
+from hasteward.domain.snapshots.log_histories import LogHistory, log_histories
+from hasteward.domain.snapshots.relation import is_same_server
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +43,10 @@ def log_periods(
     for history in log_histories(chains):
         chain = history.newest
         same_name = [later.newest for later in shown if later.newest.cluster == chain.cluster]
-        is_newest = not any(is_same_server(later.last_snapshot, chain.last_snapshot) for later in same_name)
+        identifiers = chain.last_snapshot.identifiers
+        is_newest = not any(
+            is_same_server(later.last_snapshot.identifiers, identifiers) for later in same_name
+        )
         if is_newest or history.reachable_parts(listing):
             shown.append(history)
     return tuple(sorted((_period(history, listing) for history in shown), key=lambda row: row.cluster))

@@ -93,9 +93,9 @@ class ChangesRequest:
 
     def _earlier(self, access: LogAccess | None) -> EarlierLogsData | None:
         earlier = access.earlier_logs() if access else None
-        if earlier is None or earlier.until < self.since:
+        if earlier is None or earlier.time < self.since:
             return None
-        return EarlierLogsData(earlier.until, earlier.backup)
+        return EarlierLogsData(earlier.time, earlier.backup.short_id)
 
     def _from_job(self, run: Execution) -> ChangesData | None:
         """Return the result of the Job that mounts the repository. None if there is no such Job."""

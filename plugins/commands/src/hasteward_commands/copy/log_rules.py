@@ -9,8 +9,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from hasteward.domain.recovery.timeline import Timeline
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType, entries
-from hasteward.domain.snapshots.log_chains import LogChain, log_chains
+from hasteward.domain.snapshots.log_chains import LogChain, cluster_of, log_chains
 from hasteward.domain.snapshots.log_histories import ReachablePart, StoredBase, base_at, reachable_parts
 from hasteward_commands.copy.rules import copy_key
 
@@ -43,7 +44,7 @@ def missing_logs(
     copied_chains = log_chains(target)
     # Both listings together show which pieces the target has in a longer form.
     for chain in reversed(log_chains([*source, *target])):
-        if chain.cluster not in names or _was_pruned(chain, copied_chains):
+        if chain.cluster not in names or _was_pruned(chain, copied_chains, target_entries):
             continue
         same = [copy for copy in copied_chains if (copy.cluster, copy.id) == (chain.cluster, chain.id)]
         copied_parts = reachable_parts(same[0], target_entries) if same else []
@@ -77,12 +78,13 @@ def _starts(
         yield part, base_at(part.bases, since) if since else part.bases[-1]
 
 
-def _was_pruned(chain: LogChain, copied_chains: Sequence[LogChain]) -> bool:
-    """Return whether the target has nothing of a chain, but has the logs that came after it."""
+def _was_pruned(chain: LogChain, copied_chains: Sequence[LogChain], copies: Sequence[SnapshotEntry]) -> bool:
+    """Return whether the target has nothing of a chain, but has the logs that have taken over from it."""
     of_cluster = [copy for copy in copied_chains if copy.cluster == chain.cluster]
     if any(copy.id == chain.id for copy in of_cluster):
         return False
-    return any(
-        copy.id.number > chain.id.number and copy.last_snapshot.time >= chain.last_snapshot.time
-        for copy in of_cluster
+    timeline = Timeline(
+        [entry for entry in copies if cluster_of(entry.snapshot) == chain.cluster], of_cluster
     )
+    later = (copy for copy in of_cluster if copy.last_snapshot.time >= chain.last_snapshot.time)
+    return any(timeline.has_taken_over(chain, timeline.chain_state(copy)) for copy in later)

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.output.document import Result
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.recovery.named import snapshot_by_id
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, entries
-from hasteward.pipelines.snapshots.catalog import require_one_cluster, snapshot_by_id
+from hasteward.pipelines.snapshots.catalog import require_one_cluster
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.diff.rules import Change, catalog_numbers, changes, display_path, section_sizes

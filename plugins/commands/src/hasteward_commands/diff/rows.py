@@ -11,11 +11,11 @@ from hasteward.adapters.lineage import default_lineage
 from hasteward.app import permissions
 from hasteward.app.output.results import ClusterData
 from hasteward.domain.capability import Capability
+from hasteward.domain.recovery.request import LATEST
 from hasteward.pipelines.compare.parameters import CompareParameters, require_valid
 from hasteward.pipelines.compare.run import CompareResult, ComparisonRun, by_ids
 from hasteward.pipelines.compare.sides import is_branch
 from hasteward.pipelines.recover.history import ClusterHistory
-from hasteward.pipelines.snapshots.catalog import LATEST
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands.diff.row_commands import next_commands
 from hasteward_commands.diff.row_results import (

@@ -12,16 +12,15 @@ from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, Target
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.units import size
 from hasteward.pipelines.export.run import ExportResult, export
 from hasteward.pipelines.extract.run import extract
 from hasteward.pipelines.restore.destination import require_one_database
-from hasteward.pipelines.snapshots.branches import branch_chooser
-from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, find_snapshot
+from hasteward.pipelines.snapshots.catalog import find_snapshot
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, dump_filter, is_capture
-from hasteward.pipelines.snapshots.ownership import describe_succession
 from hasteward.ports.context import ExportOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
@@ -168,15 +167,12 @@ class ExportRequest:
             cluster=cluster,
             instance=instance,
             selected=self.selection,
-            chosen=branch_chooser(None, self._command_line()),
+            target=Target(command=self._command_line(), refuses_forks=True),
             now=run.clock.now(),
             databases=self.options.databases,
             table=self.options.table,
             tell=run.recorder.emit,
         )
-        # the backup is of an empty or much smaller cluster that has taken an earlier one's name
-        if entry.predecessor and self.snapshot in {LATEST, LATEST_VERIFIED}:
-            run.warn("snapshot.successor", describe_succession(entry.snapshot, entry.predecessor))
         if not is_capture(engine, entry):
             return entry
         permissions.require(run, self.cluster, engine, Capability.EXTRACT)

@@ -20,6 +20,7 @@ from hasteward.domain.backups.retention_policy import subtract_duration
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
+from hasteward.domain.snapshots.relation import DataState, Relation, relate
 from hasteward.domain.snapshots.tags import tag_text
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.scheduling.attention import DAMAGED, DIFFERS, Reason, attention_reasons
@@ -267,7 +268,10 @@ def _replaces(new: Series, old: Series, backups: Sequence[SnapshotEntry]) -> boo
     is_same_selection = last_new.tags.selection == last_old.tags.selection
     # If the two overlap in time, `new` is of a clone or of another cluster with the same name.
     began_afterwards = new[-1].snapshot.time > last_old.time
-    return (is_same_job or is_same_selection) and began_afterwards
+    # After a failover and back they overlap too, but the position shows that they are one cluster.
+    later = DataState.of_backup(last_new, first_saved=new[-1].snapshot.time)
+    has_its_data = relate(DataState.of_backup(last_old), later) is Relation.CONTINUES
+    return (is_same_job or is_same_selection) and (began_afterwards or has_its_data)
 
 
 def _job_identity(snapshot: Snapshot) -> str:

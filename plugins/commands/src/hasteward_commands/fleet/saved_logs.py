@@ -10,6 +10,8 @@ from typing import NamedTuple
 
 from hasteward.app.storage.contents import RepositoryContents
 from hasteward.domain.backups.naming import Naming
+from hasteward.domain.recovery.break_verdict import newest_data, way_back_to
+from hasteward.domain.recovery.timeline import Timeline
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, made_at
 from hasteward.scheduling.evidence import SavedLogs
@@ -48,9 +50,8 @@ def assess_logs(
     without a schedule ends with the next backup, because nobody has promised to continue it.
     """
     retired_at = retired.get(RETIRED_LOGS, _NEVER)
-    for position, chain in enumerate(chains):
-        if any(_replaces(newer, chain) for newer in chains[:position]):
-            continue
+    timeline = Timeline([entry for entry in backups if entry.proven], chains)
+    for chain in timeline.current_chains():
         traces = [snapshot for snapshot in _snapshots_of(chain) if snapshot.time > retired_at]
         if not traces:
             continue
@@ -59,6 +60,8 @@ def assess_logs(
         if is_followed and not scheduled:
             continue
         fact = _describe(chain, backups, naming)
+        if fact.broken and fact.base:
+            fact = _with_way_back(fact, chain, timeline)
         if is_followed:
             fact = replace(fact, has_crashed=False)
         if timetable := RecordedSchedule.of(scheduled) if scheduled else None:
@@ -66,13 +69,14 @@ def assess_logs(
         yield ChainAssessment(fact, traces[0])
 
 
-def _replaces(newer: LogChain, chain: LogChain) -> bool:
-    """Return whether a newer chain has taken over from `chain`, and is not just of a server with its name."""
-    if newer.is_of(chain.last_snapshot.identifiers):
-        return True
-    if chain.open_break and newer.is_of(chain.open_break.snapshot.identifiers):
-        return True
-    return newer.named_bases[-1].time >= chain.last_snapshot.time
+def _with_way_back(fact: SavedLogs, chain: LogChain, timeline: Timeline) -> SavedLogs:
+    """Add to the fact of a broken chain the newest data to go back to, and whether the server needs that."""
+    if way_back := way_back_to(newest_data(timeline, chain)):
+        fact = replace(fact, base=way_back.backup[:8], base_time=way_back.time)
+    breaks = chain.ending_breaks
+    if breaks and breaks[-1].record.is_continued:
+        return replace(fact, has_data=True)
+    return replace(fact, has_data=False) if any(found.record.has_lost_data for found in breaks) else fact
 
 
 def _snapshots_of(chain: LogChain) -> list[Snapshot]:

@@ -15,18 +15,17 @@ from hasteward.app.output.results import ClusterData
 from hasteward.domain.backups.contents import Contents, Item
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED
 from hasteward.domain.snapshots.listing import (
     SnapshotEntry,
     SnapshotFilter,
     SnapshotType,
-    entries,
     newest_proven,
 )
 from hasteward.domain.snapshots.selection import Selection
-from hasteward.pipelines.snapshots.catalog import LATEST, LATEST_VERIFIED, find_snapshot, require_one_cluster
+from hasteward.pipelines.snapshots.catalog import find_snapshot, holdings_of, require_one_cluster
 from hasteward.pipelines.snapshots.dump_choice import is_capture
 from hasteward.pipelines.snapshots.manifests import manifest_of
-from hasteward.pipelines.snapshots.ownership import describe_succession
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.ports.context import Tuning
 from hasteward.ports.request import RepositoryRequest
@@ -135,13 +134,13 @@ class LsRequest:
         """Return the snapshot with the given id, or the latest backup of the only matching cluster."""
         repository.prefetch("snapshots")
         repository.open()
-        now = run.clock.now()
         wanted = self.wanted
         emit = run.recorder.emit
-        listed = entries(repository.snapshots(), now)
+        holdings = holdings_of(repository.snapshots(), run.clock.now())
+        listed = holdings.entries
         if self.snapshot not in {LATEST, LATEST_VERIFIED}:
             return find_snapshot(
-                repository, self.snapshot, replace(wanted, type="", path=""), tell=emit, listed=listed
+                repository, self.snapshot, replace(wanted, type="", path=""), tell=emit, holdings=holdings
             )
         require_one_cluster(listed, wanted)
         if not (wanted.path or wanted.selected) and (newest := newest_proven(listed, wanted)):
@@ -150,12 +149,9 @@ class LsRequest:
             wanted = replace(wanted, excluded=newest.snapshot.excluded, selected=selection)
         engine = run.plugins.engines.get(wanted.engine)
         selections = engine.info.selections if engine else None
-        entry = find_snapshot(
-            repository, self.snapshot, wanted, selections=selections, tell=emit, now=now, listed=listed
+        return find_snapshot(
+            repository, self.snapshot, wanted, selections=selections, tell=emit, holdings=holdings
         )
-        if entry.predecessor:
-            run.warn("snapshot.successor", describe_succession(entry.snapshot, entry.predecessor))
-        return entry
 
     def _contents(
         self, run: Execution, repository: Repository, chosen: SnapshotEntry, engine: Engine | None

@@ -9,10 +9,12 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 
+from hasteward.domain.recovery.timeline import doubt_id, name_of_end
 from hasteward.domain.snapshots.damage import open_records
 from hasteward.domain.snapshots.forks import branch_id
 from hasteward.domain.snapshots.gaps import accepted_ids, stored_gaps
 from hasteward.domain.snapshots.listing import METADATA_TYPES, Snapshot, SnapshotType, manifest_path
+from hasteward.domain.snapshots.log_chains import log_chains
 from hasteward.domain.snapshots.log_pieces import BreakRecord, LogPiece
 from hasteward.domain.snapshots.pins import Pin, standing_pins, unexpired_pins
 
@@ -108,7 +110,10 @@ def _needless_acceptances(
         if (manifest.tags.run, manifest.path) in needed_manifests:
             cluster = f"{manifest.tags.engine}/{manifest.cluster}"
             gaps_by_cluster[cluster].update(gap.id for gap in stored_gaps(manifest))
-            gaps_by_cluster[cluster].add(branch_id(manifest))
+            gaps_by_cluster[cluster].update([branch_id(manifest), doubt_id(manifest.tags.run)])
+    for chain in log_chains(snapshots):
+        if chain.cluster in gaps_by_cluster:
+            gaps_by_cluster[chain.cluster].update(doubt_id(name_of_end(part)) for part in chain.parts())
     for record in snapshots:
         accepted = accepted_ids([record])
         cluster = record.tags.subject

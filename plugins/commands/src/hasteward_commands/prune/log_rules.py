@@ -4,6 +4,7 @@
 - Kept are the backup from which that time is reached, and all pieces after its position.
 - So is the last base of each later day. One of them becomes the start, or the logs would grow for ever.
 - Logs that have ended stay as after a loss of data: until a backup that has the data is that much newer.
+- So does a backup that may be the last before the break. A chain of a namesake stays until it is retired.
 - Known damage only adds to what is kept, because it may yet be repaired.
 """
 
@@ -16,14 +17,15 @@ from datetime import date, datetime, timedelta
 
 from hasteward.domain import zone
 from hasteward.domain.backups.retention_policy import Policy, subtract_duration
+from hasteward.domain.recovery.timeline import Timeline
 from hasteward.domain.snapshots.damage import known_damage
+from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
 from hasteward.domain.snapshots.log_chains import cluster_of, log_chains, made_at
 from hasteward.domain.snapshots.log_histories import (
     LogHistory,
     StoredBase,
     base_at,
-    is_same_server,
     log_histories,
 )
 from hasteward.domain.snapshots.log_pieces import LogPiece
@@ -86,21 +88,32 @@ def _cluster_logs(
     records = defaultdict(list)
     for snapshot in snapshots:
         records[snapshot.tags.subject].append(snapshot)
-    for history in log_histories(log_chains(snapshots)):
+    chains = log_chains(snapshots)
+    accepted = accepted_ids(snapshots)
+    timelines = {
+        cluster: Timeline(backups[cluster], [chain for chain in chains if chain.cluster == cluster], accepted)
+        for cluster in {chain.cluster for chain in chains}
+    }
+    for history in log_histories(chains):
         chain = history.newest
         policy = policy_of(chain.last_snapshot)
-        yield _HistoryRetention(history, backups[chain.cluster], records[chain.cluster], policy, now)
+        yield _HistoryRetention(history, timelines[chain.cluster], records[chain.cluster], policy, now)
 
 
 @dataclass(frozen=True, slots=True)
 class _HistoryRetention:
-    """The retention of one history. `backups` and `records` (with pieces) have its cluster's name."""
+    """The retention of one history. The `timeline` and the `records` have its cluster's name."""
 
     history: LogHistory
-    backups: Sequence[SnapshotEntry]
+    timeline: Timeline
     records: Sequence[Snapshot]
     policy: Policy
     now: datetime
+
+    @property
+    def backups(self) -> Sequence[SnapshotEntry]:
+        """The proven backups under the cluster's name, newest first."""
+        return self.timeline.backups
 
     def keep(self, pieces: set[str], bases: dict[str, str]) -> None:
         """Add the ids of the pieces that stay, and the reasons for the backups that they need."""
@@ -110,6 +123,8 @@ class _HistoryRetention:
             return
         # The job finds its place, or learns of a break, by the last piece.
         pieces.add(newest.last_snapshot.id)
+        for data in self.timeline.in_doubt_after(newest):
+            bases.setdefault(data.entry.snapshot.id, "may be the last backup before the break in the logs")
         start = subtract_duration(min(self.now, newest.last_snapshot.time), f"{max(0, self.policy.logs)}d")
         state = " up to their break" if newest.open_break else ""
         for reachable in parts:
@@ -167,15 +182,7 @@ class _HistoryRetention:
             return False
         if backup.path != base.path or Selection.of(backup.selection).lacks(Selection.of(base.selection)):
             return False
-        last = self.history.newest.last_snapshot
-        if is_same_server(backup, last):
-            return True
-        # A server that was saved at the same time only has the same name.
-        saved = (*(other.snapshot for other in self.backups), *self.records)
-        return not any(
-            snapshot.time < last.time and snapshot.tags.identity and is_same_server(snapshot, backup)
-            for snapshot in saved
-        )
+        return self.timeline.has_taken_over(self.history.newest, self.timeline.backup_data(entry).state)
 
 
 def _last_of_each_day(bases: Sequence[StoredBase]) -> list[StoredBase]:

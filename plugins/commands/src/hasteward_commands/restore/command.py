@@ -258,7 +258,7 @@ COMMAND = Command(
     ),
     exit_codes={
         **WORK_CODES,
-        ExitCode.PARTIAL: "all rows are restored, but an index, constraint or view was skipped",
+        ExitCode.PARTIAL: "restored, but without a table's unreadable rows, or an index, constraint or view",
         ExitCode.UNPROVEN: "the stored data does not match its checksums",
     },
     notes={

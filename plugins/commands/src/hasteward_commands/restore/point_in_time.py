@@ -11,9 +11,9 @@ from hasteward.app import permissions
 from hasteward.app.storage.temporary import temporary_repository
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.recovery.request import LATEST
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.recover.run import recover
-from hasteward.pipelines.snapshots.catalog import LATEST
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
 from hasteward_commands.restore.guards import guarded_context

@@ -25,6 +25,7 @@ from hasteward_commands.restore.guards import guarded_context
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.domain.recovery.request import PassedOver
     from hasteward.plugins import Engine
     from hasteward.ports.repository import Repository
 
@@ -85,6 +86,10 @@ class RestoreData(Result):
     `recovery` is null unless a point in time was asked for; `snapshot` is then empty if none was saved.
     `skipped` lists the objects that the restore went on without. `missingRows` lists the tables whose rows
     could not be read for the backup, and `missingRowsHints` the restores that bring these rows back.
+
+    `passedOver` lists the data that was not taken, although it is newer or may hold other commits. Each item
+    has its `time`, the `reason`, the `command` that takes it, and the `text` with all three. Unless it is
+    `routine`, it was also a warning with its `code`.
     """
 
     cluster: ClusterData
@@ -102,9 +107,10 @@ class RestoreData(Result):
     take_over: str = ""
     recovery: PointInTimeData | None = None
     skipped: tuple[SkippedObjectData, ...] = ()
-    # These two are plain strings, because an older release cannot read a Job's result with a new class in it.
+    # These are plain values, because an older release cannot read a Job's result with a new class in it.
     missing_rows: tuple[str, ...] = ()
     missing_rows_hints: tuple[str, ...] = ()
+    passed_over: tuple[dict[str, Any], ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -147,12 +153,25 @@ class RestoreData(Result):
         }
         if self.skipped:
             summary["skipped"] = [f"{item.title}: {item.reason}\n{item.sql}" for item in self.skipped]
+        if self.passed_over:
+            summary["passedOver"] = [item["text"] for item in self.passed_over]
         if self.missing_rows:
             summary["missingRows"] = self.missing_rows
             summary["missingRowsHints"] = self.missing_rows_hints
         if self.recovery:
             summary |= self.recovery.summarize()
         return summary
+
+
+def _passed_over_data(data: PassedOver, command: str) -> dict[str, Any]:
+    return {
+        "code": data.code,
+        "time": stamp(data.time),
+        "reason": data.reason,
+        "command": data.command(command),
+        "text": data.line(command),
+        "routine": data.routine,
+    }
 
 
 @dataclass(frozen=True, slots=True)
@@ -235,6 +254,7 @@ class RestoreRequest:
             skipped=tuple(SkippedObjectData(**asdict(skipped)) for skipped in result.outcome.skipped),
             missing_rows=result.unrestored.tables,
             missing_rows_hints=result.unrestored.restores,
+            passed_over=tuple(_passed_over_data(data, command) for data in result.passed_over),
         )
 
     def _require_extract_privileges(self, run: Execution, engine: Engine, repository: Repository) -> None:

@@ -59,6 +59,7 @@ def restore(
 def _left_out(data: RestoreData, paint: Paint) -> Iterable[str]:
     """Yield the rows and objects that the restore went on without, and how to get them."""
     yield from (f"  missing:  the rows of {table}" for table in data.missing_rows)
+    yield from (f"  note:     {item['text']}" for item in data.passed_over)
     for skipped in data.skipped:
         yield f"  skipped:  {skipped.title}: {skipped.reason}"
         # The SQL is not indented, because that would change its multi-line string literals.

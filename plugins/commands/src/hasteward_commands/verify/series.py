@@ -15,10 +15,10 @@ from hasteward.app.world import is_out_of_reach
 from hasteward.domain.backups.history import retirements
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.recovery.request import LATEST
 from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotType, entries
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import selection_of
-from hasteward.pipelines.snapshots.catalog import LATEST
 from hasteward_commands.fleet import rules
 from hasteward_commands.verify.request import SeriesDrillData, VerifyData, VerifyRequest
 

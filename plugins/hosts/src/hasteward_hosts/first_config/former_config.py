@@ -6,6 +6,7 @@ import copy
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from hasteward.cli.inference.snapshots import snapshot_options
@@ -15,8 +16,10 @@ from hasteward.config.values import from_toml
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.hosts.prefix import host_name
+from hasteward.domain.recovery.point import find_recovery_point
+from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, Wish
 from hasteward.domain.snapshots.listing import SnapshotFilter
-from hasteward.domain.snapshots.log_chains import LogChain, cluster_of, log_chains
+from hasteward.domain.snapshots.log_chains import cluster_of
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import EXCLUDED, tag_text
 from hasteward.domain.units import some_of
@@ -40,13 +43,15 @@ if TYPE_CHECKING:
 class LastBackup:
     """A cluster's backup to restore. `fuller` is an older backup with rows or files that it excludes.
 
-    With `has_logs`, the repository has saved logs of the cluster, which may have newer data.
+    With `has_logs`, the repository has saved logs of the cluster. They have newer data up to `logs_until`, or
+    else that is None.
     """
 
     snapshot: Snapshot
     manifest: Manifest
     fuller: Snapshot | None = None
     has_logs: bool = False
+    logs_until: datetime | None = None
 
     def lacks(self, other: Snapshot) -> tuple[str, ...]:
         """Return what this backup leaves out, and the other backup does not."""
@@ -65,10 +70,11 @@ class LastBackup:
 
     @property
     def about(self) -> str:
-        """A short description: the server version or the selection, and the time of the backup."""
+        """A short description: the server version or the selection, and the time of the data."""
         version = self.manifest.server_version
         what = f"version {version}" if version else some_of(self.snapshot.selection)
-        return f"{what or self.manifest.member}, saved {self.snapshot.time:%Y-%m-%d %H:%M} UTC"
+        logs = f", with logs until {self.logs_until:%Y-%m-%d %H:%M} UTC" if self.logs_until else ""
+        return f"{what or self.manifest.member}, saved {self.snapshot.time:%Y-%m-%d %H:%M} UTC{logs}"
 
 
 @dataclass(slots=True)
@@ -111,8 +117,9 @@ def former_config(
     `known` are the settings that this installation knows, by name. The repository is not trusted, so no
     program that it names is started.
     """
-    chains = log_chains(repository.snapshots())
-    backups = [_with_logs(_last_backup(run, repository, entries, known), chains) for entries in host.clusters]
+    backups = [
+        _with_logs(_last_backup(run, repository, entries, known), host.holdings) for entries in host.clusters
+    ]
     source = next((backup for backup in backups if backup.saved.get("file")), None)
     former = FormerConfig(copy.deepcopy(source.saved["file"]) if source else {})
     if source and ("backups_path" in former.document or "repositories" in former.document):
@@ -150,13 +157,26 @@ def _last_backup(
     return replace(backup, fuller=_fuller_backup(backup, others))
 
 
-def _with_logs(backup: LastBackup, chains: Sequence[LogChain]) -> LastBackup:
-    """Return the backup with `has_logs`. If its restore names it by id, the logs must continue that one."""
+def _with_logs(backup: LastBackup, holdings: Holdings) -> LastBackup:
+    """Return the backup with what ``--at latest`` makes of it. With a `fuller` one, it is named by its id."""
     snapshot = backup.snapshot
-    own = [chain for chain in chains if chain.cluster == cluster_of(snapshot)]
-    if backup.fuller:
-        own = [chain for chain in own if any(base.run == snapshot.tags.run for base in chain.named_bases)]
-    return replace(backup, has_logs=any(chain.is_of(snapshot.identifiers) for chain in own))
+    chains = [chain for chain in holdings.chains if chain.cluster == cluster_of(snapshot)]
+    if not chains:
+        return backup
+    wanted = replace(_filter_for(snapshot), selected=Selection.of(snapshot.selection))
+    wish = Wish((wanted,), snapshot.id if backup.fuller else LATEST, LogUse.TO_END)
+    try:
+        point = find_recovery_point(replace(holdings, chains=chains), wish)
+    except InvalidInput:  # No logs continue the named backup.
+        return backup
+    until = point.end.chain.until if point.chains and point.end and point.end.chain else None
+    return replace(backup, has_logs=point.end is not None, logs_until=until)
+
+
+def _filter_for(backup: Snapshot) -> SnapshotFilter:
+    """Return the filter for the backups under the name of this backup."""
+    tags = backup.tags
+    return SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, backup.path)
 
 
 def _assign_backups(run: Execution, former: FormerConfig, backups: Sequence[LastBackup], host: str) -> None:

@@ -12,7 +12,9 @@ from hasteward.domain.backups.history import retirements
 from hasteward.domain.backups.naming import name_of
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.hosts.prefix import host_name
+from hasteward.domain.recovery.request import Holdings
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
+from hasteward.domain.snapshots.log_chains import cluster_of, log_chains
 from hasteward.domain.snapshots.tags import tag_text
 from hasteward.domain.units import some_of
 from hasteward_commands.fleet.rules import unretired
@@ -20,7 +22,7 @@ from hasteward_commands.fleet.rules import unretired
 
 @dataclass(frozen=True, slots=True)
 class HostData(Result):
-    """A machine that has made backups of these `clusters`, the `last` one at this time."""
+    """A machine that has made backups of these `clusters`. Their backups or saved logs reach to `last`."""
 
     name: str
     clusters: tuple[str, ...]
@@ -38,11 +40,15 @@ class BackedUpHost:
     clusters: Sequence[Sequence[SnapshotEntry]]
     #: the clusters that another host backs up now, each with that host's name
     moved: Mapping[str, str]
+    #: all that the repository has
+    holdings: Holdings
 
     @property
     def data(self) -> HostData:
-        """The host's summary for the command's result: its clusters, and the time of its last backup."""
-        last = max(entry.snapshot.time for backups in self.clusters for entry in backups)
+        """The host's summary for the command's result: its clusters, and the time of its newest data."""
+        own = {cluster_of(backups[0].snapshot) for backups in self.clusters}
+        times = [entry.snapshot.time for backups in self.clusters for entry in backups]
+        last = max(times + [chain.until for chain in self.holdings.chains if chain.cluster in own])
         names = sorted(backups[0].snapshot.tags.cluster for backups in self.clusters)
         return HostData(self.name, tuple(names), f"{last:%Y-%m-%dT%H:%M:%SZ}")
 
@@ -54,8 +60,9 @@ def hosts_in(snapshots: Sequence[Snapshot], kubernetes_only: Collection[str]) ->
     because pods are not hosts.
     """
     clusters: dict[str, list[SnapshotEntry]] = defaultdict(list)
+    holdings = Holdings(entries(snapshots), log_chains(snapshots))
     # a job's backups come first: one by hand may be of a part, or from another machine
-    for entry in sorted(entries(snapshots), key=lambda entry: not entry.snapshot.tags.schedule_name):
+    for entry in sorted(holdings.entries, key=lambda entry: not entry.snapshot.tags.schedule_name):
         tags = entry.snapshot.tags
         usable = (
             entry.proven and tags.type == SnapshotType.BACKUP and not (entry.damaged or entry.predecessor)
@@ -73,7 +80,7 @@ def hosts_in(snapshots: Sequence[Snapshot], kubernetes_only: Collection[str]) ->
             hosts[last].append(current)
             for host in earlier:
                 moved[host][history[0].cluster] = last
-    return [BackedUpHost(name, hosts[name], moved[name]) for name in sorted(hosts)]
+    return [BackedUpHost(name, hosts[name], moved[name], holdings) for name in sorted(hosts)]
 
 
 def takeover_hints(hosts: Sequence[HostData]) -> Iterator[str]:

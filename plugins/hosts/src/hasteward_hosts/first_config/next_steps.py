@@ -20,8 +20,8 @@ from hasteward.config.file import TABLES, read
 from hasteward.config.resolve import HIDDEN, Origin, Resolved, Settings
 from hasteward.config.setting import Kind
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.text import without_passwords
-from hasteward.pipelines.snapshots.dropped_data import describe_snapshot
 from hasteward_hosts.first_config.file import sections
 from hasteward_hosts.first_config.former_config import LastBackup
 from hasteward_hosts.first_config.recovery import Recovery, key_in, words_of

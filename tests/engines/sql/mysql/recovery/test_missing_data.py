@@ -112,3 +112,18 @@ def test_a_recovery_without_the_rows_of_an_unread_table_needs_force(site: Logged
     back_up_with_a_torn_table(site)
 
     assert "table erp.log may differ" in site.refusal(*LATEST, "--database", "erp", "--as", "torn")
+
+
+def test_a_forced_recovery_without_these_rows_exits_with_5_and_names_their_restore(site: LoggedSite) -> None:
+    good = site.json("backup")["snapshot"][:8]
+    site.sql("FLUSH BINARY LOGS")
+    site.purge()
+    back_up_with_a_torn_table(site)
+
+    text = site.said("restore", *LATEST, "--database", "erp", "--force", "--yes", status=5)
+
+    assert (site.sql("SELECT COUNT(*) FROM erp.log"), site.numbers("erp.orders")) == ("0", "1,2")
+    one_table = ("--snapshot", good, "--database", "erp", "--table", "log", "--replace-table")
+    assert " ".join(one_table) in text
+    site.said("restore", *one_table, "--yes")
+    assert site.sql("SELECT COUNT(*) FROM erp.log") == "500"

@@ -96,6 +96,7 @@ def read_survey(context: EngineContext, server: Server) -> Survey:
         Restores.read(_restores_text(record), keepers), subjects=_subjects_from_marks(marks, kept)
     )
     restores = restores.with_subjects(record.get("subjects", b"").decode(errors="replace"))
+    restores = restores.with_origins(record.get("origins", b"").decode(errors="replace"))
     return Survey(schemas, marks, kept, loading, restores, _local_share(context.share, server))
 
 
@@ -158,7 +159,21 @@ def recorded_runs(context: EngineContext, server: Server) -> tuple[str, ...]:
 
 def finished_restores(context: EngineContext, server: Server) -> list[str]:
     """Return the restores whose data is all live. The record alone also names those that are under way."""
+    return _finished(read_survey(context, server))
+
+
+def restored_origins(
+    context: EngineContext, server: Server, schemas: Mapping[str, Schema]
+) -> tuple[str, ...]:
+    """Return the `Identity.origins` of a server that has these `schemas`."""
+    if not _versions(schemas):
+        return ()
     survey = read_survey(context, server)
+    origins = (survey.restores.origins.get(run, "") for run in _finished(survey) if survey.concerns(run))
+    return tuple(filter(None, origins))
+
+
+def _finished(survey: Survey) -> list[str]:
     unfinished = {
         *survey.loading.values(),
         *(entry.run for entry in incomplete_schemas(survey.marks)),
@@ -217,7 +232,7 @@ class Recorder:
     ) -> None:
         self._context = context
         self._server = server
-        self._restores = survey.restores.about(context.run.id, survey.share.subject(schemas))
+        self._restores = survey.restores.about(context.run.id, survey.share.subject(schemas), context.origin)
         # The missing or empty schemas that earlier runs have filled; their entries name no kept schema.
         self._filled = [entry for entry in survey.kept if not entry.name]
         self._versions = _versions(survey.schemas)
@@ -300,6 +315,7 @@ class Recorder:
             create_marker_sql(RECORD),
             set_mark_sql(RECORD, "restores", restores.text.encode()),
             set_mark_sql(RECORD, "subjects", restores.subjects_text.encode()),
+            set_mark_sql(RECORD, "origins", restores.origins_text.encode()),
             set_mark_sql(RECORD, "filled", json.dumps(filled_rows).encode()),
             f"RENAME TABLE {qualified(RECORD, MARKER_TABLE)} TO {new_table}",
             *(f"DROP TABLE IF EXISTS {name}" for name in older_tables),

@@ -3,9 +3,12 @@
 
 from __future__ import annotations
 
-from hasteward import EngineContext, Identity, attempt, capture
-from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, SWAPPED, WAITING, is_ours, read_schemas
+from collections.abc import Mapping
+
+from hasteward import EngineContext, Identity, Known, attempt, capture
+from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, SWAPPED, WAITING, Schema, is_ours, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.mysql.collect.history import restored_origins
 from hasteward_sql.mysql.collect.look import read_look
 from hasteward_sql.mysql.facts.look import DATA_DIRECTORY, HOST_NAME, MysqlLook
 from hasteward_sql.mysql.facts.quoting import batches, qualified
@@ -19,11 +22,17 @@ _UUID_DIGITS = 32
 
 
 def read_identity(context: EngineContext, server: Server) -> Identity:
-    """Return the UUID that identifies the server, its branch, and whether it holds user data."""
+    """Return the UUID that identifies the server, its branch, its data's origins, and whether it has data."""
     look = read_look(context, server)
     identifiers = read_identifiers(context, server, look)
-    has_data = attempt(f"the tables in {server.where}", lambda: holds_data(context, server))
-    return Identity(identifiers, has_data, look.branch)
+    tables = f"the tables in {server.where}"
+    schemas = attempt(tables, lambda: read_schemas(context, server))
+    if not isinstance(schemas, Known):
+        return Identity(identifiers, schemas, look.branch, look.boot)
+    has_data = attempt(tables, lambda: _has_rows(context, server, schemas.value))
+    origins = attempt("the record of restores", lambda: restored_origins(context, server, schemas.value))
+    known_origins = origins.value if isinstance(origins, Known) else ()
+    return Identity(identifiers, has_data, look.branch, look.boot, known_origins)
 
 
 def read_identifiers(context: EngineContext, server: Server, look: MysqlLook | None = None) -> dict[str, str]:
@@ -51,8 +60,12 @@ def holds_data(context: EngineContext, server: Server) -> bool:
 
     Schemas that a restore has kept or is still working on do not count.
     """
+    return _has_rows(context, server, read_schemas(context, server))
+
+
+def _has_rows(context: EngineContext, server: Server, schemas: Mapping[str, Schema]) -> bool:
     queries = []
-    for name, schema in read_schemas(context, server).items():
+    for name, schema in schemas.items():
         markers = {MARKER_TABLE, WAITING, SWAPPED} & schema.tables.keys()
         if not is_ours(name) and not markers:
             queries += [f"SELECT 1 FROM {qualified(name, table)} LIMIT 1" for table in schema.tables]

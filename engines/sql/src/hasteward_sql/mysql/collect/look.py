@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from hasteward import BranchPosition, EngineContext, RunFailed, ServerState
+from hasteward_sql.boot import boot_of
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, is_ours
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
 from hasteward_sql.mysql.facts.branch import mariadb_branch, mysql_branch
@@ -32,6 +33,13 @@ _IDENTIFIERS = {
 _GTIDS = {
     Flavour.MYSQL: ("gtid_executed",),
     Flavour.MARIADB: ("gtid_current_pos", "gtid_binlog_state", "gtid_slave_pos"),
+}
+#: the variables that tell whether, and under which name, a server issues GTIDs
+_WRITER = {Flavour.MYSQL: ("gtid_mode",), Flavour.MARIADB: ("gtid_domain_id",)}
+#: where every user can read the status. Within one statement, the uptime and the time are of one moment.
+_STATUS = {
+    Flavour.MYSQL: "performance_schema.global_status",
+    Flavour.MARIADB: "information_schema.GLOBAL_STATUS",
 }
 #: the line of the answer after which the rows of SHOW REPLICA STATUS follow
 _CHANNELS = "channels"
@@ -86,9 +94,10 @@ def read_look(context: EngineContext, server: Server) -> MysqlLook:
     channels = _parse_channels(tail) if answer.exit_status == 0 else None
     sources = _sources(context, server, channels, values)
     read_only, remedy = _read_only(server, values)
+    identifiers = {kind: values[name] for kind, name in _IDENTIFIERS[server.flavour].items()}
     return MysqlLook(
         where=server.where,
-        identifiers={kind: values[name] for kind, name in _IDENTIFIERS[server.flavour].items()},
+        identifiers=identifiers,
         role=_replica_role(server, values) if sources.is_replica else None,
         source=", ".join(sorted({channel["Master_Host"] for channel in channels or ()} - {""})),
         read_only=read_only,
@@ -96,6 +105,7 @@ def read_look(context: EngineContext, server: Server) -> MysqlLook:
         user=server.user,
         half_loaded=tuple(name for name in half_loaded if not is_ours(name)),
         branch=_branch(server, values),
+        boot=boot_of(identifiers, values.get("started", "")),
         channels=channels,
         replication=sources.replication,
         source_ids=tuple(name for name in sources.ids if name not in {"", "0"}),
@@ -123,12 +133,15 @@ def is_co_primary(context: EngineContext, server: Server, look: MysqlLook) -> bo
 
 def _look_sql(server: Server) -> str:
     """Return statements whose rows are a name and a value, followed by SHOW REPLICA STATUS."""
-    variables = ("socket", *_IDENTIFIERS[server.flavour].values(), *_GTIDS[server.flavour])
+    flavour = server.flavour
+    variables = ("socket", *_IDENTIFIERS[flavour].values(), *_GTIDS[flavour], *_WRITER[flavour])
+    uptime = f"FROM {_STATUS[flavour]} WHERE VARIABLE_NAME = 'UPTIME'"
     settings = "'read_only', 'super_read_only', 'innodb_read_only', 'log_slave_updates'"
     readers = "FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'"
     markers = f"FROM information_schema.TABLES WHERE TABLE_NAME = '{MARKER_TABLE}'"
     statements = [_named_value(f"@@{name}", as_hex(f"@@GLOBAL.{name}")) for name in variables]
     statements += [
+        _named_value("started", "CAST(UNIX_TIMESTAMP() - VARIABLE_VALUE AS SIGNED)", uptime),
         _named_value("readers", "COUNT(*)", readers),
         _named_value("marked", as_hex("TABLE_SCHEMA"), markers),
         f"SHOW GLOBAL VARIABLES WHERE Variable_name IN ({settings})",
@@ -216,10 +229,13 @@ def _branch(server: Server, values: Mapping[str, str]) -> BranchPosition | None:
     if server.galera:
         return None
     if server.flavour is Flavour.MYSQL:
-        return mysql_branch(values["gtid_executed"])
+        issues_gtids = values["gtid_mode"].startswith("ON")
+        return mysql_branch(values["gtid_executed"], values["server_uuid"] if issues_gtids else "")
+    issues_gtids = server.found.get(LOG_BIN) == "ON"
     return mariadb_branch(
         current=values["gtid_current_pos"],
         logged=values["gtid_binlog_state"],
         replicated=values["gtid_slave_pos"],
         logs_replicated=values["log_slave_updates"] not in _OFF,
+        writer=f"{values['gtid_domain_id']}-{values['server_id']}" if issues_gtids else "",
     )

@@ -218,6 +218,7 @@ def recover(
         saved_until,
         dropped=route.dropped_schemas(options.selection),
         without_rows=route.tables_without_rows(options.selection),
+        databases=tuple(_user_schemas(base, route)),
     )
 
 
@@ -261,13 +262,18 @@ def _scratch_version(logs: LogReader, server: Server | None) -> str:
     return server.version if server and is_newer else version
 
 
-def _schemas_at_target(base: RestoreSource, route: ReplayRoute, options: RecoveryOptions) -> list[str]:
-    """Return the user's schemas at the end of the route. Raise InvalidInput if a requested one is missing."""
-    wanted = options.restore.databases if options.restore else options.selection.databases
+def _user_schemas(base: RestoreSource, route: ReplayRoute) -> list[str]:
+    """Return the user's schemas at the end of the route, in order."""
     names = [name for name in route.schemas if not is_ours(name)]
     if catalog_of(base.manifest).get("lower_case_table_names") == 1:
         names = [name.lower() for name in names]
-    names.sort()
+    return sorted(names)
+
+
+def _schemas_at_target(base: RestoreSource, route: ReplayRoute, options: RecoveryOptions) -> list[str]:
+    """Return the user's schemas at the end of the route. Raise InvalidInput if a requested one is missing."""
+    wanted = options.restore.databases if options.restore else options.selection.databases
+    names = _user_schemas(base, route)
     missing = [name for name in wanted if name not in names]
     if missing or not names:
         known = route.visibility.schemas(names) or "none"

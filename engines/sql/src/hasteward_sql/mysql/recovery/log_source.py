@@ -16,6 +16,7 @@ from datetime import UTC, datetime, timedelta
 from typing import BinaryIO, NamedTuple
 
 from hasteward import (
+    BranchPosition,
     Check,
     EngineContext,
     LogBreak,
@@ -28,8 +29,8 @@ from hasteward import (
 from hasteward_sql.mysql.collect.binlog_status import grant_sql
 from hasteward_sql.mysql.collect.catalog import is_ours, read_schemas
 from hasteward_sql.mysql.collect.client import Server
-from hasteward_sql.mysql.collect.look import read_look
 from hasteward_sql.mysql.collect.staleness import server_staleness
+from hasteward_sql.mysql.facts.branch import was_issued_before
 from hasteward_sql.mysql.facts.manifest import catalog_of, position_of
 from hasteward_sql.mysql.recovery.base_backups import why_unfit
 from hasteward_sql.mysql.recovery.binlog.log_events import (
@@ -96,7 +97,7 @@ def log_source(
 
 @dataclass(frozen=True, slots=True)
 class BinlogSource:
-    """Implements `hasteward.LogSource` and `hasteward.LogAdvice`."""
+    """Implements `hasteward.LogSource`, `hasteward.LogEvidence` and `hasteward.LogAdvice`."""
 
     logs: BinaryLogs
     identifiers: Mapping[str, str]
@@ -111,6 +112,16 @@ class BinlogSource:
     def until(self) -> datetime:
         """The server's time when the files were listed."""
         return datetime.fromtimestamp(self.logs.now, UTC)
+
+    @property
+    def branch(self) -> BranchPosition | None:
+        """The server's GTIDs."""
+        return self.logs.look.branch
+
+    @property
+    def boot(self) -> str:
+        """The word that changes when the server restarts."""
+        return self.logs.look.boot
 
     def position_of(self, backup: RestoreSource) -> LogPosition:
         """Return the backup's position in these logs. Raise Refused if they do not continue it."""
@@ -177,7 +188,7 @@ class BinlogSource:
         if self.member:
             return
         server = self.logs.server
-        for found in server_staleness(server, read_look(self.logs.context, server)):
+        for found in server_staleness(server, self.logs.look):
             if found.cause != "delay":
                 raise Refused(
                     f"the server's log is saved, but may lack recent commits: {found.why}",
@@ -235,10 +246,19 @@ def find_break(logs: BinaryLogs, saved: LogRange, until: datetime) -> LogBreak |
     if is_same_file or logs.created_at(oldest) < int(until.timestamp()):
         cause = "as after a crash without sync_binlog, or on another server or an older copy of its volume"
         return LogBreak(f"the server's logs lack what was saved of {file}, {cause}", has_data=False)
+    # GTIDs are issued again after a reset or a rollback, but not if the log begins after the saved ones.
+    has_gtids = saved.branch is not None and was_issued_before(saved.branch, logs.opening_gtids(oldest))
+    has_data = True if has_gtids else None
+    if _base_name(oldest) != _base_name(file):
+        return LogBreak(f"the server's log has another name: {oldest} instead of {file}", has_data)
     if file in logs.sizes or file_number(oldest) < file_number(file):
-        return LogBreak(f"{file} was replaced, as by RESET MASTER, a state transfer or a new server")
-    # A new server begins with the first number, so these later files are of the same one.
-    return LogBreak(f"{file} was purged before its end was saved", has_data=True)
+        cause = "as by RESET MASTER, a state transfer, older files or a new server"
+        return LogBreak(f"{file} was replaced, {cause}", has_data)
+    return LogBreak(f"{file} was purged before its end was saved", has_data)
+
+
+def _base_name(file: str) -> str:
+    return file.rpartition(".")[0]
 
 
 def _has_seam(logs: BinaryLogs, saved: LogRange) -> bool:

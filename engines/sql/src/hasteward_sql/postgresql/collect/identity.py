@@ -39,7 +39,7 @@ def read_identity(context: EngineContext, login: Login) -> Identity:
     names.sort(key=lambda name: name in BUILTIN_DATABASES)  # the likeliest to have data come first
     has_data = attempt(f"the tables in {login}", lambda: _has_user_data(context, login, names))
     look = parse_look(login, facts)
-    return Identity(look.identifiers, has_data, look.branch)
+    return Identity(look.identifiers, has_data, look.branch, look.boot)
 
 
 def _has_user_data(context: EngineContext, login: Login, databases: list[str]) -> bool:

@@ -6,6 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 from hasteward import EngineContext, RunFailed, ServerLook, ServerState
+from hasteward_sql.boot import boot_of
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.branch import branch_of
 from hasteward_sql.postgresql.facts.look import IS_HALF_LOADED, PRIMARY_TIMELINE, SYSTEM, SYSTEM_ID
@@ -14,7 +15,8 @@ from hasteward_sql.postgresql.facts.look import IS_HALF_LOADED, PRIMARY_TIMELINE
 LOOK_FIELDS = f"""'system', {SYSTEM_ID}, 'recovery', pg_is_in_recovery(),
  'half_loaded', array(SELECT datname FROM pg_database d WHERE {IS_HALF_LOADED} ORDER BY 1)"""
 _WAL_SQL = f"""
-SELECT json_build_object('timeline', timeline, 'lsn', lsn - '0/0', 'history', {{history}}) FROM (SELECT
+SELECT json_build_object('timeline', timeline, 'lsn', lsn - '0/0', 'history', {{history}},
+ 'started', extract(epoch FROM pg_postmaster_start_time())) FROM (SELECT
  CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END lsn,
  CASE WHEN pg_is_in_recovery() THEN greatest((SELECT received_tli FROM pg_stat_wal_receiver),
    (pg_control_checkpoint()).timeline_id, (pg_control_recovery()).min_recovery_end_timeline)
@@ -49,14 +51,21 @@ def parse_look(login: Login, facts: Any) -> ServerLook:
     """Return the look from the answer to a query with `LOOK_FIELDS`."""
     system_id = str(facts["system"])
     branch = None
+    started = ""
     if wal := facts.get("wal"):
         branch = branch_of(
-            system_id, timeline=wal["timeline"], lsn=int(wal["lsn"]), history_file=wal["history"]
+            system_id,
+            timeline=wal["timeline"],
+            lsn=int(wal["lsn"]),
+            history_file=wal["history"],
+            is_primary=not facts["recovery"],
         )
+        started = str(wal.get("started", ""))
     return ServerLook(
         where=str(login),
         identifiers={SYSTEM: system_id},
         role=ServerState.STANDBY if facts["recovery"] else None,
         half_loaded=tuple(facts["half_loaded"]),
         branch=branch,
+        boot=boot_of({SYSTEM: system_id}, started),
     )

@@ -12,7 +12,9 @@ _MAX_PAST = 20
 _HISTORY_LINE = re.compile(r"^(\d+)\s+([0-9A-F]+)/([0-9A-F]+)", re.MULTILINE)
 
 
-def branch_of(system_id: str, *, timeline: int, lsn: int, history_file: str | None) -> BranchPosition:
+def branch_of(
+    system_id: str, *, timeline: int, lsn: int, history_file: str | None, is_primary: bool = False
+) -> BranchPosition:
     """Return the branch of a server that has reached `lsn` on `timeline`.
 
     `history_file` is None if it cannot be read, which needs a superuser. Every lower timeline may then be an
@@ -26,7 +28,8 @@ def branch_of(system_id: str, *, timeline: int, lsn: int, history_file: str | No
             for number, high, low in _HISTORY_LINE.findall(history_file)
         }
     past = {f"timeline {number}": ends[number] for number in sorted(ends)[-_MAX_PAST:]}
-    return BranchPosition(system_id, {f"timeline {timeline}": lsn}, past)
+    line = f"timeline {timeline}"
+    return BranchPosition(system_id, {line: lsn}, past, writes=(line,) if is_primary else None)
 
 
 def timeline_of(branch: BranchPosition) -> int:

@@ -21,8 +21,10 @@ from hasteward_sql.mysql.collect.binlog_status import (
 )
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.identity import read_identifiers
+from hasteward_sql.mysql.collect.look import read_look
+from hasteward_sql.mysql.facts.look import MysqlLook
 from hasteward_sql.mysql.facts.manifest import catalog_of, dump_time, position_of
-from hasteward_sql.mysql.facts.quoting import option_file, text_literal
+from hasteward_sql.mysql.facts.quoting import option_file, quoted, text_literal
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
 from hasteward_sql.mysql.recovery.binlog.log_events import LogEvent, gtids_by_domain
 from hasteward_sql.mysql.recovery.binlog.reader import LogReader, incomplete_logs_error, parse_events
@@ -102,8 +104,19 @@ class BinaryLogs(LogReader):
         return read_replay_settings(self.context, self.server)
 
     @cached_property
+    def look(self) -> MysqlLook:
+        """A look at the server, which is taken after its logs were listed."""
+        return read_look(self.context, self.server)
+
+    @cached_property
     def _identifiers(self) -> dict[str, str]:
-        return read_identifiers(self.context, self.server)
+        return read_identifiers(self.context, self.server, self.look)
+
+    def opening_gtids(self, file: str) -> str:
+        """Return the GTIDs that the server had logged when it opened this file."""
+        events = self.server.table(self.context, f"SHOW BINLOG EVENTS IN {quoted(file)} LIMIT 3")
+        lists = (info for _, _, kind, *_, info in events if kind in {"Gtid_list", "Previous_gtids"})
+        return next(lists, "").replace("\\n", "")
 
     def why_not_continued(self, manifest: Manifest) -> str:
         """Return why this server's binary logs do not continue the backup, or "" if they do.

@@ -1,0 +1,190 @@
+"""The backup that ``latest`` means: the newest, unless there is a reason against it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from hasteward.domain.backups.history import own_backups
+from hasteward.domain.errors import Refused, Unproven
+from hasteward.domain.recovery.completeness import most_complete
+from hasteward.domain.recovery.request import Holdings, Target
+from hasteward.domain.recovery.timeline import Timeline
+from hasteward.domain.snapshots.descriptions import describe_origin, describe_snapshot
+from hasteward.domain.snapshots.forks import ForkedBranch
+from hasteward.domain.snapshots.listing import (
+    Snapshot,
+    SnapshotEntry,
+    SnapshotFilter,
+    newest_proven,
+    on_branch,
+)
+from hasteward.domain.snapshots.relation import is_same_server, relate, starts_history
+from hasteward.domain.snapshots.selection import Selection
+
+
+def incomplete_databases(snapshot: Snapshot, selected: Selection) -> list[str]:
+    """Return the selected databases that are flagged as possibly incomplete in the snapshot.
+
+    A backup flags a database if a restore or a migration was changing it during the dump.
+    """
+    return [name for name in snapshot.incomplete if selected.holds(name)] if snapshot.tags.incomplete else []
+
+
+def choose_backup(
+    candidates: Sequence[SnapshotEntry],
+    wanted: Sequence[SnapshotFilter],
+    target: Target,
+    *,
+    timeline: Timeline,
+    holdings: Holdings,
+    origins: Sequence[Mapping[str, str]] = (),
+) -> SnapshotEntry | None:
+    """Return the backup to take of the `candidates`, which are proven, match `wanted` and are newest first.
+
+    `origins` are the identifiers of further servers whose backups the target may take as its own. Returns
+    None if all are incomplete. Raises Refused if the choice may be of another cluster or branch, and Unproven
+    if the cluster has only damaged backups.
+    """
+    usable = [entry for entry in candidates if not incomplete_databases(entry.snapshot, wanted[0].selected)]
+    usable = [entry for entry in usable if not (entry.fork and entry.fork.given_up)] or usable
+    best = most_complete(usable, wanted[0])
+    newest = _of_target_cluster(_of_target_branch(best, target, timeline), wanted, target, origins)
+    if newest is None:
+        return None
+    # An older backup may take its place, but never one of another branch.
+    usable = on_branch(usable, newest.fork)
+    if newest.damaged:
+        newest = _last_undamaged(newest, on_branch(best, newest.fork), wanted)
+    if wanted[0].misses(newest.snapshot) and not (target.owner and target.owner.is_own(newest.snapshot)):
+        newest = _with_predecessors(newest, usable, wanted, timeline)
+    if wanted[0].required:
+        newest = holdings.last_with_required(_substitutes(newest, usable, wanted[0]))
+    return newest
+
+
+def _of_target_branch(
+    backups: Sequence[SnapshotEntry], target: Target, timeline: Timeline
+) -> Sequence[SnapshotEntry]:
+    """Return the backups without those of branches that compete with the branch of the target.
+
+    Raises Refused if branches compete, and the target is on none of them or does not tell.
+    """
+    newest: dict[str, tuple[ForkedBranch, Snapshot]] = {}
+    for entry in backups:
+        if entry.fork and not entry.fork.given_up:
+            newest.setdefault(entry.fork.id, (entry.fork, entry.snapshot))
+    if len(newest) <= 1:
+        return backups
+    branches = [branch for branch, _ in newest.values()]
+    live = timeline.live_state(target.live) if target.live else None
+    if live and live.position:
+        # A server that has gone back is still on its own branch.
+        own = [
+            branch
+            for branch in branches
+            if relate(branch.state, live).is_unbroken or starts_history(branch.state, live)
+        ]
+        on_same_lines = [branch for branch in branches if branch.position.name == live.position.name]
+        own = [branch for branch in own if branch in on_same_lines] or own
+        if len(own) == 1:
+            return on_branch(backups, own[0])
+        if on_same_lines:
+            return backups  # It only has the server id of one branch, and gets the newest backup.
+    if not target.refuses_forks:
+        return backups
+    named = [f"{branch.position.name} ({describe_snapshot(last)})" for branch, last in newest.values()]
+    commands = [
+        f"for {branch.position.name}: {target.command} --snapshot {last.short_id}"
+        for branch, last in newest.values()
+    ]
+    raise Refused(
+        f"`latest` could be of either branch of the cluster: {' or '.join(named)}",
+        hint="name a backup of the branch that you mean\n" + "\n".join(commands),
+        code="snapshot.forked",
+    )
+
+
+def _of_target_cluster(
+    backups: Sequence[SnapshotEntry],
+    wanted: Sequence[SnapshotFilter],
+    target: Target,
+    origins: Sequence[Mapping[str, str]],
+) -> SnapshotEntry | None:
+    """Return the newest backup that the target may take. Raise Refused if it may be another cluster's."""
+    if target.owner:
+        return target.owner.newest_allowed(backups, wanted, origins)
+    newest = newest_proven(backups, *wanted)
+    if newest and target.refuses_namesakes:
+        _require_no_namesake(newest.snapshot, backups, target.command)
+    return newest
+
+
+def _require_no_namesake(ours: Snapshot, backups: Sequence[SnapshotEntry], command: str) -> None:
+    """Raise Refused if another cluster with this name was backed up during the same period as `ours`."""
+    own_ids = {entry.snapshot.id for entry in own_backups(backups, ours.tags.identity)}
+    others = [entry for entry in backups if entry.snapshot.id not in own_ids]
+    oldest_own = min(
+        entry.position for entry in backups if entry.snapshot.tags.identity == ours.tags.identity
+    )
+    if others and others[0].position >= oldest_own:
+        theirs = others[0].snapshot
+        raise Refused(
+            f"two clusters are backed up as {ours.cluster}: {describe_origin(ours)},"
+            f" and {describe_origin(theirs)}",
+            hint=f"for the first: {command} --snapshot {ours.short_id};"
+            f" for the second: {command} --snapshot {theirs.short_id}",
+            code="snapshot.namesakes",
+        )
+
+
+def _last_undamaged(
+    damaged: SnapshotEntry, backups: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
+) -> SnapshotEntry:
+    """Return the newest undamaged backup of the same cluster. Raise Unproven if there is none."""
+    own = own_backups(backups, damaged.snapshot.tags.identity)
+    entry = newest_proven((entry for entry in own if not entry.damaged), *wanted)
+    if entry is None:
+        raise Unproven(
+            f"a check has found snapshot {damaged.snapshot.short_id} to be damaged,"
+            " and its cluster has no undamaged snapshot",
+            hint="hasteward get backups   (--snapshot ID takes any of them;"
+            " a copy of the repository may have an undamaged one)",
+            code="snapshot.damaged",
+        )
+    return entry
+
+
+def _with_predecessors(
+    partial: SnapshotEntry,
+    backups: Sequence[SnapshotEntry],
+    wanted: Sequence[SnapshotFilter],
+    timeline: Timeline,
+) -> SnapshotEntry:
+    """Choose again, among the backups of the server of `partial` and of the servers that it continues.
+
+    After a failover or a replacement, the first backup may be that of one database.
+    """
+    servers = [partial.snapshot.identifiers, *timeline.predecessors(timeline.backup_state(partial.snapshot))]
+    family = [
+        entry
+        for entry in backups
+        if not entry.damaged and any(is_same_server(entry.snapshot.identifiers, server) for server in servers)
+    ]
+    if len(servers) == 1:
+        return partial
+    return newest_proven(most_complete(family, wanted[0], as_one_cluster=True), *wanted) or partial
+
+
+def _substitutes(
+    newest: SnapshotEntry, backups: Sequence[SnapshotEntry], wanted: SnapshotFilter
+) -> list[SnapshotEntry]:
+    """Return `newest`, followed by the older backups of its cluster that could be used in its place.
+
+    These are undamaged, and their selection leaves out no more of the wanted data than `newest` does.
+    """
+    older = own_backups(backups[backups.index(newest) :], newest.snapshot.tags.identity)[1:]
+    may_miss = set(wanted.misses(newest.snapshot))
+    usable = [
+        entry for entry in older if not entry.damaged and set(wanted.misses(entry.snapshot)) <= may_miss
+    ]
+    return [newest, *usable]

@@ -1,0 +1,164 @@
+"""Which backups hold as much of the wanted data as their cluster still saves.
+
+``latest`` prefers a backup that leaves out nothing, so that a partial backup does not hide a full one. Going
+back in time is only worth it for data that the older backup really holds, and that is still being saved. All
+lists are newest first.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import timedelta
+from fnmatch import fnmatchcase
+from typing import NamedTuple
+
+from hasteward.domain.backups.history import by_selection, has_ended
+from hasteward.domain.snapshots.gaps import UNREAD_TABLE
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.snapshots.tags import selection_of
+
+#: An exclusion that lasts longer is permanent, and not just for the nights between two weekly full backups.
+_LASTING = timedelta(days=8)
+
+
+class _Completeness(NamedTuple):
+    """How much of the wanted data a backup's selection covers. The greater value is the better backup."""
+
+    has_everything: bool = False
+    has_named_databases: bool = False
+
+
+def most_complete(
+    backups: Sequence[SnapshotEntry], wanted: SnapshotFilter, *, as_one_cluster: bool = False
+) -> list[SnapshotEntry]:
+    """Return the backups that cover as much of the wanted data as the best backup of their cluster does.
+
+    Best is a backup with all wanted data, except for what is not worth an older backup. Next is a backup with
+    the databases that were asked for by name. Servers that share a name are ranked separately, unless they
+    count `as_one_cluster`.
+    """
+    clusters: dict[str, list[SnapshotEntry]] = defaultdict(list)
+    for entry in backups:
+        clusters["" if as_one_cluster else entry.snapshot.tags.identity].append(entry)
+    chosen_series = {name: _best_series(cluster, wanted) for name, cluster in clusters.items()}
+    return [
+        entry
+        for entry in backups
+        if entry.snapshot.tags.selection
+        in chosen_series["" if as_one_cluster else entry.snapshot.tags.identity]
+    ]
+
+
+def _best_series(backups: Sequence[SnapshotEntry], wanted: SnapshotFilter) -> set[str]:
+    """Return the `selection` tags of the most complete series of one cluster."""
+    series = by_selection(backups)
+    intact = [entry for entry in backups if not entry.damaged]
+    if len(series) == 1 or not intact:
+        return set(series)
+    given_up = _no_longer_saved(intact, wanted)
+
+    def rank(snapshot: Snapshot) -> _Completeness:
+        missing = set(wanted.misses(snapshot)) - given_up
+        return _Completeness(
+            has_everything=not missing, has_named_databases=_holds_databases(snapshot, wanted)
+        )
+
+    ranks = {selection: rank(entries[0].snapshot) for selection, entries in series.items()}
+    best = max(ranks[entry.snapshot.tags.selection] for entry in intact)
+    return {selection for selection in series if ranks[selection] >= best}
+
+
+def _no_longer_saved(backups: Sequence[SnapshotEntry], wanted: SnapshotFilter) -> set[str]:
+    """Return the wanted data for which ``latest`` does not go back to an older backup.
+
+    The cluster has stopped saving it for good, or the last backup that selected it does not hold it either.
+    The items are descriptions from `SnapshotFilter.misses`. A database or table that was asked for by name is
+    never in the result.
+    """
+    candidates = [
+        entry
+        for entry in backups
+        if _holds_databases(entry.snapshot, wanted) and not may_lack_rows(entry.snapshot, wanted.table)
+    ]
+    series = by_selection(candidates)
+    given_up: set[str] = set()
+    while True:  # the selection may have been narrowed several times
+        newest_of_series = (entries[0] for entries in series.values())
+        complete = [entry for entry in newest_of_series if given_up.issuperset(wanted.misses(entry.snapshot))]
+        if not complete:
+            return given_up
+        newer = by_selection(candidates[: candidates.index(complete[0])]).values()
+        count = len(given_up)
+        for later in newer:
+            given_up.update(_lacking_in_both(complete[0], later[0].snapshot, wanted))
+        # If a narrower series has replaced the last complete backup, what that series lacks is given up.
+        if successor := _successor(complete[0], candidates):
+            given_up.update(wanted.misses(successor))
+        if len(given_up) == count:
+            return given_up
+
+
+def _lacking_in_both(older: SnapshotEntry, newer: Snapshot, wanted: SnapshotFilter) -> Iterator[str]:
+    """Yield what `newer` leaves out, and `older` does not hold although it was selected."""
+    selection = Selection.of(newer.selection)
+    unread = [gap.subject for gap in older.gaps if gap.code == UNREAD_TABLE]
+    for pattern in selection.exclude_table_data:
+        if any(_matches(table, pattern) for table in unread):
+            yield from Selection(exclude_table_data=(pattern,)).lacks(wanted.selected)
+    if not older.databases_tag:
+        return
+    held = set(selection_of(older.databases_tag))
+    absent = tuple(name for name in selection.exclude_databases if name not in held)
+    yield from Selection(exclude_databases=absent).lacks(wanted.selected)
+    if selection.databases and held.issubset(selection.databases):
+        yield from Selection(selection.databases).lacks(wanted.selected)
+
+
+def _holds_databases(snapshot: Snapshot, wanted: SnapshotFilter) -> bool:
+    """Return whether the snapshot's selection has all databases that are wanted by name."""
+    named = wanted.selected.databases
+    return not named or all(map(Selection.of(snapshot.selection).holds, named))
+
+
+def may_lack_rows(snapshot: Snapshot, table: str) -> bool:
+    """Return whether the snapshot's selection may exclude the rows of `table`; False if `table` is ""."""
+    if not table:
+        return False
+    return any(_matches(table, pattern) for pattern in Selection.of(snapshot.selection).exclude_table_data)
+
+
+def _matches(table: str, pattern: str) -> bool:
+    """Compare only the last components of the names, because only the engine knows how they are qualified."""
+    return fnmatchcase(table.rpartition(".")[2].strip('"`'), pattern.rpartition(".")[2].strip('"`'))
+
+
+def _successor(last: SnapshotEntry, backups: Sequence[SnapshotEntry]) -> Snapshot | None:
+    """Return the newest backup of the series that has replaced the series of `last`, or None.
+
+    A series is the backups with one selection. It is replaced if its scheduled job has moved on to another
+    selection, if it was made by hand and a job has followed it, or if another series of the same databases
+    has run without it for more than a week.
+    """
+    series = by_selection(backups)[last.snapshot.tags.selection]
+    jobs = _jobs(series)
+    ended = has_ended(series, backups)
+    newer = backups[: backups.index(last)]
+    for later in by_selection(newer).values():
+        newest, oldest = later[0].snapshot, later[-1].snapshot
+        if ended and jobs & _jobs(later):
+            return newest
+        if Selection.of(newest.selection).databases != Selection.of(last.snapshot.selection).databases:
+            continue  # extra backups of one database replace nothing
+        # The job must have run twice, so that a full backup from just before a migration still counts.
+        follows_backup_by_hand = not jobs and bool(_jobs(later[1:]))
+        # For a crontab entry or a renamed job, only the elapsed time shows the change.
+        if follows_backup_by_hand or newest.time - oldest.time > _LASTING:
+            return newest
+    return None
+
+
+def _jobs(series: Sequence[SnapshotEntry]) -> set[str]:
+    """Return the names of the scheduled jobs that have made these backups."""
+    return {entry.snapshot.tags.schedule_name for entry in series} - {""}

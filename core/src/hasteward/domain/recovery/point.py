@@ -1,0 +1,403 @@
+"""Find the recovery point: the backup, and the saved logs after it, that a command takes.
+
+Every command and every suggested restore uses this one answer. Identity is judged first, and a snapshot that
+the user names is taken. Otherwise the newest data is taken, and whatever is passed over is named.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from hasteward.domain.errors import InvalidInput, Refused
+from hasteward.domain.events import Warned
+from hasteward.domain.recovery.backup_choice import choose_backup, incomplete_databases
+from hasteward.domain.recovery.completeness import most_complete
+from hasteward.domain.recovery.named import describe_wanted, named_snapshot, noun_for
+from hasteward.domain.recovery.passed_over import PassedBackups, before_breaks, passing_over
+from hasteward.domain.recovery.request import (
+    LATEST_VERIFIED,
+    Holdings,
+    LogUse,
+    PassedOver,
+    RecoveryPoint,
+    Target,
+    Wish,
+)
+from hasteward.domain.recovery.timeline import SavedData, Timeline
+from hasteward.domain.snapshots.descriptions import (
+    describe_incomplete,
+    describe_snapshot,
+    describe_succession,
+)
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, newest_proven
+from hasteward.domain.snapshots.log_chains import LogChain, furthest_chain
+from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW
+from hasteward.domain.snapshots.origins import DataOrigin
+from hasteward.domain.snapshots.relation import Relation, is_same_server, relate
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.snapshots.verdict import VerdictResult
+
+#: the code of the warning that a snapshot is not of the live server's branch
+OTHER_BRANCH = "snapshot.other_branch"
+_NOBODY = Target()
+
+
+def find_recovery_point(holdings: Holdings, wish: Wish, target: Target = _NOBODY) -> RecoveryPoint:
+    """Return the data that `wish` means for the `target`, and what is passed over for it.
+
+    Raises InvalidInput if there is no such snapshot, Refused if the choice needs a person, and Unproven if
+    the cluster has only damaged backups. If logs are asked for, the lack of a backup is no error, because the
+    engine may have logs and backups of its own.
+    """
+    search = _Search(holdings, wish, target)
+    if wish.is_named:
+        return search.with_end(search.named())
+    return search.newest_backup() if wish.logs is LogUse.NONE else search.with_end(search.newest_logs())
+
+
+class _Search:
+    """One search for a recovery point."""
+
+    def __init__(self, holdings: Holdings, wish: Wish, target: Target) -> None:
+        self._holdings = holdings
+        self._wish = wish
+        self._target = target
+        self._wanted = wish.wanted[0]
+        self._matching = [
+            entry
+            for entry in holdings.entries
+            if entry.proven and any(wanted.matches(entry.snapshot) for wanted in wish.wanted)
+        ]
+        self._timeline = Timeline(self._matching, holdings.chains, holdings.accepted)
+
+    def named(self) -> RecoveryPoint:
+        """Return the snapshot that the user has named, and its logs if they are asked for."""
+        entry = named_snapshot(self._holdings.entries, self._wish.snapshot, self._wish.wanted)
+        snapshot = entry.snapshot
+        point = RecoveryPoint(entry, warnings=tuple(self._about_named(entry)))
+        if not entry.proven or snapshot.tags.type != SnapshotType.BACKUP:
+            if self._wish.logs is not LogUse.NONE:
+                raise _no_logs_error(snapshot)
+            return point
+        taken = self._timeline.backup_data(entry)
+        if self._wish.logs is not LogUse.NONE:
+            chain = next((chain for chain in self._holdings.chains if chain.base_of(snapshot)), None)
+            if chain:
+                point = replace(point, chains=(chain,), selection=self._selection_of(chain, entry))
+                taken = self._timeline.end_of(chain) or taken
+            elif self._wish.logs is LogUse.TO_END and (outdated := self._last_chain_before(taken)):
+                point = replace(point, outdated=outdated)
+            else:
+                raise _no_logs_error(snapshot)
+            point = replace(point, earlier=self._earlier_logs(taken))
+        until = self._wish.until or taken.time
+        return replace(point, passed_over=tuple(before_breaks(self._timeline, taken, until)))
+
+    def newest_backup(self) -> RecoveryPoint:
+        """Return ``latest`` without logs."""
+        candidates = self._candidates()
+        entry = self._choose(candidates)
+        if entry is None:
+            raise self._nothing_error(candidates)
+        warnings = self._about_latest(entry, candidates)
+        taken = self._timeline.backup_data(entry)
+        logs = self._logs_after(entry)
+        point = RecoveryPoint(entry, warnings=warnings)
+        return self._with_passed_over(point, taken, candidates, logs)
+
+    def newest_logs(self) -> RecoveryPoint:
+        """Return the saved logs that lead to the moment. They are found through the backup of that time."""
+        candidates = self._candidates()
+        intact = [
+            entry
+            for entry in candidates
+            if not (entry.damaged or (entry.snapshot.empty and entry.predecessor))
+        ]
+        is_to_end = self._wish.logs is LogUse.TO_END
+        entry = self._choose(intact, () if is_to_end else self._former_servers())
+        if entry is None:
+            return RecoveryPoint(None)
+        if is_to_end:
+            self._refuse_successor(entry)
+        taken = self._timeline.backup_data(entry)
+        chains = self._chains_for(entry)
+        point = RecoveryPoint(
+            entry, tuple(chains), selection=self._selection_of(chains[0] if chains else None, entry)
+        )
+        if chains and not chains[0].precedes(entry.snapshot):
+            taken = self._timeline.end_of(chains[0]) or taken
+        elif is_to_end:
+            point = replace(
+                point, chains=(), outdated=chains[0] if chains else self._last_chain_before(taken)
+            )
+        if is_to_end:
+            return self._with_passed_over(point, taken, candidates)
+        passed_over = before_breaks(self._timeline, taken, self._wish.until)
+        return replace(point, passed_over=tuple(passed_over), earlier=self._earlier_logs(taken))
+
+    def with_end(self, point: RecoveryPoint) -> RecoveryPoint:
+        """Return the point with the last state of its logs."""
+        chain = point.outdated or next(iter(point.chains), None)
+        return replace(point, end=self._timeline.end_of(chain)) if chain else point
+
+    def _candidates(self) -> list[SnapshotEntry]:
+        until = self._wish.until
+        needs_test = self._wish.snapshot == LATEST_VERIFIED
+        return [
+            entry
+            for entry in self._matching
+            if (until is None or entry.snapshot.time <= until) and (entry.verified or not needs_test)
+        ]
+
+    def _choose(
+        self, candidates: Sequence[SnapshotEntry], origins: Sequence[Mapping[str, str]] = ()
+    ) -> SnapshotEntry | None:
+        return choose_backup(
+            candidates,
+            self._wish.wanted,
+            self._target,
+            timeline=self._timeline,
+            holdings=self._holdings,
+            origins=origins,
+        )
+
+    def _with_passed_over(
+        self,
+        point: RecoveryPoint,
+        taken: SavedData,
+        candidates: Sequence[SnapshotEntry],
+        logs: SavedData | None = None,
+    ) -> RecoveryPoint:
+        """Return the point with a line for all that is newer than the `taken` data, or may hold more."""
+        passed = PassedBackups(
+            self._timeline, taken, candidates, self._wanted, self._target, self._holdings.now, logs
+        )
+        lines: dict[str, PassedOver] = {}
+        for line in (*before_breaks(self._timeline, taken, self._wish.until), *passed.lines()):
+            lines.setdefault(line.command(""), line)
+        warnings = point.warnings
+        snapshot = taken.entry.snapshot
+        if missing := self._wanted.misses(snapshot):
+            text = f"the newest backup, {snapshot.short_id}, leaves out {', '.join(missing)}"
+            if fuller := self._last_full_backup(taken, candidates):
+                line = PassedOver("snapshot.partial", f"{text}, which an older one has", fuller)
+                lines.setdefault(line.command(""), line)
+            else:
+                warnings += (Warned("snapshot.partial", text),)
+        return replace(point, passed_over=tuple(lines.values()), warnings=warnings)
+
+    def _last_full_backup(self, taken: SavedData, candidates: Sequence[SnapshotEntry]) -> Snapshot | None:
+        """Return the cluster's last backup that leaves out nothing that is wanted, or None."""
+        for entry in candidates:
+            snapshot = entry.snapshot
+            if entry.damaged or snapshot.empty or self._wanted.misses(snapshot):
+                continue
+            is_usable = not incomplete_databases(snapshot, self._wanted.selected)
+            if is_usable and not self._timeline.is_namesake(snapshot.identifiers, taken.state):
+                return snapshot
+        return None
+
+    # The saved logs
+
+    def _former_servers(self) -> list[Mapping[str, str]]:
+        """Return the identifiers of the servers whose past is the target's past, because it replaces them."""
+        live = self._target.live
+        if live is None or not self._holdings.chains:
+            return []
+        servers = self._timeline.predecessors(self._timeline.live_state(live))
+        origin = DataOrigin.of(live.origins)
+        for last in self._timeline.last_of_servers:
+            is_origin = any(is_same_server(last.state.identifiers, cluster) for cluster in origin.clusters)
+            if is_origin and origin.refilled and last.time < origin.refilled:
+                servers.append(last.state.identifiers)
+        return servers
+
+    def _chains_for(self, entry: SnapshotEntry) -> list[LogChain]:
+        """Return the chains that may lead from the time of this backup to the moment, the best first."""
+        until = self._wish.until
+        chains = [chain for chain in self._holdings.chains if chain.is_of(entry.snapshot.identifiers)]
+        taken = self._timeline.backup_data(entry)
+        if entry.fork:
+            chains = [chain for chain in chains if not self._is_of_other_branch(chain, taken)]
+        if until:
+            reaching = (end.chain for end in self._continuing_logs(taken) if end.chain)
+            chains += [chain for chain in reaching if chain.until >= until]
+            return [chain for chain in chains if chain.named_bases[-1].time <= until]
+        # Ids of transactions repeat in a new log, so only one chain is searched for them.
+        newest = furthest_chain(chains) if chains else None
+        if newest and not newest.precedes(entry.snapshot):
+            taken = self._timeline.end_of(newest) or taken
+        for end in self._continuing_logs(taken):
+            newest = next(chain for chain in self._holdings.chains if end.chain and chain.id == end.chain.id)
+        return [newest] if newest else []
+
+    def _is_of_other_branch(self, chain: LogChain, backup: SavedData) -> bool:
+        """Return whether a chain belongs to a rival of the backup's branch, whose identifiers are equal."""
+        end = self._timeline.end_of(chain)
+        return end is not None and relate(backup.state, end.state) is Relation.FORK and end.time > backup.time
+
+    def _continuing_logs(self, taken: SavedData) -> list[SavedData]:
+        """Return the ends of other servers' chains that are known to go on from `taken`, oldest first.
+
+        So the logs are followed through a failover and back. A server with backups of its own gets another's
+        logs only for a moment in its past.
+        """
+        owner = self._target.owner
+        allowed = None
+        if owner and not owner.takes_any:
+            allowed = [owner.identity.identifiers, *self._former_servers()]
+        ends = []
+        for data in self._timeline.after(taken.time):
+            server = data.state.identifiers
+            if data.chain is None or is_same_server(server, taken.state.identifiers):
+                continue
+            is_allowed = allowed is None or any(is_same_server(server, other) for other in allowed)
+            if is_allowed and relate(taken.state, data.state) is Relation.CONTINUES:
+                ends.append(data)
+        return ends
+
+    def _logs_after(self, entry: SnapshotEntry) -> SavedData | None:
+        """Return the saved logs that ``--at latest`` would take, if they have more than this backup."""
+        snapshot = entry.snapshot
+        chains = self._chains_for(entry) if self._holdings.chains and not self._wish.until else []
+        if not chains or chains[0].precedes(snapshot):
+            return None
+        end = self._timeline.end_of(chains[0])
+        if end is None or end.chain is None or end.chain.precedes(snapshot):
+            return None
+        base = end.chain.base_of(snapshot)
+        last = end.chain.last.range
+        return None if base and base.position == (last.file, last.end) else end
+
+    def _last_chain_before(self, backup: SavedData) -> LogChain | None:
+        """Return the newest chain of the backup's cluster that has ended before the backup."""
+        ended = [
+            chain
+            for chain in self._holdings.chains
+            if chain.precedes(backup.entry.snapshot)
+            if not self._timeline.is_namesake(chain.last_snapshot.identifiers, backup.state)
+        ]
+        return max(ended, key=lambda chain: chain.reached, default=None)
+
+    def _earlier_logs(self, taken: SavedData) -> PassedOver | None:
+        """Return the last logs of the cluster that have ended before the `taken` data."""
+        ends = [
+            end
+            for end in self._timeline.ends
+            if end.time < taken.time and not self._timeline.is_namesake(end.state.identifiers, taken.state)
+            # Without a break, the server's own log goes on from there.
+            if taken.chain
+            or end.state.is_broken
+            or not is_same_server(end.state.identifiers, taken.state.identifiers)
+        ]
+        last = max(ends, key=lambda end: end.time, default=None)
+        return passing_over(last, "recovery.earlier_logs", "earlier logs have ended") if last else None
+
+    def _selection_of(self, chain: LogChain | None, entry: SnapshotEntry) -> Selection:
+        """Return the databases that a replay brings back: those of the backup that ``latest`` would mean."""
+        bases = [base for _, base in chain.bases(self._matching)] if chain else []
+        best = most_complete(bases, self._wanted, as_one_cluster=True) or [entry]
+        return replace(Selection.of(best[0].snapshot.selection), exclude_table_data=())
+
+    # Warnings and errors about the data that is taken
+
+    def _about_named(self, entry: SnapshotEntry) -> Iterator[Warned]:
+        snapshot = entry.snapshot
+        if entry.damaged:
+            yield Warned("snapshot.damaged", f"a check has found snapshot {snapshot.short_id} to be damaged")
+        if flagged := incomplete_databases(snapshot, self._wanted.selected):
+            yield Warned("snapshot.incomplete", describe_incomplete(snapshot.id, flagged))
+        if self._wish.logs is LogUse.NONE:
+            yield from self._about_target(entry)
+
+    def _about_target(self, entry: SnapshotEntry) -> Iterator[Warned]:
+        """Yield a warning if the backup is not clearly of the target's cluster, or is of another branch."""
+        snapshot = entry.snapshot
+        if self._target.owner:
+            yield from self._target.owner.warnings_unless_own(snapshot)
+        if self._target.live:
+            saved, live = self._timeline.backup_state(snapshot), self._timeline.live_state(self._target.live)
+            if saved.position and live.position and relate(saved, live) is Relation.FORK:
+                text = f"snapshot {describe_snapshot(snapshot)} is of another branch"
+                yield Warned(OTHER_BRANCH, f"{text}: {saved.position.name} there, {live.position.name} here")
+
+    def _about_latest(self, entry: SnapshotEntry, candidates: Sequence[SnapshotEntry]) -> tuple[Warned, ...]:
+        """Return the reasons why the backup may not be what the user expects of ``latest``."""
+        snapshot = entry.snapshot
+        self._refuse_successor(entry)
+        warnings = list(self._about_target(entry))
+        if entry.suspect:
+            text = f"snapshot {snapshot.short_id} is newer than damage that a check has found"
+            warnings.append(Warned("repository.damaged", f"{text}, and may need the damaged data too"))
+        warnings += _about_clocks(snapshot, candidates, self._holdings.now)
+        if entry.predecessor:
+            warnings.append(Warned("snapshot.successor", describe_succession(snapshot, entry.predecessor)))
+        return tuple(warnings)
+
+    def _refuse_successor(self, entry: SnapshotEntry) -> None:
+        """Raise Refused for the backup of an emptied or recreated cluster. The user may want its former data.
+
+        ``--force`` does not override this, because it may have been given for another reason.
+        """
+        if entry.predecessor and self._target.refuses_successor:
+            command = self._target.command
+            raise Refused(
+                describe_succession(entry.snapshot, entry.predecessor),
+                hint=f"for the data of the earlier cluster: {command} --snapshot"
+                f" {entry.predecessor.short_id}; for that of the new one: {command} --snapshot"
+                f" {entry.snapshot.short_id}",
+                code="snapshot.successor",
+            )
+
+    def _nothing_error(self, candidates: Sequence[SnapshotEntry]) -> Refused | InvalidInput:
+        """Return the error for ``latest`` if no backup can be taken."""
+        if flagged := newest_proven(candidates, *self._wish.wanted):
+            snapshot = flagged.snapshot
+            return Refused(
+                f"{describe_incomplete(snapshot.id, snapshot.incomplete)}, and there is no better backup",
+                hint=f"--snapshot {snapshot.short_id} takes it as it is; --database selects other databases",
+                code="snapshot.incomplete",
+            )
+        needs_test = self._wish.snapshot == LATEST_VERIFIED
+        return InvalidInput(
+            f"the repository holds no {'verified' if needs_test else 'proven'} {noun_for(self._wanted.type)}"
+            f" of {describe_wanted(self._wish.wanted, with_selection=True)}",
+            hint=self._hint_if_unverified() if needs_test else "hasteward get backups",
+            code="snapshot.none",
+        )
+
+    def _hint_if_unverified(self) -> str:
+        """Return what to do if no backup is verified. A test cannot help if the engine does not compare."""
+        for entry in self._matching:
+            if entry.verdict and entry.verdict.result is VerdictResult.LOADS:
+                short_id = entry.snapshot.short_id
+                return (
+                    f"the engine cannot compare; for the newest backup that loads, give --snapshot {short_id}"
+                )
+        return "hasteward verify"
+
+
+def _about_clocks(
+    taken: Snapshot, candidates: Sequence[SnapshotEntry], now: datetime | None
+) -> Iterator[Warned]:
+    """Yield a warning if a wrong clock may have confused the order of the `candidates`."""
+    last = max(candidates, key=lambda entry: entry.snapshot.time)
+    # `followers` are backups that were made after this one, but have an earlier date.
+    if last.followers or (now and last.snapshot.time > now + MAX_CLOCK_SKEW):
+        text = f"a clock was or is wrong: snapshot {describe_snapshot(last.snapshot)} is dated"
+        is_in_future = now is not None and last.snapshot.time > now
+        text += " in the future" if is_in_future else " after a backup that followed it"
+        if last.snapshot.id != taken.id:
+            text += f"; {describe_snapshot(taken)} is used"
+            text += f" (--snapshot {last.snapshot.short_id} selects the other)"
+        yield Warned("snapshot.clock", text)
+
+
+def _no_logs_error(snapshot: Snapshot) -> InvalidInput:
+    return InvalidInput(
+        f"no saved logs continue snapshot {snapshot.short_id}",
+        hint="omit --snapshot for the newest logs, or omit the moment for that backup as it is",
+        code="recovery.no_saved_logs",
+    )

@@ -1,0 +1,161 @@
+"""What `find_recovery_point` is asked, and what it answers."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from enum import Enum, auto
+
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.events import Warned
+from hasteward.domain.moment import format_moment
+from hasteward.domain.recovery.owner import SnapshotOwner
+from hasteward.domain.recovery.timeline import SavedData
+from hasteward.domain.snapshots.descriptions import describe_snapshot
+from hasteward.domain.snapshots.identity import Identity
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter
+from hasteward.domain.snapshots.log_chains import LogChain
+from hasteward.domain.snapshots.selection import WHOLE, Selection
+
+LATEST = "latest"
+#: the newest backup that has passed a restore test
+LATEST_VERIFIED = "latest-verified"
+
+
+def _newest(backups: Sequence[SnapshotEntry]) -> SnapshotEntry:
+    return backups[0]
+
+
+@dataclass(frozen=True, slots=True)
+class Holdings:
+    """What a repository has: its data snapshots, and the `chains` under the cluster's name, newest first.
+
+    `accepted` are the ids that a person has accepted. `last_with_required` returns the first of some backups
+    that has the databases or the table that are asked for by name, which only their manifests tell.
+    """
+
+    entries: Sequence[SnapshotEntry]
+    chains: Sequence[LogChain] = ()
+    accepted: Container[str] = frozenset()
+    now: datetime | None = None
+    last_with_required: Callable[[Sequence[SnapshotEntry]], SnapshotEntry] = _newest
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """For whom the data is chosen. By default that is nobody: the newest is taken, and nothing is refused.
+
+    `live` is the look at the server. `owner` is set if that has identifiers, and its own backups are meant.
+    `command` is the user's command, for hints. The three flags make it an error, instead of a warning, that
+    two branches or two clusters of one name have backups, or that the newest is of an empty successor.
+    """
+
+    live: Identity | None = None
+    owner: SnapshotOwner | None = None
+    command: str = ""
+    refuses_forks: bool = False
+    refuses_namesakes: bool = False
+    refuses_successor: bool = False
+
+
+class LogUse(Enum):
+    """How far saved logs are replayed."""
+
+    NONE = auto()
+    #: ``--at latest``
+    TO_END = auto()
+    #: to `Wish.until`, or to a transaction; or they are only read
+    TO_MOMENT = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Wish:
+    """What is asked for.
+
+    `snapshot` is an id, ``latest`` or ``latest-verified``. If several of the `wanted` filters match snapshots
+    of one job, the first wins; it also says which databases, table and rows are wanted. Nothing after `until`
+    is taken.
+    """
+
+    wanted: tuple[SnapshotFilter, ...]
+    snapshot: str = LATEST
+    logs: LogUse = LogUse.NONE
+    until: datetime | None = None
+
+    @property
+    def is_named(self) -> bool:
+        """Whether the user has named the snapshot by its id."""
+        return self.snapshot not in {LATEST, LATEST_VERIFIED}
+
+
+@dataclass(frozen=True, slots=True)
+class PassedOver:
+    """Data that is not taken, although it is newer or may hold other commits.
+
+    That is the `backup`, or the saved logs that continue it up to `logs_until`. `code` is that of the
+    warning; what is `routine` is only a note. Accepting the id `gap`, if there is one, ends the warning.
+    """
+
+    code: str
+    reason: str
+    backup: Snapshot
+    logs_until: datetime | None = None
+    routine: bool = False
+    gap: str = ""
+
+    @property
+    def time(self) -> datetime:
+        """The time of the data."""
+        return self.logs_until or self.backup.time
+
+    def command(self, restore: str) -> str:
+        """Return the user's command `restore` with the flags that take this data."""
+        moment = " --at latest" if self.logs_until else ""
+        return f"{restore}{moment} --snapshot {self.backup.short_id}".lstrip()
+
+    def line(self, restore: str) -> str:
+        """Return the reason, the time and the command as one line."""
+        data = f"snapshot {describe_snapshot(self.backup)}"
+        if self.logs_until:
+            data = f"the saved logs up to {format_moment(self.logs_until)}"
+        text = f"{self.reason}; for {data}: {self.command(restore)}"
+        if self.gap:
+            tags = self.backup.tags
+            flags = ClusterRef(tags.engine, tags.namespace, tags.cluster).flags
+            text += f"; if that data is not needed: hasteward accept {flags} --gap {self.gap}"
+        return text
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryPoint:
+    """A `backup`, and the saved logs after it.
+
+    `chains` may lead to the moment, the best first. If there are any, the replay may start from another of
+    their backups, and brings back `selection`. `backup` is None only if logs were asked for, and none fits.
+    `outdated` is a chain that has ended before `backup`, which then has the newest data. `end` is the last
+    state that the `outdated` chain, or else the first of the `chains`, can bring back.
+
+    `earlier` are the logs before the `chains`, for a transaction that these lack. `warnings` are about the
+    data that is taken.
+    """
+
+    backup: SnapshotEntry | None
+    chains: tuple[LogChain, ...] = ()
+    outdated: LogChain | None = None
+    selection: Selection = WHOLE
+    passed_over: tuple[PassedOver, ...] = ()
+    warnings: tuple[Warned, ...] = ()
+    earlier: PassedOver | None = None
+    end: SavedData | None = None
+
+    @property
+    def entry(self) -> SnapshotEntry:
+        """The `backup`, which is certain to exist if no logs were asked for."""
+        if self.backup is None:
+            raise LookupError("no backup was chosen")
+        return self.backup
+
+    def all_warnings(self, command: str = "") -> list[Warned]:
+        """Return the `warnings` and all that is passed over, for a `command` that has no plan with notes."""
+        return [*self.warnings, *(Warned(line.code, line.line(command)) for line in self.passed_over)]
