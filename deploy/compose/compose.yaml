@@ -7,7 +7,7 @@
 # Whoever has Docker's socket is root on the host, and so is this container.
 services:
   hasteward:
-    image: hasteward:0.2.2
+    image: hasteward:0.2.3
     command: [serve, --local]
     restart: unless-stopped
     # time for a run to clean up

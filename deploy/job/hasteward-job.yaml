@@ -141,7 +141,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: hasteward
-          image: hasteward:0.2.2
+          image: hasteward:0.2.3
           command: [hasteward]
           # The first time: init. Then triage, backup, repair, restore, `get backups` (as two words), ...
           args: [triage]
