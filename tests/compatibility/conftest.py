@@ -1,6 +1,6 @@
 """What the releases offered and stored keeps working.
 
-They are c10b297 (0.1.0), c8f2157f, 4866807c, 985aa077 and a798272d (0.2.1).
+They are c10b297 (0.1.0), c8f2157f, 4866807c, 985aa077, a798272d (0.2.1) and 9a6f843c (0.2.2).
 """
 
 from __future__ import annotations

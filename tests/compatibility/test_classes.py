@@ -10,8 +10,15 @@ import pytest
 
 from hasteward.deprecated import released_name
 
-#: parts of the command line that `Inputs` has replaced before 4866807c
-GONE = {"hasteward.cli.jobs:JobSession", "hasteward.cli.requests:Requests"}
+GONE = {
+    # parts of the command line that `Inputs` has replaced before 4866807c
+    "hasteward.cli.jobs:JobSession",
+    "hasteward.cli.requests:Requests",
+    # private classes with which 9a6f843c related backups and saved logs; no request or result held them
+    "hasteward.domain.snapshots.branch:BranchMatch",
+    "hasteward.pipelines.recover.saved_logs:ChainChoice",
+    "hasteward.pipelines.recover.saved_logs:EarlierLogs",
+}
 
 
 def classes(release: str) -> list[str]:
@@ -19,7 +26,7 @@ def classes(release: str) -> list[str]:
     return [f"{module}:{name}" for module, *names in rows for name in names]
 
 
-@pytest.mark.parametrize("release", ["c8f2157f", "985aa077", "a798272d"])
+@pytest.mark.parametrize("release", ["c8f2157f", "985aa077", "a798272d", "9a6f843c"])
 def test_the_classes_import_from_their_modules(release: str) -> None:
     assert all(isinstance(resolve_name(name), type) for name in set(classes(release)) - GONE)
 

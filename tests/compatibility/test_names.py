@@ -17,6 +17,7 @@ RECORDS = {
     "4866807c": "4866807c/names.txt",
     "985aa077": "985aa077/names.txt",
     "a798272d": "a798272d/names.txt",
+    "9a6f843c": "9a6f843c/names.txt",
 }
 #: they began early what is asked of a store later, which it does by itself now. No hook is handed a store
 GONE = re.compile(r"hasteward\.\w+\.repository\.(Fake)?Repository\.(opening|listing|reading_small)\(.*")

@@ -6,12 +6,14 @@ import json
 from pathlib import Path
 
 import pytest
+from logged_history import pruned
 
+from tests.compatibility.logged_prune_histories import recorded_prunes
 from tests.compatibility.loss_histories import NIGHTS, SEEDS, play
 from tests.compatibility.prune_histories import kept
 
 
-@pytest.mark.parametrize("release", ["985aa077", "a798272d"])
+@pytest.mark.parametrize("release", ["985aa077", "a798272d", "9a6f843c"])
 def test_a_prune_keeps_all_that_a_release_keeps(release: str) -> None:
     released = json.loads((Path(__file__).parent / release / "kept.json").read_text())
     assert len(released) == 500
@@ -45,3 +47,19 @@ def test_after_losses_a_prune_keeps_all_that_the_release_keeps_unless_they_recur
                 seed
             )
     assert displaced
+
+
+def test_after_losses_a_prune_keeps_all_that_9a6f843c_keeps() -> None:
+    released = json.loads((Path(__file__).parent / "9a6f843c/kept_after_losses.json").read_text())
+    assert len(released) == SEEDS
+    for seed, backups in enumerate(released):
+        assert set(backups) <= set(play(seed, prunes_nightly=False).kept), seed
+
+
+def test_with_saved_logs_a_prune_keeps_all_that_9a6f843c_keeps() -> None:
+    prunes = recorded_prunes("9a6f843c")
+    assert len(prunes) == 360
+    for released in prunes:
+        today = {snapshot.id for snapshot in pruned(released.listing, released.policy, released.day)}
+
+        assert released.kept - today == set(), (released.seed, released.ending, released.day)

@@ -40,12 +40,12 @@ from tests.compatibility.wire_fields import ALWAYS_SENT, REQUIRED, fields_of
 ROOT = Path(__file__).parents[2]
 RECORDS: dict[str, dict[str, dict[str, str]]] = {
     release: json.loads((Path(__file__).parent / release / "wire.json").read_text())
-    for release in ("4866807c", "985aa077", "a798272d")
+    for release in ("4866807c", "985aa077", "a798272d", "9a6f843c")
 }
 #: the classes that every release knows
 RELEASED = RECORDS["4866807c"]
 #: each class with the fields of the first release that had it
-FIRST_RELEASED = RECORDS["a798272d"] | RECORDS["985aa077"] | RELEASED
+FIRST_RELEASED = RECORDS["9a6f843c"] | RECORDS["a798272d"] | RECORDS["985aa077"] | RELEASED
 #: An old Job refuses a request in which a new field is set, and an old workstation drops it from an event.
 #: Each is here with the reason why the commands of that release work nevertheless.
 ADDED = {
@@ -94,7 +94,11 @@ ADDED = {
 
 
 def test_classes_are_sent_under_their_released_names() -> None:
-    assert [released_name(resolve_name(name)) for name in FIRST_RELEASED] == list(FIRST_RELEASED)
+    # Classes that are newer than a798272d have had a fixed name from the start.
+    by_import_path = list(RECORDS["a798272d"] | RECORDS["985aa077"] | RELEASED)
+
+    assert [released_name(resolve_name(name)) for name in by_import_path] == by_import_path
+    assert [wire_name(resolve_name(name)) for name in FIRST_RELEASED] == list(FIRST_RELEASED)
 
 
 def test_every_released_type_of_core_has_a_fixed_name() -> None:

@@ -63,6 +63,7 @@ def lose(folder: Path, **variables: str) -> Path:
         pytest.param("4866807c", "web1", marks=pytest.mark.long),
         ("985aa077", "web2"),
         ("a798272d", "web2"),
+        ("9a6f843c", "web2"),
         pytest.param("today", "web1", marks=pytest.mark.long),
         pytest.param("4866807c", "web2", marks=pytest.mark.long),
     ],
