@@ -25,7 +25,7 @@ from hasteward.domain.recovery.timeline import (
 )
 from hasteward.domain.snapshots.descriptions import describe_incomplete, describe_required, describe_snapshot
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
-from hasteward.domain.snapshots.relation import NOW, Relation, is_same_server, relate
+from hasteward.domain.snapshots.relation import NOW, Relation, is_ahead, is_same_server, relate
 from hasteward.domain.snapshots.selection import Selection
 
 #: the code of the warning that a newer backup lacks what is wanted
@@ -55,7 +55,7 @@ def before_breaks(timeline: Timeline, taken: SavedData, until: datetime | None) 
             broken = data.chain.open_break
             cause = f" ({broken.record.reason})" if broken else ""
             reason = (
-                f"the newest backup may lack data of the logs that broke at {format_moment(data.chain.until)}"
+                f"the newest backup may lack data of the logs that end at {format_moment(data.chain.until)}"
             )
             yield passing_over(data, "recovery.earlier_logs", reason + cause, gap=gap)
         else:
@@ -67,18 +67,22 @@ def before_breaks(timeline: Timeline, taken: SavedData, until: datetime | None) 
 
 
 def _not_in_logs(timeline: Timeline, taken: SavedData) -> Iterator[Doubt]:
-    """Yield the last backup that the taken logs have gone past, if they are not known to continue it.
+    """Yield the last backups that the taken logs have gone past, if they may not continue them.
 
-    A server that is rolled back to the very end of its saved logs continues them without a break.
+    A server that is rolled back to the very end of its saved logs continues them without a break. The sign
+    of that is a later backup which could be their base, and is not.
     """
     if taken.chain is None:
         return
     for data in reversed(timeline.after(timeline.backup_state(taken.entry.snapshot).time)):
         is_own = is_same_server(data.state.identifiers, taken.state.identifiers)
-        if data.chain is None and is_own and data.time < taken.time:
-            is_continued = relate(replace(data.state, is_broken=True), taken.state) is Relation.CONTINUES
-            if not is_continued and doubt_id(data.state.name) not in timeline.accepted:
-                yield Doubt(data, taken.time)
+        if data.chain or not is_own or data.time >= taken.time:
+            continue
+        could_be_base = data.selects_all_of(taken) and not data.entry.snapshot.tags.incomplete
+        is_unbroken = relate(replace(data.state, is_broken=could_be_base), taken.state).is_unbroken
+        if not is_unbroken and doubt_id(data.state.name) not in timeline.accepted:
+            yield Doubt(data, taken.time)
+        if could_be_base:
             return
 
 
@@ -101,7 +105,7 @@ class PassedBackups:
     def lines(self) -> Iterator[PassedOver]:
         """Yield a line for each series, server and chain."""
         said = set()
-        for line in (*self._newer_backups(), *self._other_servers()):
+        for line in (*self._newer_backups(), *self._other_servers(), *self._backup_ahead()):
             key = (line.backup.id, line.logs_until)
             if key not in said:
                 said.add(key)
@@ -179,6 +183,16 @@ class PassedBackups:
         for doubt in without_repeats(others):
             yield self._line_about_other(doubt.data)
 
+    def _backup_ahead(self) -> Iterator[PassedOver]:
+        """Yield the backup before the taken one, if that is of a member which was further ahead."""
+        older = (entry for entry in self.candidates if entry.position < self.taken.entry.position)
+        previous = next((entry for entry in older if not (entry.damaged or _is_left_out(entry))), None)
+        if previous is None or self.taken.chain:
+            return
+        data = self.timeline.backup_data(previous)
+        if is_ahead(data.state, self.taken.state) and doubt_id(data.state.name) not in self.timeline.accepted:
+            yield self._line_about_other(data)
+
     def _last_of_others(self) -> Iterator[SavedData]:
         """Yield the ends of the other chains, and the newest backup of each series of each other server."""
         taken = self.taken.entry
@@ -214,7 +228,8 @@ class PassedBackups:
         if data.time > self.taken.time:
             return True
         is_recent = self.taken.time - data.time < DOUBT_PERIOD
-        return is_recent and relation in {Relation.FORK, Relation.NAMESAKE}
+        has_other_commits = relation in {Relation.FORK, Relation.NAMESAKE}
+        return is_recent and (has_other_commits or is_ahead(data.state, self.taken.state))
 
     def _is_of_rival_branch(self, data: SavedData) -> bool:
         fork, own = data.entry.fork, self.taken.entry.fork

@@ -13,7 +13,7 @@ from datetime import datetime
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.recovery.backup_choice import choose_backup, incomplete_databases
-from hasteward.domain.recovery.completeness import most_complete
+from hasteward.domain.recovery.completeness import may_lack_rows, most_complete
 from hasteward.domain.recovery.named import describe_wanted, named_snapshot, noun_for
 from hasteward.domain.recovery.passed_over import PassedBackups, before_breaks, passing_over
 from hasteward.domain.recovery.request import (
@@ -31,6 +31,7 @@ from hasteward.domain.snapshots.descriptions import (
     describe_snapshot,
     describe_succession,
 )
+from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, newest_proven
 from hasteward.domain.snapshots.log_chains import LogChain, furthest_chain
 from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW
@@ -193,6 +194,9 @@ class _Search:
         for entry in candidates:
             snapshot = entry.snapshot
             if entry.damaged or snapshot.empty or self._wanted.misses(snapshot):
+                continue
+            unread = (gap.subject for gap in entry.gaps if gap.code == UNREAD_TABLE)
+            if any(may_lack_rows(taken.entry.snapshot, table) for table in unread):
                 continue
             is_usable = not incomplete_databases(snapshot, self._wanted.selected)
             if is_usable and not self._timeline.is_namesake(snapshot.identifiers, taken.state):

@@ -311,7 +311,7 @@ class Timeline:
             if breaks:
                 is_kept = any(relate(suspect.state, data.state) is Relation.CONTINUES for data in following)
             else:
-                is_kept = relate(suspect.state, following[0].state).is_unbroken
+                is_kept = _follows_chain(suspect.state, following[0].state)
             if not is_kept and not self.is_carried_into(suspect, following[0].state):
                 yield Doubt(suspect, following[0].time)
 
@@ -371,6 +371,15 @@ def _repeats(doubt: Doubt, other: SavedData) -> bool:
         return True
     is_before_break = data.time <= other.time < doubt.since
     return is_before_break and other.selects_all_of(data) and relate(data.state, other.state).is_unbroken
+
+
+def _follows_chain(end: DataState, later: DataState) -> bool:
+    """Return whether a state follows the `end` of a chain in which no run has found a break yet.
+
+    No log goes on in another server, so that is a break too, unless positions show how the two are related.
+    """
+    has_moved = not (is_same_server(end.identifiers, later.identifiers) or (end.position and later.position))
+    return relate(replace(end, is_broken=has_moved), later).is_unbroken
 
 
 def _is_of_any(state: DataState, others: Iterable[DataState]) -> bool:

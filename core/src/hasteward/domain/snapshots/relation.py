@@ -130,6 +130,13 @@ def starts_history(earlier: DataState, later: DataState) -> bool:
     return has_gone_back or _was_refilled(earlier, later)
 
 
+def is_ahead(state: DataState, other: DataState) -> bool:
+    """Return whether `other` is of a server that lags behind `state`, and so lacks some of its commits."""
+    if not (state.position and other.position and _share_commits(state, other)):
+        return False
+    return not other.position.contains(state.position)
+
+
 def is_same_server(first: Mapping[str, str], second: Mapping[str, str]) -> bool:
     """Return whether two servers under one name have the same identifiers, or both have none."""
     return first == second or match_identity(first, second) is IdentityMatch.SAME
@@ -161,7 +168,14 @@ def _has_forked(earlier: DataState, later: DataState) -> bool:
     """Return whether two servers have a common past, and the later one lacks commits of the earlier one."""
     if not (earlier.position and later.position) or not later.position.has_left(earlier.position):
         return False
-    return not (_have_same_writer(earlier, later) or _was_refilled(earlier, later))
+    if _have_same_writer(earlier, later) or _was_refilled(earlier, later):
+        return False
+    # A promoted replica whose log was reset still reports the position of its former primary. Its own
+    # replicas never had that.
+    own_past = {line: earlier.position.past.get(line) for line in earlier.position.writes or ()}
+    return not any(
+        number and later.position.position.get(line, 0) >= number for line, number in own_past.items()
+    )
 
 
 def _share_commits(earlier: DataState, later: DataState) -> bool:
@@ -171,7 +185,7 @@ def _share_commits(earlier: DataState, later: DataState) -> bool:
         return False
     if _have_same_writer(earlier, later):
         return after.contains(before) and not _is_other_server(earlier, later)
-    return after.contains(before) or after.is_behind(before)
+    return after.contains(before) or (after.is_behind(before) and not _is_behind_on_own_line(before, after))
 
 
 def _have_same_writer(earlier: DataState, later: DataState) -> bool:
@@ -181,9 +195,13 @@ def _have_same_writer(earlier: DataState, later: DataState) -> bool:
         return False
     if before.writes is not None:
         return not set(before.writes).isdisjoint(after.writes)
-    # A standby, or a backup of an earlier release. Nobody is ahead of the writer of a line.
+    return _is_behind_on_own_line(before, after)  # `earlier` is of a standby, or of an earlier release.
+
+
+def _is_behind_on_own_line(before: BranchPosition, after: BranchPosition) -> bool:
+    """Return whether a server has gone back. It cannot lag, because nobody is ahead of a line's writer."""
     reached = {**after.past, **after.position}
-    return any(before.position.get(line, 0) > reached.get(line, 0) for line in after.writes)
+    return any(before.position.get(line, 0) > reached.get(line, 0) for line in after.writes or ())
 
 
 def _is_other_server(earlier: DataState, later: DataState) -> bool:

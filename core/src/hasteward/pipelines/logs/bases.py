@@ -53,12 +53,14 @@ class BaseSearch:
     follows_chain: bool
     reason: str = ""
 
-    def first_base(self, source: LogSource) -> FoundBase | None:
+    def first_base(self, source: LogSource, *, inherits_series: bool = False) -> FoundBase | None:
         """Return the newest backup from which a server without a chain can start one.
 
-        Raise Refused if all backups leave out what the logs would contain.
+        Raise Refused if all backups leave out what the logs would contain, unless the server
+        `inherits_series`: it continues another's chain, so a backup with that chain's selection may follow.
         """
-        self._require_fit(self.backups, source)
+        if not inherits_series:
+            self._require_fit(self.backups, source)
         return self._newest_base(self.backups, source)
 
     def next_base(self, source: LogSource, chain: LogChain, verdict: BreakVerdict | None) -> FoundBase | None:
@@ -68,7 +70,7 @@ class BaseSearch:
         the logs would contain.
         """
         candidates = _after_base(self.backups, chain)
-        if _has_left_series(self.backups, chain):
+        if has_left_series(self.backups, chain):
             self._require_fit(candidates, source)
         last_run = made_at(chain.last_snapshot)
         if verdict is None:
@@ -135,7 +137,7 @@ def _newer_than(backups: Sequence[SnapshotEntry], runs: Collection[str]) -> list
     return list(takewhile(lambda entry: entry.snapshot.tags.run not in runs, backups))
 
 
-def _has_left_series(backups: Sequence[SnapshotEntry], chain: LogChain) -> bool:
+def has_left_series(backups: Sequence[SnapshotEntry], chain: LogChain) -> bool:
     """Return whether the jobs no longer make backups with the selection of the chain's base."""
     selections = {
         entry.snapshot.tags.selection for entry in backups if entry.snapshot.tags.run == chain.last.base.run

@@ -13,7 +13,7 @@ from hasteward.domain.snapshots.identity import Identity, IdentityMatch, describ
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import LogChain
 from hasteward.domain.snapshots.selection import Selection
-from hasteward.pipelines.logs.bases import BaseSearch, FoundBase
+from hasteward.pipelines.logs.bases import BaseSearch, FoundBase, has_left_series
 from hasteward.pipelines.logs.exclusions import exclusion_error, unallowed
 from hasteward.pipelines.logs.stored import StoredLogs
 from hasteward.pipelines.snapshots.ownership import read_identity
@@ -131,11 +131,13 @@ class LogSurveyor:
         if own_chains := self._stored.chains_of(server.identifiers):
             return self._compare(server, own_chains[0], search)
         self._stored.require_whole()
-        first = search.first_base(source)
         if chains:
             chain = max(self._stored.timeline.current_chains() or chains, key=lambda chain: chain.reached)
             ending = self.ending(server, chain, _break_of_other_server(source, chain), source)
+            is_series_kept = not has_left_series(self._stored.timeline.backups, chain)
+            first = search.first_base(source, inherits_series=ending.verdict.has_data and is_series_kept)
             return self._with_base(ending, first, search.reason)
+        first = search.first_base(source)
         if first is None:
             raise Refused(
                 f"the logs need a backup to start from, and {search.reason or 'this server has none'}",

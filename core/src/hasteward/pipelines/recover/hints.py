@@ -98,7 +98,9 @@ def _suggest_nearest_backup(
             error.message += f"; the nearest backup is {describe_snapshot(entry.snapshot)}"
             if not earlier:
                 error.message += ", which is after that moment"
-            error.add_hint(f"to {verb} that backup: {command} --snapshot {entry.snapshot.short_id}")
+            # A restore that names no snapshot also says what it passes over.
+            named = "" if options.target.latest else f" --snapshot {entry.snapshot.short_id}"
+            error.add_hint(f"to {verb} that backup: {command}{named}")
             return
     nearest = describe_snapshot(candidates[0].snapshot)
     error.message += f"; the nearest backup, {nearest}, lacks that database or table"

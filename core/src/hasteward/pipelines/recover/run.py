@@ -117,7 +117,8 @@ def recover(
 
     result = RestoreResult("", RestoreOutcome(), 0.0)
     if options.restore:
-        request = replace(request, snapshot=replayed.snapshot, options=options.restore)
+        point = replace(route.point, passed_over=recovery.passed_over, outdated=None)
+        request = replace(request, snapshot=replayed.snapshot, options=options.restore, point=point)
         result = _restore_recovered(history, request, replayed)
     seconds = round(context.clock.monotonic() - begun, 3)
     result = replace(result, seconds=seconds, passed_over=recovery.passed_over)

@@ -24,7 +24,13 @@ _UUID_DIGITS = 32
 def read_identity(context: EngineContext, server: Server) -> Identity:
     """Return the UUID that identifies the server, its branch, its data's origins, and whether it has data."""
     look = read_look(context, server)
-    identifiers = read_identifiers(context, server, look)
+    return identity_of(context, server, look, read_identifiers(context, server, look))
+
+
+def identity_of(
+    context: EngineContext, server: Server, look: MysqlLook, identifiers: Mapping[str, str]
+) -> Identity:
+    """Return the identity of a server whose `identifiers` are known, with the branch and boot of `look`."""
     tables = f"the tables in {server.where}"
     schemas = attempt(tables, lambda: read_schemas(context, server))
     if not isinstance(schemas, Known):

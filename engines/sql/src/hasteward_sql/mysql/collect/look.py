@@ -141,7 +141,7 @@ def _look_sql(server: Server) -> str:
     markers = f"FROM information_schema.TABLES WHERE TABLE_NAME = '{MARKER_TABLE}'"
     statements = [_named_value(f"@@{name}", as_hex(f"@@GLOBAL.{name}")) for name in variables]
     statements += [
-        _named_value("started", "CAST(UNIX_TIMESTAMP() - VARIABLE_VALUE AS SIGNED)", uptime),
+        _named_value("started", "UNIX_TIMESTAMP() - CAST(VARIABLE_VALUE AS DECIMAL(30))", uptime),
         _named_value("readers", "COUNT(*)", readers),
         _named_value("marked", as_hex("TABLE_SCHEMA"), markers),
         f"SHOW GLOBAL VARIABLES WHERE Variable_name IN ({settings})",
