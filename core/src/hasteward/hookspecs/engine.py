@@ -197,6 +197,10 @@ class EngineSpec(PluginSpec):
         is enough. If the history can fork at a failover, also return the server's `BranchPosition`, so that
         the backups of an old primary cannot displace those of the new one.
 
+        After a break in the logs, or if positions disagree, core needs evidence that the server still has the
+        saved data. An engine with a position or with logs SHOULD therefore give `Identity.boot` and
+        `BranchPosition.writes`, and one with logs also `Identity.origins`.
+
         MUST NOT change anything or need more privileges than `dump` and `restore`. Leave out identifiers that
         cannot be read. If the server does not answer, `data` MUST be Unread, never Known(False). Data that an
         earlier restore kept or loaded only in part is not user data. Return None if nothing tells this
