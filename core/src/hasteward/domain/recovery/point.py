@@ -223,8 +223,7 @@ class _Search:
         until = self._wish.until
         chains = [chain for chain in self._holdings.chains if chain.is_of(entry.snapshot.identifiers)]
         taken = self._timeline.backup_data(entry)
-        if entry.fork:
-            chains = [chain for chain in chains if not self._is_of_other_branch(chain, taken)]
+        chains = [chain for chain in chains if not self._is_of_other_branch(chain, taken)]
         if until:
             reaching = (end.chain for end in self._continuing_logs(taken) if end.chain)
             chains += [chain for chain in reaching if chain.until >= until]
@@ -240,7 +239,10 @@ class _Search:
     def _is_of_other_branch(self, chain: LogChain, backup: SavedData) -> bool:
         """Return whether a chain belongs to a rival of the backup's branch, whose identifiers are equal."""
         end = self._timeline.end_of(chain)
-        return end is not None and relate(backup.state, end.state) is Relation.FORK and end.time > backup.time
+        # A backup has no `fork` once its rivals are given up.
+        if end is None or (backup.entry.fork is None and end in self._timeline.ends):
+            return False
+        return relate(backup.state, end.state) is Relation.FORK and end.time > backup.time
 
     def _continuing_logs(self, taken: SavedData) -> list[SavedData]:
         """Return the ends of other servers' chains that are known to go on from `taken`, oldest first.

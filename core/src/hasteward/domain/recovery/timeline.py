@@ -316,6 +316,9 @@ class Timeline:
                 yield Doubt(suspect, following[0].time)
 
     def _is_rival_server(self, end: SavedData, data: SavedData) -> bool:
+        """Return whether later `data` cannot hide a chain: it is a namesake's, or its branch was given up."""
+        if data.entry.fork and data.entry.fork.given_up:
+            return True
         return relate(end.state, data.state) is Relation.NAMESAKE
 
     def has_taken_over(self, chain: LogChain, later: DataState) -> bool:
