@@ -181,3 +181,19 @@ def test_a_restore_is_in_effect_from_its_swap_until_an_undo() -> None:
     assert restores.in_effect == ("first",)
     assert restores.swapped("second", "2").in_effect == ("second", "first")
     assert restores.swapped("u", "3", undo=True).swapped("third", "4").in_effect == ("third",)
+
+
+def test_the_origin_of_each_restore_is_stored_apart_from_the_history() -> None:
+    subject = RunSubject(("shop",))
+    restores = (
+        Restores().about("a", subject, "state=run1").swapped("a", "1").about("gone", subject, "state=x")
+    )
+    restores = restores.about("b", subject).swapped("b", "2")
+
+    assert restores.origins_text == '{"a":"state=run1"}'
+    assert stored(restores).with_origins(restores.origins_text).origins == {"a": "state=run1"}
+
+
+@pytest.mark.parametrize("text", ["", "{", "[]"])
+def test_damaged_origins_are_unknown(text: str) -> None:
+    assert Restores().with_origins(text).origins == {}

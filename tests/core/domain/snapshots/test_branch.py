@@ -51,3 +51,15 @@ def test_the_tag_keeps_its_format_and_has_no_comma() -> None:
 @pytest.mark.parametrize("tag", ["", "history=h", "at:a=1", "history=h&at:a=many"])
 def test_an_invalid_tag_is_no_position(tag: str) -> None:
     assert BranchPosition.of(tag) is None
+
+
+@pytest.mark.parametrize(
+    ("position", "tag"),
+    [
+        (BranchPosition("h", {"a": 1}, writes=("a", "b")), "history=h&at:a=1&writes=a&writes=b"),
+        (BranchPosition("h", {"a": 1}, writes=()), "history=h&at:a=1&writes="),
+        pytest.param(BranchPosition("h", {}, writes=("a",)), "history=h&writes=a", id="after a reset"),
+    ],
+)
+def test_the_tag_tells_which_lines_the_server_writes(position: BranchPosition, tag: str) -> None:
+    assert (position.tag, BranchPosition.of(tag)) == (tag, position)

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
 from made_snapshots import at, backup, data, gap, record
 
 from hasteward.domain.backups.history import needed_for_gaps, open_gaps
 from hasteward.domain.snapshots.branch import BranchPosition
-from hasteward.domain.snapshots.forks import branch_id
+from hasteward.domain.snapshots.forks import branch_id, history_tag
 from hasteward.domain.snapshots.gaps import FORKED, BackupGap
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotType, entries
+from hasteward.domain.snapshots.origins import parse_time
 
 
 def old(number: int) -> str:
@@ -114,3 +116,40 @@ def test_the_old_primary_closes_no_gap_of_the_new_one() -> None:
 
 def test_a_backup_without_a_branch_has_no_id_to_give_up() -> None:
     assert branch_id(data(1)) == ""
+
+
+def own(writer: str, **position: int) -> str:
+    """The tag of a backup of a server that tells which line it writes."""
+    return BranchPosition("h", position, writes=(writer,)).tag
+
+
+#: b takes over from a, is rolled back to before that, and writes again
+GONE_BACK = (own("a", a=100), own("b", a=100, b=9), own("b", a=50), own("b", a=50, b=3))
+
+
+def test_a_server_that_has_gone_back_forks_from_no_earlier_backup() -> None:
+    assert branches(history(*GONE_BACK)) == [""] * 4
+
+
+def test_the_tag_history_keeps_the_start_of_a_history_when_the_backups_that_show_it_are_pruned() -> None:
+    backups = [data(day, branch=tag) for day, tag in enumerate(GONE_BACK, start=1)]
+    tag = history_tag(backups, {})
+    oldest = backup(1, branch=GONE_BACK[0])
+
+    assert parse_time(tag) == at(3)
+    assert branches(oldest + backup(4, branch=GONE_BACK[3])) == ["a", "a, b"]
+    assert branches(oldest + backup(4, branch=GONE_BACK[3], history=tag)) == ["", ""]
+    assert history_tag([backups[0], backups[3], data(5, branch=GONE_BACK[3])], {"day4": tag}) == tag
+
+
+@pytest.mark.parametrize(
+    "tags",
+    [
+        pytest.param([own("a", a=9), ""], id="no position"),
+        pytest.param([own("a", a=9), own("b", a=9, b=1)], id="no break"),
+        pytest.param([own("a", a=9), "", own("a", a=1)], id="no other writer"),
+        pytest.param([own("z", z=9), own("a", a=9), own("a", a=1)], id="no common line"),
+    ],
+)
+def test_the_tag_history_is_set_only_if_an_earlier_backup_could_seem_a_rival(tags: list[str]) -> None:
+    assert history_tag([data(day, branch=tag) for day, tag in enumerate(tags, start=1)], {}) == ""
