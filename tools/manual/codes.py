@@ -37,7 +37,7 @@ STATUSES = {
     ExitCode.USAGE: "The command line could not be parsed.",
     ExitCode.INVALID: "A value or the configuration is invalid, or names something that does not exist.",
     ExitCode.DEPENDENCY: "A program, a server, the Kubernetes API or a permission is missing.",
-    ExitCode.PARTIAL: "Only part of the work was done. For example, a backup is saved but has shrunk.",
+    ExitCode.PARTIAL: "Only part of the work was done, as when a backup has shrunk or a restore lacks rows.",
     ExitCode.NO_REPOSITORY: "There is no repository at the path (as in restic).",
     ExitCode.REPOSITORY_LOCKED: "The repository is locked (as in restic).",
     ExitCode.WRONG_PASSWORD: "The password does not open the repository (as in restic).",
@@ -74,6 +74,9 @@ WARNINGS = """\
 ## Warnings
 
 A warning does not change the exit status. Unlike a [gap](#gaps), it does not have to be accepted.
+A message about [data that a restore passes over](../recovery/restore.md#choose-a-backup) goes on with
+the time of that data and the command that restores it. If that is routine, it is only a note in the plan
+and the result.
 """
 
 

@@ -13,8 +13,8 @@ from templates import PLACEHOLDER, Scope
 
 from hasteward.domain.errors import ExitCode
 
-#: These classes and methods take the code and the text of a warning.
-_WARNINGS = ("Warned", "TableNote", "warn")
+#: These classes and methods take the code and the text of a warning. Helpers that call them are followed.
+_WARNINGS = ("Warned", "TableNote", "warn", "PassedOver")
 #: Through how many helper functions a message is followed to their callers.
 _MAX_CALLERS = 3
 

@@ -101,7 +101,8 @@ class Scope:
         if texts == [""] or any(map(has_words, texts)):
             return texts
         punctuation = re.match(r"[^\w<]*", texts[0])[0]
-        return [f"{punctuation}<{label}>"]
+        closing = ")" if punctuation.endswith("(") and texts[0].endswith(")") else ""
+        return [f"{punctuation}<{label}>{closing}"]
 
     def _first_nonempty(self, nodes: Sequence[ast.expr]) -> list[str]:
         """Return the texts of ``a or b``."""
