@@ -412,3 +412,19 @@ def test_a_backup_from_the_future_is_a_warning_about_the_clock() -> None:
     server.dump(91)
 
     assert warned(server.find()) == ["snapshot.clock"]
+
+
+def test_a_backup_that_is_newer_than_damaged_data_is_taken_with_a_warning() -> None:
+    server = Server()
+    server.listing.append(record(SnapshotType.DAMAGE, 1, run="check", verdict="damaged", packs="abcd1234"))
+    server.dump(2)
+
+    assert warned(server.find()) == ["repository.damaged"]
+
+
+def test_latest_goes_back_for_no_database_that_no_backup_selects() -> None:
+    server = Server()
+    server.dump(1, SHOP)
+    newest = server.dump(2, Selection(("blog",)))
+
+    assert server.find().entry.snapshot == newest

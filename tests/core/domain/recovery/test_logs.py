@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from made_snapshots import at
+from made_snapshots import at, pin_record
 
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.recovery.request import Target
@@ -340,5 +340,22 @@ def test_the_break_of_a_namesake_is_not_mentioned() -> None:
     server = namesake.other("b")
     server.dump(0.5)
     server.dump(3)
+
+    assert passed(server.find()) == []
+
+
+def test_a_moment_after_the_last_backup_has_no_chain_if_no_logs_were_saved() -> None:
+    server = Server()
+    base = server.dump(1)
+
+    point = server.at_moment(2)
+
+    assert (point.entry.snapshot, point.chains, point.outdated) == (base, (), None)
+
+
+def test_a_backup_that_was_pinned_for_a_dropped_table_is_not_from_before_a_break() -> None:
+    server = Server()
+    server.listing.append(pin_record(server.dump(1), 2))
+    server.dump(2)
 
     assert passed(server.find()) == []

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import random
 from dataclasses import replace
+from typing import Any
 
 import pytest
-from nightly_site import LIVE, Site, unreadable
+from nightly_site import LIVE, Server, Site, unreadable
 
-from hasteward import Gap
+from hasteward import Gap, hookimpl
 from hasteward.domain.errors import DependencyError
+from hasteward.domain.snapshots.branch import BranchPosition
+from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.testing import load_engine
 from hasteward_commands.backup.request import LastManifest
 from hasteward_commands.copy.rules import missing_backups
 
@@ -204,3 +208,62 @@ def test_a_gap_that_is_found_late_keeps_the_backup_that_has_the_folder(site: Sit
     site.nights(2)
     site.night(Gap("toy.link", "", "/site/uploads", missing=True))
     assert good.snapshot in site.prune(after_loss=0)
+
+
+class ServerWithPosition(Server):
+    """A server that tells its position, and is restarted before every backup."""
+
+    position: BranchPosition | None = None
+
+    @hookimpl
+    def identify(self, context: Any, cluster: Any) -> Identity:
+        return replace(super().identify(context, cluster), branch=self.position, boot=context.run.id)
+
+
+def night_at(site: Site, writer: str, **position: int) -> str:
+    """Back up a server that writes the line `writer`, and return the id of the backup."""
+    server = ServerWithPosition()
+    vars(server).update(vars(site.server), position=BranchPosition("h", position, writes=(writer,)))
+    site.server = server
+    site.world.engine = load_engine(server)
+    return site.night().snapshot
+
+
+def test_the_last_backup_before_a_server_went_back_is_kept_and_announced_once(site: Site) -> None:
+    night_at(site, "a", a=90)
+    left = night_at(site, "a", a=100)
+    assert site.world.reporter.warnings() == []
+
+    night_at(site, "a", a=50)
+    newest = night_at(site, "a", a=150)
+
+    assert site.world.reporter.warnings() == ["backup.break"]
+    assert site.prune() == {left, newest}
+    assert site.kept()[left][0].endswith("later backups may lack its commits")
+    assert not any(entry.gaps for entry in site.entries())
+
+
+def test_a_restore_names_the_backup_from_before_the_server_went_back(site: Site) -> None:
+    left = night_at(site, "a", a=100)
+    newest = night_at(site, "a", a=50)
+    site.world.approval.answer = False
+
+    result = site.world.restore(site.world.engine)
+
+    assert (result.snapshot, [data.backup.id for data in result.passed_over]) == (newest, [left])
+    assert "snapshot.before_break" in site.world.reporter.warnings()
+    assert f"--snapshot {left[:8]}" in site.world.approval.plans[-1].notes[-1]
+
+
+def test_no_fork_appears_when_the_backups_that_show_a_rollback_are_pruned(site: Site) -> None:
+    first = night_at(site, "a", a=100)
+    showing_it = night_at(site, "b", a=100, b=9), night_at(site, "b", a=50)
+    tagged = night_at(site, "b", a=50, b=3)
+    site.remove(*showing_it)
+
+    # The next backup takes the tag over from the last manifest that has it.
+    newest = night_at(site, "b", a=50, b=4)
+    site.remove(tagged)
+
+    assert [(entry.snapshot.id, entry.fork) for entry in site.entries()] == [(newest, None), (first, None)]
+    assert site.entries()[0].history_tag

@@ -4,16 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
+from typing import Any
 
 import pytest
 from logged_toy import HOUR, LoggedToy, started
 
+from hasteward import hookimpl
+from hasteward.domain.errors import Refused
+from hasteward.domain.snapshots.branch import BranchPosition
+from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.pipelines.logs.run import BrokenChain
-from hasteward.testing import Killed, KillNth
+from hasteward.testing import Killed, KillNth, load_engine
 from hasteward.testing.faults import no_fault
+from hasteward.testing.toy.log_source import ToyLogSource
+from hasteward.testing.toy.logging_engine import LoggingToyEngine
 from hasteward.testing.toy.servers import END
 
 
@@ -313,3 +321,112 @@ def test_a_break_at_a_lost_piece_names_the_time_and_the_backup_that_can_be_recov
     assert broken
     assert broken.until == until
     assert site.saved_rows(snapshot=broken.base) == rows
+
+
+class EngineWithPosition(LoggingToyEngine):
+    """An engine whose server writes the line `writer`, and has these `numbers`."""
+
+    def __init__(self, writer: str, **numbers: int) -> None:
+        super().__init__()
+        self.position = BranchPosition("h", numbers, writes=(writer,))
+
+    @hookimpl
+    def identify(self, context: Any, cluster: Any) -> Identity:
+        return replace(super().identify(context, cluster), branch=self.position)
+
+    @hookimpl
+    def logs(self, context: Any, cluster: Any, member: str) -> ToyLogSource:
+        return replace(super().logs(context, cluster, member), branch=self.position)
+
+
+def failed_over(received: int) -> LoggedToy:
+    """Return a promoted replica with only a partial backup. The saved logs have 100 commits."""
+    old = LoggedToy()
+    old.world.engine = load_engine(EngineWithPosition("a", a=100))
+    old.back_up()
+    old.logs.write()
+    old.save()
+    promoted = LoggedToy(beside=old)
+    promoted.world.engine = load_engine(EngineWithPosition("b", a=received, b=1))
+    promoted.back_up(selection=Selection(exclude_table_data=("secret",)))
+    return promoted
+
+
+def test_a_new_primary_with_only_a_partial_backup_gets_one_like_that_of_the_old_chain() -> None:
+    promoted = failed_over(received=100)
+
+    result = promoted.save(may_back_up=True)
+
+    assert result.backup == WHOLE
+    assert promoted.follow_up(result).until
+
+
+def test_a_server_that_lacks_saved_commits_does_not_inherit_the_selection_of_the_old_chain() -> None:
+    with pytest.raises(Refused, match="the backups leave out secret"):
+        failed_over(received=99).save(may_back_up=True)
+
+
+class RenamedEngine(LoggingToyEngine):
+    """An engine whose cluster has a second identifier, which can change."""
+
+    def __init__(self, uuid: str) -> None:
+        super().__init__()
+        self.more = {"uuid": uuid}
+
+    @hookimpl
+    def identify(self, context: Any, cluster: Any) -> Identity:
+        identity = super().identify(context, cluster)
+        return replace(identity, identifiers={**identity.identifiers, **self.more})
+
+    @hookimpl
+    def logs(self, context: Any, cluster: Any, member: str) -> ToyLogSource:
+        log = super().logs(context, cluster, member)
+        return replace(log, identifiers={**log.identifiers, **self.more})
+
+
+@pytest.mark.parametrize("is_log_intact", [True, False])
+def test_a_cluster_under_a_new_uuid_has_its_data_if_the_seam_is_intact(is_log_intact: bool) -> None:
+    site = LoggedToy()
+    site.world.engine = load_engine(RenamedEngine("first"))
+    site.back_up()
+    site.logs.write()
+    site.save()
+    site.logs.restart()
+    if not is_log_intact:
+        site.logs.reset()
+    site.world.engine = load_engine(RenamedEngine("second"))
+
+    result = site.save(may_back_up=True)
+
+    assert result.broken
+    assert result.broken.reason == "the cluster no longer has the uuid first"
+    assert (result.broken.has_data, result.backup is not None) == (is_log_intact, is_log_intact)
+
+
+class PlainSource:
+    """The log of an engine that was written before `LogEvidence`."""
+
+    def __init__(self, source: ToyLogSource) -> None:
+        for name in dir(source):
+            if not name.startswith("_") and name not in {"boot", "branch"}:
+                setattr(self, name, getattr(source, name))
+
+
+class EngineWithoutEvidence(LoggingToyEngine):
+    @hookimpl
+    def logs(self, context: Any, cluster: Any, member: str) -> Any:
+        return PlainSource(super().logs(context, cluster, member))
+
+
+def test_a_break_in_a_log_that_tells_no_boot_stays_in_doubt() -> None:
+    site = LoggedToy()
+    site.world.engine = load_engine(EngineWithoutEvidence())
+    site.back_up()
+    site.logs.write()
+    site.save()
+    site.logs.reset()
+
+    broken = unanswered_break(site)
+
+    assert (broken.has_data, broken.has_lost_data) == (False, False)
+    assert broken.way_back == (site.stored(SnapshotType.BACKUP)[0].id, site.chains[0].until)

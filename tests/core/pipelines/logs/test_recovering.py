@@ -6,21 +6,28 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from typing import Any
 
 import pytest
 from logged_toy import HOUR, LoggedToy, started
 
+from hasteward import DumpProof, Gap, hookimpl
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
+from hasteward.domain.events import Planned
 from hasteward.domain.recovery.passed_over import NEWER_LOGS
-from hasteward.domain.snapshots.listing import SnapshotType
+from hasteward.domain.snapshots.gaps import UNREAD_TABLE
+from hasteward.domain.snapshots.identity import Identity
+from hasteward.domain.snapshots.listing import SnapshotType, entries
+from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.logs.reading import open_piece
 from hasteward.pipelines.recover.run import recover
 from hasteward.pipelines.recover.saved_logs import SavedRoute
 from hasteward.pipelines.restore.run import RestoreParameters, restore
-from hasteward.ports.context import RestoreOptions
-from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
+from hasteward.ports.context import RestoreOptions, RestoreOutcome
+from hasteward.ports.recovery import PlannedRecovery, RecoveryOptions, RecoveryTarget
 from hasteward.ports.repository import LockPurpose
 from hasteward.testing import FailNth, FakeRepository, ToyEngine, load_engine
+from hasteward.testing.toy.logging_engine import LoggingToyEngine
 from hasteward.testing.toy.servers import END
 
 
@@ -355,3 +362,205 @@ def test_a_piece_that_cannot_be_read_leads_to_a_check() -> None:
     ):
         piece.read()
     assert "hasteward check" in failure.value.hint
+
+
+class TellingEngine(LoggingToyEngine):
+    """An engine whose recoveries tell these further `facts` of a `PlannedRecovery`."""
+
+    def __init__(self, **facts: Any) -> None:
+        super().__init__()
+        self.facts = facts
+
+    @hookimpl
+    def recover(self, context: Any, cluster: Any, options: RecoveryOptions) -> PlannedRecovery:
+        return replace(super().recover(context, cluster, options), **self.facts)
+
+
+def telling(site: LoggedToy, **facts: Any) -> LoggedToy:
+    site.world.engine = load_engine(TellingEngine(**facts))
+    return site
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_at_latest_says_that_the_logs_drop_a_database_and_how_to_stop_before_that(is_lost: bool) -> None:
+    site = telling(started(), dropped={"shop": "0-1-7"})
+    moment = site.moment()
+    site.save()
+    base = site.stored(SnapshotType.BACKUP)[0].short_id
+    if is_lost:
+        site.logs.replace()
+    site.world.approval.answer = False
+
+    site.recover(moment - timedelta(seconds=2), command="restore")
+    assert "recovery.dropped" not in site.warnings
+
+    site.recover(command="restore")
+    command = f"restore --before 0-1-7 --snapshot {base}" if is_lost else "restore --before 0-1-7"
+    assert (
+        f"the logs drop database shop; to stop before that: {command}" in site.world.approval.plans[-1].notes
+    )
+    assert "recovery.dropped" in site.warnings
+
+
+def test_both_plans_of_a_recovery_and_its_result_name_what_is_passed_over() -> None:
+    site = started()
+    site.logs.restart()
+    site.logs.reset()
+    site.save()
+    site.back_up()
+    site.save()
+
+    (passed_over,) = site.recover(command="restore").restore.passed_over
+
+    line = passed_over.line("restore")
+    plans = [event.plan for event in site.world.reporter.events if isinstance(event, Planned)]
+    assert line in site.world.approval.plans[-1].notes
+    assert line in plans[-1].notes
+    assert site.warnings.count("recovery.earlier_logs") == 1
+
+
+def test_at_latest_with_a_named_backup_that_is_newer_than_the_logs_restores_that_backup() -> None:
+    site = started()
+    site.logs.write()
+    newer = site.back_up()
+    rows = site.rows
+    site.logs.write()
+
+    assert site.recover(snapshot=newer).restore.snapshot == newer
+    assert site.rows == rows
+
+
+def test_a_recovery_warns_of_a_flaw_of_the_backup_that_was_named() -> None:
+    site = started()
+    base = site.back_up()
+    site.save()
+    site.flag_incomplete(base)
+    site.world.approval.answer = False
+
+    site.recover(snapshot=base)
+
+    assert "snapshot.incomplete" in site.warnings
+
+
+def test_at_latest_brings_back_the_databases_that_the_backups_select() -> None:
+    site = LoggedToy()
+    site.back_up(selection=Selection(("box",)))
+    site.logs.write()
+    site.save()
+
+    site.recover()
+
+    assert site.stored(SnapshotType.RECOVERED)[0].selection == ("database:box",)
+
+
+def log_job_goes_on(site: LoggedToy) -> bool:
+    return site.save(may_back_up=True).backup is not None
+
+
+@pytest.mark.parametrize(
+    ("databases", "at_the_target", "goes_on"),
+    [
+        pytest.param((), None, True, id="everything"),
+        pytest.param(("box",), ("box",), True, id="the only database by name"),
+        pytest.param(("box",), ("box", "shop"), False, id="one of two"),
+        pytest.param(("box",), None, False, id="one of an unknown number"),
+    ],
+)
+def test_the_log_job_goes_on_after_at_latest_has_restored_all_databases(
+    databases: tuple[str, ...], at_the_target: tuple[str, ...] | None, goes_on: bool
+) -> None:
+    site = telling(started(), databases=at_the_target)
+    site.logs.replace()
+
+    site.recover(options=RestoreOptions(databases=databases))
+
+    assert log_job_goes_on(site) is goes_on
+
+
+def test_the_log_job_does_not_go_on_after_the_restore_of_an_earlier_moment() -> None:
+    site = started()
+    moment = site.moment()
+    site.logs.write()
+    site.save()
+    site.logs.replace()
+
+    site.recover(moment)
+
+    assert not log_job_goes_on(site)
+
+
+class RecordingEngine(LoggingToyEngine):
+    """An engine that records the origin of each restore, as those for real servers do."""
+
+    origins: tuple[str, ...] = ()
+
+    @hookimpl
+    def restore(self, context: Any, cluster: Any, source: Any, options: RestoreOptions) -> RestoreOutcome:
+        outcome = super().restore(context, cluster, source, options)
+        self.origins = (context.origin, *self.origins)
+        return outcome
+
+    @hookimpl
+    def identify(self, context: Any, cluster: Any) -> Identity:
+        return replace(super().identify(context, cluster), origins=self.origins)
+
+
+def test_the_log_job_goes_on_after_at_latest_has_taken_a_newer_backup_but_not_after_a_plain_restore() -> None:
+    site = started()
+    site.logs.write()
+    site.back_up()
+    site.logs.replace()
+    site.world.engine = load_engine(RecordingEngine())
+
+    site.world.restore(site.world.engine)
+    assert not log_job_goes_on(site)
+
+    site.recover(options=RestoreOptions(force=True))
+    assert log_job_goes_on(site)
+
+
+def test_the_log_job_goes_on_after_a_recovery_from_a_copy() -> None:
+    site = started()
+    site.logs.replace()
+    site.world.engine = load_engine(RecordingEngine())
+    original = site.repository
+    site.repository = replace(original, listed=list(original.listed))
+    site.recover()
+    site.repository = original
+
+    assert not site.stored(SnapshotType.RECOVERED)
+    assert log_job_goes_on(site)
+
+
+def test_a_copy_under_another_name_records_no_origin() -> None:
+    site = started()
+    engine = RecordingEngine()
+
+    site.world.restore(load_engine(engine), RestoreOptions(databases=("box",), rename="copy"))
+
+    assert engine.origins == ("",)
+
+
+@pytest.mark.parametrize(("without_rows", "gaps"), [("audit", ["box.audit"]), ("excluded", [])])
+def test_a_recovered_snapshot_inherits_the_unread_tables_that_the_logs_do_not_empty(
+    without_rows: str, gaps: list[str]
+) -> None:
+    class Damaged(LoggingToyEngine):
+        events = (Gap(UNREAD_TABLE, "audit is torn", "box.audit", missing=True, database="box"),)
+
+        @hookimpl
+        def dump(self, context: Any, cluster: Any, sink: Any, options: Any) -> DumpProof:
+            proof = super().dump(context, cluster, sink, options)
+            return replace(proof, catalog=proof.catalog | {"without_rows": {"box": ["audit", "excluded"]}})
+
+    site = LoggedToy()
+    site.world.engine = load_engine(Damaged())
+    site.back_up()
+    site.logs.write()
+    site.save()
+    site.logs.replace()
+
+    telling(site, without_rows=(("box", without_rows),)).recover()
+
+    (recovered,) = (entry for entry in entries(site.repository.listed) if entry.snapshot.is_recovered)
+    assert [gap.subject for gap in recovered.gaps] == gaps
