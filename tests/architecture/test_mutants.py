@@ -33,6 +33,12 @@ TESTS = {
     "hasteward.domain.backups.history": ["core/domain", "plugins/commands/fleet/test_rules.py"],
     "hasteward.domain.backups.loss*": ["core/pipelines/backup"],
     "hasteward.domain.backups.successors": ["core/pipelines/backup"],
+    "hasteward.domain.recovery.*": [
+        "core/domain/recovery",
+        "core/pipelines/snapshots",
+        "core/pipelines/logs/test_breaks.py",
+        "core/pipelines/logs/test_recovering.py",
+    ],
     "hasteward.domain.snapshots.lost_data": ["core/pipelines/backup"],
     "hasteward.domain.snapshots.pins": ["core/domain", "core/pipelines/backup/test_recurring_losses.py"],
     "hasteward.domain.*": ["core/domain"],
