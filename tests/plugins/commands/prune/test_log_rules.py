@@ -20,7 +20,7 @@ from made_snapshots import at, damage, record
 
 from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.snapshots.listing import LOG_TYPES, Snapshot, SnapshotType, entries
-from hasteward.domain.snapshots.log_chains import NEW_CHAIN, log_chains
+from hasteward.domain.snapshots.log_chains import NEW_CHAIN, RETIRED_LOGS, log_chains
 from hasteward.domain.snapshots.tags import NO_DATA
 from hasteward.domain.snapshots.verdict import verdict_subject
 from hasteward_commands.prune.log_rules import decide_logs
@@ -180,6 +180,16 @@ def test_the_logs_of_a_retired_cluster_go_after_the_period_of_a_loss(server: Log
 
     assert periods(pruned(listing, LAST_ONLY, 79)) == [(3, 10.9)]
     assert not logs_in(pruned(listing, LAST_ONLY, 80))
+
+
+def test_the_retired_logs_of_a_namesake_go_only_if_the_name_has_later_backups(server: LoggedServer) -> None:
+    retirement = replace(record(SnapshotType.RETIRED, 11, selection=RETIRED_LOGS), made=at(50))
+    assert periods(pruned([*server.listing, retirement], LAST_ONLY, 80)) == [(3, 10.9)]
+
+    LoggedServer(server.listing, "id=b").live(range(5, 60))
+
+    assert periods(pruned([*server.listing, retirement], LAST_ONLY, 79)) == [(3, 10.9), (52, 59.9)]
+    assert periods(pruned([*server.listing, retirement], LAST_ONLY, 80)) == [(52, 59.9)]
 
 
 @pytest.mark.parametrize("seed", range(20))

@@ -19,6 +19,8 @@ from hasteward.domain.snapshots.tags import Snapshot, SnapshotType
 
 #: the `reason` tag of a backup that was made only to start a new chain
 NEW_CHAIN = "logs"
+#: the `selection` tag of the record that retires a cluster's logs; no encoded selection has parentheses
+RETIRED_LOGS = "(logs)"
 #: An idle log is saved again after this time, so that the repository tells an idle server from a dead job.
 RENEWAL = timedelta(hours=1)
 

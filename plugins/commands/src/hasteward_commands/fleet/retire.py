@@ -26,7 +26,7 @@ from hasteward.domain.snapshots.listing import (
     SnapshotType,
     entries,
 )
-from hasteward.domain.snapshots.log_chains import log_chains
+from hasteward.domain.snapshots.log_chains import RETIRED_LOGS, log_chains
 from hasteward.domain.units import some_of
 from hasteward.ports.repository import Repository
 from hasteward.ports.request import RepositoryRequest
@@ -34,7 +34,7 @@ from hasteward.scheduling.attention import attention_reasons
 from hasteward.scheduling.evidence import SavedLogs
 from hasteward.scheduling.saved_logs import LOGS_BROKEN, LOGS_LATE
 from hasteward_commands.fleet import rules
-from hasteward_commands.fleet.saved_logs import RETIRED_LOGS, assess_logs
+from hasteward_commands.fleet.saved_logs import assess_logs
 
 _PATH = "hasteward/retired.json"
 

@@ -13,12 +13,10 @@ from hasteward.domain.backups.naming import Naming
 from hasteward.domain.recovery.break_verdict import newest_data, way_back_to
 from hasteward.domain.recovery.timeline import Timeline
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
-from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, made_at
+from hasteward.domain.snapshots.log_chains import RENEWAL, RETIRED_LOGS, LogChain, made_at
 from hasteward.scheduling.evidence import SavedLogs
 from hasteward_commands.fleet.rules import RecordedSchedule
 
-#: the `selection` tag of the record that retires a cluster's logs; no encoded selection has parentheses
-RETIRED_LOGS = "(logs)"
 _NEVER = datetime.min.replace(tzinfo=UTC)
 
 

@@ -21,7 +21,7 @@ from hasteward.domain.recovery.timeline import Timeline
 from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
-from hasteward.domain.snapshots.log_chains import cluster_of, log_chains, made_at
+from hasteward.domain.snapshots.log_chains import RETIRED_LOGS, cluster_of, log_chains, made_at
 from hasteward.domain.snapshots.log_histories import (
     LogHistory,
     StoredBase,
@@ -157,9 +157,13 @@ class _HistoryRetention:
             return True
         if retired := self._retired_at(base):
             return self.now - retired >= period
-        return any(
-            entry.snapshot.time - ended >= period and self._takes_over(entry, base) for entry in self.backups
-        )
+        later = [entry for entry in self.backups if entry.snapshot.time - ended >= period]
+        replacements = (entry for entry in later if _could_replace(entry, base))
+        retired = self._last_retirement(RETIRED_LOGS, chain.last_snapshot.time)
+        if retired and self.now - retired >= period:
+            return any(replacements)  # A person has said that it does not matter whose backup that is.
+        states = (self.timeline.backup_data(entry).state for entry in replacements)
+        return any(self.timeline.has_taken_over(chain, state) for state in states)
 
     def _retired_at(self, base: Snapshot) -> datetime | None:
         """Return when the series of `base` was retired, or None if more of its backups are expected."""
@@ -167,6 +171,10 @@ class _HistoryRetention:
         last = max(
             entry.snapshot.time for entry in self.backups if entry.snapshot.tags.selection == selection
         )
+        return self._last_retirement(selection, last)
+
+    def _last_retirement(self, selection: str, last: datetime) -> datetime | None:
+        """Return when all that was saved with this `selection` tag, up to the time `last`, was retired."""
         times = [
             made_at(record)
             for record in self.records
@@ -175,14 +183,13 @@ class _HistoryRetention:
         ]
         return max(times, default=None)
 
-    def _takes_over(self, entry: SnapshotEntry, base: Snapshot) -> bool:
-        """Return whether a later backup is of the server of `base` or its replacement, and has its data."""
-        backup = entry.snapshot
-        if entry.damaged or entry.predecessor or backup.empty or backup.incomplete or _differs(entry):
-            return False
-        if backup.path != base.path or Selection.of(backup.selection).lacks(Selection.of(base.selection)):
-            return False
-        return self.timeline.has_taken_over(self.history.newest, self.timeline.backup_data(entry).state)
+
+def _could_replace(entry: SnapshotEntry, base: Snapshot) -> bool:
+    """Return whether a later backup is sound, and was asked to hold all that `base` holds."""
+    backup = entry.snapshot
+    if entry.damaged or entry.predecessor or backup.empty or backup.incomplete or _differs(entry):
+        return False
+    return backup.path == base.path and not Selection.of(backup.selection).lacks(Selection.of(base.selection))
 
 
 def _last_of_each_day(bases: Sequence[StoredBase]) -> list[StoredBase]:
