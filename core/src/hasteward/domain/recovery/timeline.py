@@ -157,13 +157,12 @@ class Timeline:
     def _is_given_up(self, end: SavedData) -> bool:
         """Return whether a chain's base, or a later backup of its server, is of a branch given up."""
         writes = end.state.position.writes if end.state.position else None
-        for entry in self.backups:
+        later = takewhile(lambda entry: entry is not end.entry, self.backups)
+        for entry in (*later, end.entry):
             if entry.fork and entry.fork.given_up:
                 is_own = is_same_server(entry.snapshot.identifiers, end.state.identifiers)
                 if entry is end.entry or (is_own and writes and entry.fork.position.writes == writes):
                     return True
-            if entry is end.entry:
-                break
         return False
 
     @cached_property

@@ -153,12 +153,10 @@ def last_with_required(
 
 
 def _is_tagged_with_required(entry: SnapshotEntry, wanted: SnapshotFilter) -> bool:
-    """Return whether the listing shows that a backup has all that `wanted` requires, which may be nothing.
+    """Return whether the listing shows that a backup has all that `wanted` requires.
 
     The choice then needs no manifest, so a restore can read the manifest and the data at the same time.
     """
-    if not wanted.required:
-        return True
     return not wanted.table and set(wanted.required) <= set(selection_of(entry.databases_tag))
 
 
