@@ -428,3 +428,11 @@ def test_latest_goes_back_for_no_database_that_no_backup_selects() -> None:
     newest = server.dump(2, Selection(("blog",)))
 
     assert server.find().entry.snapshot == newest
+
+
+def test_the_warning_about_the_clock_names_the_backup_that_is_not_used() -> None:
+    server = Server()
+    server.dump(1)
+    server.damage(server.dump(91))
+
+    assert server.find().warnings[0].text.endswith("is used (--snapshot 9100aaaa selects the other)")

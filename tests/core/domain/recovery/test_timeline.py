@@ -192,3 +192,10 @@ def test_a_chain_ends_when_its_job_finds_the_break_on_another_server() -> None:
     new.find_break(2, old.chain)
 
     assert old.timeline.current_chains() == [new.chain]
+
+
+def test_a_server_of_which_no_data_was_saved_is_no_namesake() -> None:
+    server, _ = logged()
+    server.other("b", is_empty=True).dump(1.2)
+
+    assert not server.timeline.is_namesake({"id": "b"}, server.timeline.live_state(server.look))

@@ -9,11 +9,15 @@ from typing import Any
 import pytest
 from nightly_site import LIVE, Server, Site, unreadable
 
-from hasteward import Gap, hookimpl
+from hasteward import Gap, RestoreOptions, hookimpl
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.snapshots.branch import BranchPosition
+from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.pipelines.snapshots.holders import last_with_rows
+from hasteward.pipelines.snapshots.missing_rows import MissingTable
 from hasteward.testing import load_engine
 from hasteward_commands.backup.request import LastManifest
 from hasteward_commands.copy.rules import missing_backups
@@ -267,3 +271,34 @@ def test_no_fork_appears_when_the_backups_that_show_a_rollback_are_pruned(site: 
 
     assert [(entry.snapshot.id, entry.fork) for entry in site.entries()] == [(newest, None), (first, None)]
     assert site.entries()[0].history_tag
+
+
+def test_the_rows_of_an_unread_table_come_from_the_last_backup_that_selected_and_read_them(
+    site: Site,
+) -> None:
+    good = site.night()
+    site.night(selection=Selection(("logs",)))
+    site.server.unread = ("t",)  # Only the manifest tells.
+    site.night()
+    site.night(Gap(UNREAD_TABLE, "t is torn", "main.t", missing=True, database="main"))
+    table = MissingTable("main", "t", is_unread=True)
+
+    assert last_with_rows(site.store, site.entries()[0], [table])[table].id == good.snapshot
+
+
+@pytest.mark.parametrize("is_copy", [False, True])
+def test_a_backup_of_another_branch_is_a_warning_unless_it_is_another_clusters(
+    site: Site, is_copy: bool
+) -> None:
+    world = site.world
+    night_at(site, "a", a=100)
+    vars(site.server)["position"] = BranchPosition("h", {"b": 70}, {"a": 50}, writes=("b",))
+    source = world.cluster
+    if is_copy:
+        world.cluster = replace(source, namespace="rehearsal")
+        world.add(world.cluster)
+    world.approval.answer = False
+
+    world.restore(world.engine, RestoreOptions(from_cluster=source if is_copy else None))
+
+    assert ("snapshot.other_branch" in world.reporter.warnings()) is not is_copy

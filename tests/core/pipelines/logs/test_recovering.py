@@ -564,3 +564,10 @@ def test_a_recovered_snapshot_inherits_the_unread_tables_that_the_logs_do_not_em
 
     (recovered,) = (entry for entry in entries(site.repository.listed) if entry.snapshot.is_recovered)
     assert [gap.subject for gap in recovered.gaps] == gaps
+
+
+def test_an_unknown_id_leads_to_no_other_logs_if_there_was_no_break() -> None:
+    request = RestoreParameters(options=RestoreOptions(), command="hasteward restore")
+    with pytest.raises(Refused) as refusal:
+        recover(started().history(), request, RecoveryOptions(RecoveryTarget(before="7")))
+    assert "--before 7" not in refusal.value.hint

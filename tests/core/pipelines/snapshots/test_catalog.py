@@ -11,6 +11,7 @@ import pytest
 
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.errors import InvalidInput, Refused, Unproven
+from hasteward.domain.events import Warned
 from hasteward.domain.report import Authority, TriageReport
 from hasteward.domain.snapshots import damage
 from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotTags, SnapshotType
@@ -219,3 +220,27 @@ def test_a_selection_is_read_from_the_manifest_unless_that_is_damaged(saved: Any
     change_manifest(saved, lambda document: document.update(run="another"))
 
     assert with_selection(saved.repository, entry, selections) == entry
+
+
+@pytest.mark.parametrize(("path", "warnings"), [("/etc", []), ("/srv", ["snapshot.other_selection"])])
+def test_an_old_backup_is_chosen_by_its_manifest_or_else_by_its_name(
+    saved: Any, path: str, warnings: list[str]
+) -> None:
+    """Before selections were recorded in tags, only the name counted."""
+    last = saved.backup(saved.engine).snapshot
+    told: list[Warned] = []
+
+    entry = find_snapshot(
+        saved.repository,
+        "latest",
+        SnapshotFilter(selection=(path,)),
+        selections={"toy-1": lambda _: ("/etc",)},
+        tell=told.append,
+    )
+
+    assert (entry.snapshot.id, [warning.code for warning in told]) == (last, warnings)
+
+
+def test_the_error_for_an_empty_repository_names_the_selection(world: Any) -> None:
+    with pytest.raises(InvalidInput, match="no proven backup of any cluster with /etc"):
+        find_snapshot(world.repository, "latest", SnapshotFilter(selection=("/etc",)))
