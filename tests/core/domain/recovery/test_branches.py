@@ -9,6 +9,7 @@ import pytest
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.recovery.request import Target
+from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.listing import Snapshot
 
 from tests.core.domain.recovery.servers import Server, logged, logs_of, naming, passed, primary, warned
@@ -71,6 +72,16 @@ def test_a_server_on_a_third_branch_is_refused() -> None:
 
     with pytest.raises(Refused, match="either branch"):
         third.find(target=third.target(force=True))
+
+
+def test_a_server_of_another_history_is_on_no_branch_until_one_is_restored_into_it() -> None:
+    fork = forked()
+    server = replace(fork.old.other("c"), position=BranchPosition("another", {"a": 5}))
+    with pytest.raises(Refused, match="either branch"):
+        server.find(target=server.target(force=True))
+
+    server.restore(fork.of_promoted.tags.run)
+    assert server.find(target=server.target(force=True)).entry.snapshot == fork.of_promoted
 
 
 def test_an_installed_replacement_with_the_server_id_of_one_branch_gets_the_newest_backup() -> None:

@@ -18,7 +18,7 @@ from hasteward.domain.snapshots.listing import (
     newest_proven,
     on_branch,
 )
-from hasteward.domain.snapshots.relation import is_same_server, relate, starts_history
+from hasteward.domain.snapshots.relation import Relation, is_same_server, relate, starts_history
 from hasteward.domain.snapshots.selection import Selection
 
 
@@ -78,6 +78,13 @@ def _of_target_branch(
     branches = [branch for branch, _ in newest.values()]
     live = timeline.live_state(target.live) if target.live else None
     if live and live.position:
+        # The lines of another history only have the same names.
+        branches = [
+            branch
+            for branch in branches
+            if branch.position.history == live.position.history
+            or relate(branch.state, live) is Relation.CONTINUES
+        ]
         # A server that has gone back is still on its own branch.
         own = [
             branch
