@@ -14,7 +14,7 @@ from hasteward.config.file import TABLES
 from hasteward.config.setting import Setting
 from hasteward.config.values import from_toml
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.hosts.prefix import host_name
 from hasteward.domain.recovery.point import find_recovery_point
 from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, Wish
@@ -41,15 +41,17 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class LastBackup:
-    """A cluster's backup to restore. `fuller` is an older backup with rows or files that it excludes.
+    """The last backup that a cluster's job has made, and what a restore takes.
 
-    With `has_logs`, the repository has saved logs of the cluster. They have newer data up to `logs_until`, or
-    else that is None.
+    `fuller` is an older backup that ``latest`` would take for rows or files which this one excludes. `newer`
+    is a later backup that it takes instead. With `has_logs`, the repository has saved logs of the cluster.
+    They have newer data up to `logs_until`, or else that is None.
     """
 
     snapshot: Snapshot
     manifest: Manifest
     fuller: Snapshot | None = None
+    newer: Snapshot | None = None
     has_logs: bool = False
     logs_until: datetime | None = None
 
@@ -74,7 +76,8 @@ class LastBackup:
         version = self.manifest.server_version
         what = f"version {version}" if version else some_of(self.snapshot.selection)
         logs = f", with logs until {self.logs_until:%Y-%m-%d %H:%M} UTC" if self.logs_until else ""
-        return f"{what or self.manifest.member}, saved {self.snapshot.time:%Y-%m-%d %H:%M} UTC{logs}"
+        saved = (self.newer or self.snapshot).time
+        return f"{what or self.manifest.member}, saved {saved:%Y-%m-%d %H:%M} UTC{logs}"
 
 
 @dataclass(slots=True)
@@ -118,7 +121,8 @@ def former_config(
     program that it names is started.
     """
     backups = [
-        _with_logs(_last_backup(run, repository, entries, known), host.holdings) for entries in host.clusters
+        _with_logs(_last_backup(run, repository, entries[0], host.holdings, known), host.holdings)
+        for entries in host.clusters
     ]
     source = next((backup for backup in backups if backup.saved.get("file")), None)
     former = FormerConfig(copy.deepcopy(source.saved["file"]) if source else {})
@@ -137,13 +141,16 @@ def former_config(
 
 
 def _last_backup(
-    run: Execution, repository: Repository, entries: Sequence[SnapshotEntry], known: Mapping[str, Setting]
+    run: Execution,
+    repository: Repository,
+    entry: SnapshotEntry,
+    holdings: Holdings,
+    known: Mapping[str, Setting],
 ) -> LastBackup:
-    """Read the backup to restore, which is the first of a cluster's `entries`, with its manifest.
+    """Read the last backup of a cluster's job with its manifest, and ask what ``latest`` means.
 
     If the configuration saved in it does not fit the `known` settings, it is dropped with a warning.
     """
-    entry, *others = entries
     selections = run.plugins.engine(entry.snapshot.tags.engine).info.selections
     snapshot = with_selection(repository, entry, selections).snapshot
     manifest = read_manifest(repository, entry)
@@ -151,10 +158,18 @@ def _last_backup(
         run.warn("config.broken", f"snapshot {snapshot.short_id} holds an invalid configuration")
         manifest = replace(manifest, configuration=None)
     backup = LastBackup(snapshot, manifest)
-    if entry.gaps:
-        # with `fuller`, the restore would name this backup by id, and skip the checks of ``latest``
+    # The restore may not know what the job excludes.
+    wanted = replace(_filter_for(snapshot), selected=Selection(Selection.of(snapshot.selection).databases))
+    try:
+        latest = find_recovery_point(replace(holdings, chains=()), Wish((wanted,))).entry.snapshot
+    except HastewardError:  # The restore will explain that.
         return backup
-    return replace(backup, fuller=_fuller_backup(backup, others))
+    if latest.time > snapshot.time:
+        return backup if latest.empty else replace(backup, newer=latest)
+    # With `fuller`, the restore names this backup by id, and so skips the checks of ``latest``.
+    is_sound = not (entry.gaps or snapshot.incomplete or Selection.of(snapshot.selection).exclude_databases)
+    is_fuller = backup.lacks(latest) and _included(latest) == _included(snapshot)
+    return replace(backup, fuller=latest) if is_sound and is_fuller else backup
 
 
 def _with_logs(backup: LastBackup, holdings: Holdings) -> LastBackup:
@@ -205,23 +220,6 @@ def _assign_backups(run: Execution, former: FormerConfig, backups: Sequence[Last
     if unknown:
         former.notes.append("without a saved configuration, this one is made from what runs here")
         _reconstruct(run, former, unknown)
-
-
-def _fuller_backup(newest: LastBackup, older: Sequence[SnapshotEntry]) -> Snapshot | None:
-    """Return the last older backup that has rows or files which the `newest` excludes, or None.
-
-    A restore of ``latest`` may prefer that older backup, so the suggested command then names `newest` by its
-    id. If `newest` lacks whole databases or directories, the result is None, which leaves the choice to
-    ``latest``.
-    """
-    if any(entry.snapshot.time > newest.snapshot.time for entry in older):
-        return None  # a backup by hand has followed the job's
-    if newest.snapshot.incomplete or Selection.of(newest.snapshot.selection).exclude_databases:
-        return None
-    for entry in sorted(older, key=lambda entry: entry.position, reverse=True):
-        if newest.lacks(entry.snapshot):
-            return entry.snapshot if _included(entry.snapshot) == _included(newest.snapshot) else None
-    return None
 
 
 def _included(snapshot: Snapshot) -> set[str]:
