@@ -36,9 +36,12 @@ HISTORIES = (
     "closed-gap",
     "accepted-gap",
 )
-#: Restores that need not be repeated, as history and options. The release took the newest backup without
-#: regard to its branch, even if that branch was given up, and left out the saved logs of the other branch.
-FAULTY_RESTORES = {("open-fork", "--at latest"), ("accepted-fork", "--at latest")}
+#: The outcomes that have changed, by history and options. The release took the newest backup without regard
+#: to its branch, even if that branch was given up, and left out the saved logs of the other branch.
+CORRECTED = {
+    ("open-fork", "--at latest"): (["snapshot.forked"], ""),
+    ("accepted-fork", "--at latest"): ([], "1,2,3,4"),
+}
 
 
 class UpgradedHost(MariadbHost):
@@ -119,5 +122,9 @@ def test_a_prune_removes_no_snapshot_that_the_release_keeps(host: UpgradedHost) 
 def test_a_new_server_gets_the_rows_that_the_release_restores(host: UpgradedHost, history: str) -> None:
     for restore in host.released["restores"]:
         options = restore["options"]
-        if (history, " ".join(options)) not in FAULTY_RESTORES:
-            assert host.restore_into_new_server(*options) == restore["outcome"], options
+        outcome = host.restore_into_new_server(*options)
+        if corrected := CORRECTED.get((history, " ".join(options))):
+            order_ids = outcome["rows"].get("orders", "").partition("\t")[0]
+            assert (outcome["errors"], order_ids) == corrected
+        else:
+            assert outcome == restore["outcome"], options

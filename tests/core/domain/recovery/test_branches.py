@@ -152,3 +152,11 @@ def test_the_logs_of_a_server_whose_later_backups_were_given_up_are_given_up_too
 
     assert (point.entry.snapshot, point.chains, passed(point)) == (kept, (), [])
     assert old.timeline.current_chains() == []
+
+
+def test_a_rival_branch_is_no_break_in_the_logs() -> None:
+    old, promoted, of_old, of_promoted = forked(with_logs=True)
+
+    assert ("snapshot.newer_logs", logs_of(of_promoted)) in passed(promoted.find())
+    assert {code for code, _ in passed(old.find())} == {"snapshot.forked", "snapshot.newer_logs"}
+    assert ("snapshot.forked", logs_of(of_old)) in passed(promoted.find())

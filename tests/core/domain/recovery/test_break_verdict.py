@@ -12,7 +12,7 @@ from hasteward.domain.recovery.break_verdict import BreakVerdict, WayBack, judge
 from hasteward.domain.recovery.timeline import name_of_end
 from hasteward.domain.snapshots.listing import Snapshot
 
-from tests.core.domain.recovery.servers import Server, logged, primary
+from tests.core.domain.recovery.servers import SHOP, Server, logged, logs_of, passed, primary
 
 HAS_DATA = BreakVerdict(has_data=True)
 
@@ -154,3 +154,24 @@ def test_a_chain_without_a_backup_has_no_way_back() -> None:
 
     server.restart()
     assert verdict(server) == BreakVerdict(has_data=False)
+
+
+def test_the_job_goes_on_after_a_backup_has_taken_the_place_of_logs_that_it_may_lack() -> None:
+    lost, base = logged()
+    installed = lost.other("b").dump(2)
+    replacement = lost.other("c", is_empty=True)
+
+    replacement.restore(installed.tags.run, *replacement.at_latest().states, day=3)
+
+    assert verdict(replacement, lost) == replace(HAS_DATA, has_passed_chain=True)
+    replacement.dump(4)
+    assert passed(replacement.find()) == [("recovery.earlier_logs", logs_of(base))]
+
+
+def test_the_way_back_has_all_databases_of_the_chain() -> None:
+    lost, base = logged()
+    lost.other("b").dump(2, SHOP)
+    replacement = lost.other("c", is_empty=True)
+
+    assert verdict(replacement, lost) == may_lack(base, 1.5)
+    assert replacement.at_latest().states == ()

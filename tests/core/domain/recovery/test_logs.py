@@ -359,3 +359,43 @@ def test_a_backup_that_was_pinned_for_a_dropped_table_is_not_from_before_a_break
     server.dump(2)
 
     assert passed(server.find()) == []
+
+
+def test_the_last_backup_of_a_logged_server_is_named_if_nothing_links_its_successor_to_it() -> None:
+    lost, _ = logged()
+    last = lost.dump(2)
+    lost.dump(2.5, SHOP)
+    installed = lost.other("b")
+    installed.dump(3)
+
+    assert passed(installed.find()) == [("snapshot.before_break", naming(last))]
+
+
+def test_a_replacement_that_was_restored_from_the_last_backup_hears_of_no_break() -> None:
+    lost, _ = logged()
+    last = lost.dump(2)
+    replacement = lost.other("b", is_empty=True)
+    replacement.restore(last.tags.run, source=lost, day=2.5)
+    replacement.dump(3)
+
+    assert passed(replacement.find()) == []
+
+
+def test_a_named_backup_of_a_server_without_logs_is_taken_as_it_is() -> None:
+    logging, _ = logged()
+    backup = logging.other("b").dump(2)
+    logging.save_logs(3)
+
+    point = logging.other("c", is_empty=True).at_latest(backup.short_id)
+
+    assert (point.entry.snapshot, point.chains, point.outdated) == (backup, (), logging.chain)
+    assert name_of_end(logging.chain) not in point.states
+
+
+def test_the_partial_backup_of_a_restored_replacement_does_not_hide_the_whole_one() -> None:
+    lost, base = logged()
+    replacement = lost.other("b", is_empty=True)
+    replacement.restore(base.tags.run, source=lost, day=2)
+    replacement.dump(3, SHOP)
+
+    assert lost.other("c", is_empty=True).find().entry.snapshot == base

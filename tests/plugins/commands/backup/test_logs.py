@@ -119,7 +119,7 @@ def test_a_backup_that_fails_leaves_the_break_as_the_result(cli: Cli, saving: To
 def test_a_plain_restore_names_the_command_for_the_newer_logs(cli: Cli, saving: ToyLogs) -> None:
     saved_rows = saving.servers.live
     saving.replace()
-    hint = re.search(r"--at latest --snapshot \w+", cli("restore", *THERE, "--dry-run").err)
+    hint = re.search(r"--at latest --snapshot \w+", cli("restore", *THERE, "--dry-run").out)
     assert hint
     assert cli("restore", *THERE, *hint[0].split(), "--yes").code == 0
     assert saving.servers.live == saved_rows

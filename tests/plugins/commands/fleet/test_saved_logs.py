@@ -49,8 +49,9 @@ def piece(hour: float, start: int = 0, *, base: int = 0, chain: int = 1, **field
     return record(hour, "logs", stored.tag, **fields)
 
 
-def broken(hour: float, server: str = "a") -> Snapshot:
-    return record(hour, "logs-broken", BreakRecord(ChainId(1, "r"), "it was reset").tag, server)
+def broken(hour: float, server: str = "a", *, has_lost_data: bool = False) -> Snapshot:
+    found = BreakRecord(ChainId(1, "r"), "it was reset", has_lost_data=has_lost_data)
+    return record(hour, "logs-broken", found.tag, server)
 
 
 def record(hour: float, kind: str, logs: str, server: str = "a", schedule: str = OFTEN) -> Snapshot:
@@ -112,8 +113,17 @@ def test_a_break_names_the_last_recoverable_time_until_a_new_chain_starts() -> N
     (reason,) = attention_reasons(stored(piece(1), broken(2), backups=backups), at(9))
 
     assert reason.text == "the saved logs end at 2026-03-01 01:00:00 UTC: it was reset"
-    assert reason.next == "hasteward restore -c box --at latest --snapshot 00000000 --dry-run"
+    assert reason.next == "hasteward backup -c box"
+    assert "hasteward restore -c box --at latest --snapshot 00000003 --dry-run" in reason.hint
     assert codes(stored(piece(1), broken(2), piece(9, 30, base=3, chain=2), backups=backups), 9) == []
+
+
+def test_a_server_that_has_lost_data_is_first_restored() -> None:
+    (reason,) = attention_reasons(stored(piece(1), broken(2, has_lost_data=True), backups=[backup(0)]), at(9))
+
+    assert reason.text.endswith("it was reset; the server lacks the data of 2026-03-01 01:00:00 UTC")
+    assert reason.next == "hasteward restore -c box --at latest --snapshot 00000000 --dry-run"
+    assert "back it up instead, for a new chain: hasteward backup -c box" in reason.hint
 
 
 def test_without_a_schedule_a_later_backup_ends_the_report_but_not_that_of_an_empty_replacement() -> None:

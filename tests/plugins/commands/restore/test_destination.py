@@ -278,7 +278,7 @@ def test_a_selection_is_listed_and_does_not_push_out_a_whole_backup(box: Box) ->
     counts = [f"--keep-{one}=0" for one in ("daily", "weekly", "monthly", "yearly")]
     pruned = box("prune", "--keep-last=1", *counts, "--dry-run")
 
-    assert f"leaves out the rows of audit_*, so an older one is used: {whole[:8]}" in done.err
+    assert f"leaves out the rows of audit_*, so an older one is used: {whole[:8]}" in done.out
     listed = box("get backups", *JSON).data["backups"]
     selections = {one["id"]: one["selection"] for one in listed}
     assert selections == {partial: ["!rows:audit_*"], older: ["!rows:audit_*"], whole: []}

@@ -171,7 +171,9 @@ def _with_predecessors(
 
     After a failover or a replacement, the first backup may be that of one database.
     """
-    servers = [partial.snapshot.identifiers, *timeline.predecessors(timeline.backup_state(partial.snapshot))]
+    state = timeline.backup_state(partial.snapshot)
+    restored = (entry.snapshot.identifiers for entry in backups if entry.snapshot.tags.run in state.has)
+    servers = [state.identifiers, *timeline.predecessors(state), *restored]
     family = [
         entry
         for entry in backups

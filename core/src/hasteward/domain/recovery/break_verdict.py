@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from hasteward.domain.recovery.point import find_recovery_point
 from hasteward.domain.recovery.request import Holdings, LogUse, Wish
-from hasteward.domain.recovery.timeline import SavedData, Timeline
+from hasteward.domain.recovery.timeline import SavedData, Timeline, name_of_passed_end
 from hasteward.domain.snapshots.identity import Identity, may_be_same
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.domain.snapshots.log_chains import LogChain
@@ -32,10 +32,13 @@ class BreakVerdict:
     """Whether there is evidence that the server `has_data` of the chain, and of all that was saved after it.
 
     If not, `way_back` leads to the newest data that it may lack; None if nothing can be recovered.
+    `has_passed_chain` means that the server only has the backup which ``--at latest`` has taken instead of
+    the chain. The job goes on, but restores still name the chain.
     """
 
     has_data: bool
     way_back: WayBack | None = None
+    has_passed_chain: bool = False
 
 
 def judge_break(
@@ -63,8 +66,10 @@ def judge_break(
 
     lacking = newest_data(timeline, chain, besides=running)
     has_chain = is_in_log or _has_end(timeline, chain, running)
-    if has_chain and (lacking is None or _has_newer_data(timeline, chain, lacking, server)):
-        return BreakVerdict(has_data=not live.empty, way_back=way_back_to(lacking) if live.empty else None)
+    has_passed_chain = not has_chain and name_of_passed_end(chain) in server.has
+    has_newest = lacking is None or _has_newer_data(timeline, chain, lacking, server)
+    if (has_chain or has_passed_chain) and has_newest:
+        return BreakVerdict(not live.empty, way_back_to(lacking) if live.empty else None, has_passed_chain)
     return BreakVerdict(has_data=False, way_back=way_back_to(lacking or timeline.end_of(chain)))
 
 
@@ -72,7 +77,7 @@ def newest_data(timeline: Timeline, chain: LogChain, besides: DataState | None =
     """Return what ``restore --at latest`` brings back of a broken chain's cluster; None if nothing.
 
     Left out are the later backups that the server `besides` is known to continue, because it lacks none of
-    their data.
+    their data. So are those that lack some of the chain's databases.
     """
     later = [data for data in timeline.after(chain.reached) if data.chain is None]
     left_out = {
@@ -80,6 +85,8 @@ def newest_data(timeline: Timeline, chain: LogChain, besides: DataState | None =
         for data in later
         if besides and relate(data.state, besides) is Relation.CONTINUES
     }
+    if saved := timeline.end_of(chain):
+        left_out |= {data.entry.snapshot.id for data in later if not data.has_databases_of(saved)}
     chain_end = timeline.chain_state(chain)
     namesakes = {
         data.entry.snapshot.tags.identity

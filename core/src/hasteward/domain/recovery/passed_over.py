@@ -229,7 +229,9 @@ class PassedBackups:
             return True
         is_recent = self.taken.time - data.time < DOUBT_PERIOD
         has_other_commits = relation in {Relation.FORK, Relation.NAMESAKE}
-        return is_recent and (has_other_commits or is_ahead(data.state, self.taken.state))
+        if is_recent and (has_other_commits or is_ahead(data.state, self.taken.state)):
+            return not self.timeline.is_carried_into(data, self.taken.state)
+        return False
 
     def _is_of_rival_branch(self, data: SavedData) -> bool:
         fork, own = data.entry.fork, self.taken.entry.fork

@@ -25,7 +25,7 @@ from hasteward.domain.recovery.request import (
     Target,
     Wish,
 )
-from hasteward.domain.recovery.timeline import SavedData, Timeline
+from hasteward.domain.recovery.timeline import SavedData, Timeline, name_of_passed_end
 from hasteward.domain.snapshots.descriptions import (
     describe_incomplete,
     describe_snapshot,
@@ -88,7 +88,7 @@ class _Search:
             if chain:
                 point = replace(point, chains=(chain,), selection=self._selection_of(chain, entry))
                 taken = self._timeline.end_of(chain) or taken
-            elif self._wish.logs is LogUse.TO_END and (outdated := self._last_chain_before(taken)):
+            elif self._wish.logs is LogUse.TO_END and (outdated := self._chain_replaced_by(taken)):
                 point = replace(point, outdated=outdated)
             else:
                 raise _no_logs_error(snapshot)
@@ -141,7 +141,17 @@ class _Search:
     def with_end(self, point: RecoveryPoint) -> RecoveryPoint:
         """Return the point with the last state of its logs."""
         chain = point.outdated or next(iter(point.chains), None)
-        return replace(point, end=self._timeline.end_of(chain)) if chain else point
+        end = self._timeline.end_of(chain) if chain else None
+        if not (end and point.outdated):
+            return replace(point, end=end)
+        taken = self._timeline.backup_data(point.entry)
+        if not taken.has_databases_of(end):
+            return replace(point, end=end)
+        is_in_doubt = any(doubt.data is end for doubt in self._timeline.doubts(taken.state))
+        has_end = point.outdated.precedes(taken.entry.snapshot) and not is_in_doubt
+        return replace(
+            point, end=end, states=(end.state.name if has_end else name_of_passed_end(point.outdated),)
+        )
 
     def _candidates(self) -> list[SnapshotEntry]:
         until = self._wish.until
@@ -286,6 +296,14 @@ class _Search:
             if not self._timeline.is_namesake(chain.last_snapshot.identifiers, backup.state)
         ]
         return max(ended, key=lambda chain: chain.reached, default=None)
+
+    def _chain_replaced_by(self, named: SavedData) -> LogChain | None:
+        """Return the chain whose place a named backup takes; None if its own server has newer logs."""
+        if chain := self._last_chain_before(named):
+            return chain
+        chains = self._holdings.chains
+        has_own_logs = any(chain.is_of(named.state.identifiers) for chain in chains)
+        return None if has_own_logs else max(chains, key=lambda chain: chain.reached, default=None)
 
     def _earlier_logs(self, taken: SavedData) -> PassedOver | None:
         """Return the last logs of the cluster that have ended before the `taken` data."""

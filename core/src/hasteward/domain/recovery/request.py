@@ -133,8 +133,9 @@ class RecoveryPoint:
 
     `chains` may lead to the moment, the best first. If there are any, the replay may start from another of
     their backups, and brings back `selection`. `backup` is None only if logs were asked for, and none fits.
-    `outdated` is a chain that has ended before `backup`, which then has the newest data. `end` is the last
-    state that the `outdated` chain, or else the first of the `chains`, can bring back.
+    `outdated` is a chain whose place `backup` takes, because no logs continue that. Its restore then records
+    the `states`, so that the log job goes on. `end` is the last state that the `outdated` chain, or else the
+    first of the `chains`, can bring back.
 
     `earlier` are the logs before the `chains`, for a transaction that these lack. `warnings` are about the
     data that is taken.
@@ -148,6 +149,7 @@ class RecoveryPoint:
     warnings: tuple[Warned, ...] = ()
     earlier: PassedOver | None = None
     end: SavedData | None = None
+    states: tuple[str, ...] = ()
 
     @property
     def entry(self) -> SnapshotEntry:

@@ -47,6 +47,11 @@ class SavedData:
         own, others = self.entry.snapshot, other.entry.snapshot
         return not Selection.of(own.selection).lacks(Selection.of(others.selection))
 
+    def has_databases_of(self, other: SavedData) -> bool:
+        """Return whether this data has every database that `other` was asked to hold."""
+        own = replace(Selection.of(self.entry.snapshot.selection), exclude_table_data=())
+        return not own.lacks(Selection.of(other.entry.snapshot.selection))
+
 
 class Doubt(NamedTuple):
     """Saved data that the data from `since` on may lack."""
@@ -63,6 +68,11 @@ def doubt_id(name: str) -> str:
 def name_of_end(chain: LogChain) -> str:
     """Return the `DataState.name` of a chain's end. It changes when the chain goes on."""
     return f"{chain.id}.{chain.last.end_offset}"
+
+
+def name_of_passed_end(chain: LogChain) -> str:
+    """Return what a restore records if ``--at latest`` has taken a backup that may lack the chain's data."""
+    return f"{name_of_end(chain)}.passed"
 
 
 @dataclass(frozen=True)
@@ -302,6 +312,8 @@ class Timeline:
         if breaks:
             found_at = made_at(breaks[0].snapshot)
             suspects += [data for data in later if data.chain is None and data.time < found_at]
+        else:
+            yield from self._before_move(end, later)
         for suspect in suspects:
             following = [data for data in later if data.time > suspect.time]
             following = [data for data in following if data.selects_all_of(suspect)] or following
@@ -310,15 +322,31 @@ class Timeline:
             if breaks:
                 is_kept = any(relate(suspect.state, data.state) is Relation.CONTINUES for data in following)
             else:
-                is_kept = _follows_chain(suspect.state, following[0].state)
+                is_kept = relate(suspect.state, following[0].state).is_unbroken
             if not is_kept and not self.is_carried_into(suspect, following[0].state):
                 yield Doubt(suspect, following[0].time)
 
+    def _before_move(self, end: SavedData, later: Sequence[SavedData]) -> Iterator[Doubt]:
+        """Yield the last data of a chain's server, if another server follows that no position links to it.
+
+        No log goes on in another server, so that is a break, even if no run has found it yet.
+        """
+        last = end
+        for data in later:
+            has_positions = last.state.position and data.state.position
+            if not (has_positions or is_same_server(last.state.identifiers, data.state.identifiers)):
+                if not self.is_carried_into(last, data.state):
+                    yield Doubt(last, data.time)
+                return
+            if data.selects_all_of(last):
+                last = data
+
     def _is_rival_server(self, end: SavedData, data: SavedData) -> bool:
-        """Return whether later `data` cannot hide a chain: it is a namesake's, or its branch was given up."""
-        if data.entry.fork and data.entry.fork.given_up:
+        """Return whether later `data` cannot hide a chain: it is a namesake's, or another branch's."""
+        relation = relate(end.state, data.state)
+        if data.entry.fork and (data.entry.fork.given_up or relation is Relation.FORK):
             return True
-        return relate(end.state, data.state) is Relation.NAMESAKE
+        return relation is Relation.NAMESAKE
 
     def has_taken_over(self, chain: LogChain, later: DataState) -> bool:
         """Return whether a later state is of the chain's server, or of one that has taken its place.
@@ -373,15 +401,6 @@ def _repeats(doubt: Doubt, other: SavedData) -> bool:
         return True
     is_before_break = data.time <= other.time < doubt.since
     return is_before_break and other.selects_all_of(data) and relate(data.state, other.state).is_unbroken
-
-
-def _follows_chain(end: DataState, later: DataState) -> bool:
-    """Return whether a state follows the `end` of a chain in which no run has found a break yet.
-
-    No log goes on in another server, so that is a break too, unless positions show how the two are related.
-    """
-    has_moved = not (is_same_server(end.identifiers, later.identifiers) or (end.position and later.position))
-    return relate(replace(end, is_broken=has_moved), later).is_unbroken
 
 
 def _is_of_any(state: DataState, others: Iterable[DataState]) -> bool:

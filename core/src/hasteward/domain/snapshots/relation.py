@@ -173,9 +173,8 @@ def _has_forked(earlier: DataState, later: DataState) -> bool:
     # A promoted replica whose log was reset still reports the position of its former primary. Its own
     # replicas never had that.
     own_past = {line: earlier.position.past.get(line) for line in earlier.position.writes or ()}
-    return not any(
-        number and later.position.position.get(line, 0) >= number for line, number in own_past.items()
-    )
+    reached = {**later.position.past, **later.position.position}
+    return not any(number and reached.get(line, 0) >= number for line, number in own_past.items())
 
 
 def _share_commits(earlier: DataState, later: DataState) -> bool:

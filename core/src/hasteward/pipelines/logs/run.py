@@ -319,13 +319,14 @@ class _LogRun:
     def _record(self, survey: ChainEnds, *, tries_backup: bool = False) -> None:
         """Save a record of the break, unless earlier records say all that it would."""
         chain = survey.chain
+        is_judged = survey.source is not None and not survey.verdict.has_passed_chain
         record = BreakRecord(
             chain.id,
             truncate_text(survey.broken.reason, _MAX_REASON_BYTES),
             tries_backup=tries_backup,
             has_lost_data=_has_lost_data(survey),
             spoiled="" if survey.source else self.server.newest_run,
-            is_continued=survey.verdict.has_data if survey.source else None,
+            is_continued=survey.verdict.has_data if is_judged else None,
         )
         earlier = [found.record for found in chain.breaks]
         is_new_loss = record.has_lost_data and not any(other.has_lost_data for other in earlier)

@@ -117,7 +117,7 @@ def recover(
 
     result = RestoreResult("", RestoreOutcome(), 0.0)
     if options.restore:
-        point = replace(route.point, passed_over=recovery.passed_over, outdated=None)
+        point = replace(route.point, passed_over=recovery.passed_over, states=())
         request = replace(request, snapshot=replayed.snapshot, options=options.restore, point=point)
         result = _restore_recovered(history, request, replayed)
     seconds = round(context.clock.monotonic() - begun, 3)
@@ -133,6 +133,8 @@ def _restore_newer_backup(
     """Answer ``--at latest`` with a backup, for a server that was lost before the next logs were saved."""
     backup = point.entry.snapshot
     text = f"backup {describe_snapshot(backup)} is newer than the saved logs, and takes their place"
+    if point.outdated and not point.outdated.precedes(backup):
+        text = f"no saved logs continue backup {describe_snapshot(backup)}, so it is taken as it is"
     history.context.reporter.emit(Warned("recovery.newer_backup", text))
     report_passed_over(history.context.reporter, point.passed_over, request.command)
     request = replace(request, snapshot=backup.id, point=point)

@@ -480,11 +480,10 @@ class _RestoreRun:
         plain_command = request.plain_command or request.command
         copy = LiveCopy(self.engine, leased, self.cluster, self.repository, command, plain_command)
         is_empty = self.look is not None and self.look.empty
-        end = request.point.end if request.point and request.point.outdated else None
         origin = origin_of(
             entry,
             request.options,
-            states=[end.state.name] if end else [],
+            states=request.point.states if request.point else (),
             refilled=leased.clock.now() if is_empty else None,
         )
         context = replace(leased, save_live_data=copy.save, origin=origin.text)
