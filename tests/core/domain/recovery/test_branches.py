@@ -8,7 +8,9 @@ from typing import NamedTuple
 import pytest
 
 from hasteward.domain.errors import Refused
+from hasteward.domain.recovery.break_verdict import judge_break
 from hasteward.domain.recovery.request import Target
+from hasteward.domain.recovery.timeline import name_of_end
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.listing import Snapshot
 
@@ -160,3 +162,13 @@ def test_a_rival_branch_is_no_break_in_the_logs() -> None:
     assert ("snapshot.newer_logs", logs_of(of_promoted)) in passed(promoted.find())
     assert {code for code, _ in passed(old.find())} == {"snapshot.forked", "snapshot.newer_logs"}
     assert ("snapshot.forked", logs_of(of_old)) in passed(promoted.find())
+
+
+def test_the_log_job_goes_on_after_one_branch_was_recovered_to_its_end() -> None:
+    old, promoted, _, _ = forked()
+    promoted.save_logs(2.5)
+    replacement = old.other("c", is_empty=True)
+
+    replacement.restore(name_of_end(promoted.chain), source=promoted, day=4)
+
+    assert judge_break(promoted.timeline, promoted.chain, replacement.look).has_data

@@ -399,3 +399,20 @@ def test_the_partial_backup_of_a_restored_replacement_does_not_hide_the_whole_on
     replacement.dump(3, SHOP)
 
     assert lost.other("c", is_empty=True).find().entry.snapshot == base
+
+
+def test_logs_are_no_longer_named_once_a_later_backup_has_got_them_back() -> None:
+    lost, base = logged(primary())
+    replacement = lost.other("b")
+    replacement.write()
+    replacement.dump(2)
+    (line,) = replacement.find().passed_over
+    assert line.command("") == logs_of(base)
+    assert line.line("restore", ("--backups-path", "/a copy")).endswith(
+        f" --backups-path '/a copy' --gap {line.gap}"
+    )
+
+    replacement.restore(name_of_end(lost.chain), source=lost)
+    replacement.dump(3)
+
+    assert passed(replacement.find()) == []

@@ -397,7 +397,8 @@ def test_at_latest_says_that_the_logs_drop_a_database_and_how_to_stop_before_tha
     site.recover(command="restore")
     command = f"restore --before 0-1-7 --snapshot {base}" if is_lost else "restore --before 0-1-7"
     assert (
-        f"the logs drop database shop; to stop before that: {command}" in site.world.approval.plans[-1].notes
+        f"the logs drop database shop; to stop before that, and lose what followed: {command}"
+        in site.world.approval.plans[-1].notes
     )
     assert "recovery.dropped" in site.warnings
 

@@ -8,9 +8,10 @@ from datetime import datetime
 
 import pytest
 from logged_history import LAST_ONLY, LoggedServer, periods, pruned, random_days, recoverable, without
-from made_snapshots import at, damage
+from made_snapshots import acceptance, at, damage
 
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.recovery.timeline import doubt_id, name_of_end
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter, entries
 from hasteward.domain.snapshots.log_chains import log_chains
 from hasteward_commands.copy.log_rules import missing_logs
@@ -40,6 +41,16 @@ def test_the_target_gets_the_chain_without_superseded_pieces(server: LoggedServe
     assert periods(target) == [(1, 10.9)]
     assert not log_chains(target)[0].superseded
     assert not copies(server.listing, target)
+
+
+def test_the_target_learns_that_data_from_before_a_break_is_not_needed(server: LoggedServer) -> None:
+    target = copies(server.listing, [])
+    names = (entries(server.listing)[0].snapshot.tags.run, name_of_end(log_chains(server.listing)[0]))
+    records = [replace(acceptance(doubt_id(name)), id=name) for name in names]
+
+    added = copies([*server.listing, *records], target)
+
+    assert [record.tags for record in added] == [record.tags for record in records]
 
 
 def test_a_period_brings_its_base_and_a_later_copy_leaves_no_hole(server: LoggedServer) -> None:

@@ -67,7 +67,11 @@ def judge_break(
     lacking = newest_data(timeline, chain, besides=running)
     has_chain = is_in_log or _has_end(timeline, chain, running)
     has_passed_chain = not has_chain and name_of_passed_end(chain) in server.has
-    has_newest = lacking is None or _has_newer_data(timeline, chain, lacking, server)
+    has_newest = (
+        lacking is None
+        or _is_of_rival(timeline, chain, lacking)
+        or _has_newer_data(timeline, chain, lacking, server)
+    )
     if (has_chain or has_passed_chain) and has_newest:
         return BreakVerdict(not live.empty, way_back_to(lacking) if live.empty else None, has_passed_chain)
     return BreakVerdict(has_data=False, way_back=way_back_to(lacking or timeline.end_of(chain)))
@@ -130,6 +134,11 @@ def _has_end(timeline: Timeline, chain: LogChain, server: DataState) -> bool:
     if end is None:
         return relate(timeline.chain_state(chain), server) is Relation.CONTINUES
     return timeline.is_carried_into(replace(end, state=replace(end.state, is_broken=True)), server)
+
+
+def _is_of_rival(timeline: Timeline, chain: LogChain, data: SavedData) -> bool:
+    """Return whether data is of another branch than the chain. A backup does not hide it: the fork stays."""
+    return data.entry.fork is not None and relate(timeline.chain_state(chain), data.state) is Relation.FORK
 
 
 def _has_newer_data(timeline: Timeline, chain: LogChain, newest: SavedData, server: DataState) -> bool:

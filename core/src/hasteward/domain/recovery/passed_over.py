@@ -61,7 +61,7 @@ def before_breaks(timeline: Timeline, taken: SavedData, until: datetime | None) 
         else:
             reason = (
                 f"the later data may lack commits of snapshot {data.entry.snapshot.short_id}, as when older"
-                " files were put back or the server was replaced"
+                " files were put back, the log was reset or the server was replaced"
             )
             yield passing_over(data, "snapshot.before_break", reason, gap=gap)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -114,8 +115,8 @@ class PassedOver:
         moment = " --at latest" if self.logs_until else ""
         return f"{restore}{moment} --snapshot {self.backup.short_id}".lstrip()
 
-    def line(self, restore: str) -> str:
-        """Return the reason, the time and the command as one line."""
+    def line(self, restore: str, repository: Sequence[str] = ()) -> str:
+        """Return the reason, the time and the command as one line. `repository` are flags for that."""
         data = f"snapshot {describe_snapshot(self.backup)}"
         if self.logs_until:
             data = f"the saved logs up to {format_moment(self.logs_until)}"
@@ -123,7 +124,8 @@ class PassedOver:
         if self.gap:
             tags = self.backup.tags
             flags = ClusterRef(tags.engine, tags.namespace, tags.cluster).flags
-            text += f"; if that data is not needed: hasteward accept {flags} --gap {self.gap}"
+            more_flags = shlex.join([*repository, "--gap", self.gap])
+            text += f"; if that data is not needed: hasteward accept {flags} {more_flags}"
         return text
 
 

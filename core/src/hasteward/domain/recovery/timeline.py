@@ -319,12 +319,14 @@ class Timeline:
             following = [data for data in following if data.selects_all_of(suspect)] or following
             if not following:
                 continue
-            if breaks:
-                is_kept = any(relate(suspect.state, data.state) is Relation.CONTINUES for data in following)
-            else:
-                is_kept = relate(suspect.state, following[0].state).is_unbroken
-            if not is_kept and not self.is_carried_into(suspect, following[0].state):
+            follows = not breaks and relate(suspect.state, following[0].state).is_unbroken
+            if not (follows or self._is_kept_by(suspect, following)):
                 yield Doubt(suspect, following[0].time)
+
+    def _is_kept_by(self, data: SavedData, following: Sequence[SavedData]) -> bool:
+        """Return whether there is evidence that the next state has `data`, or that a later one has."""
+        relations = (relate(data.state, later.state) for later in following)
+        return Relation.CONTINUES in relations or self.is_carried_into(data, following[0].state)
 
     def _before_move(self, end: SavedData, later: Sequence[SavedData]) -> Iterator[Doubt]:
         """Yield the last data of a chain's server, if another server follows that no position links to it.
@@ -332,10 +334,10 @@ class Timeline:
         No log goes on in another server, so that is a break, even if no run has found it yet.
         """
         last = end
-        for data in later:
+        for index, data in enumerate(later):
             has_positions = last.state.position and data.state.position
             if not (has_positions or is_same_server(last.state.identifiers, data.state.identifiers)):
-                if not self.is_carried_into(last, data.state):
+                if not self._is_kept_by(last, later[index:]):
                     yield Doubt(last, data.time)
                 return
             if data.selects_all_of(last):

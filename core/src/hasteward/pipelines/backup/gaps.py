@@ -314,7 +314,8 @@ class BackupComparison:
             if pin.left_by is not None and (left := self._earlier.of_run(pin.run)):
                 text = (
                     f"the server may lack commits of snapshot {describe_snapshot(left.snapshot)}, as when"
-                    " older files were put back; that backup is kept, and restores name it"
+                    " older files were put back or the log was reset;"
+                    " that backup is kept, and restores name it"
                 )
                 self.emit(Warned("backup.break", text))
         if self.seen:

@@ -103,7 +103,7 @@ def recover(
         selection=request.selection.only(request.options.databases),
     )
     options = _with_restore(request, asked, route) if is_restored else asked
-    recovery = _Recovery(history, options, route, request.command)
+    recovery = _Recovery(history, options, route, request)
     try:
         planned = recovery.plan()
     except (Refused, Untried):
@@ -136,7 +136,7 @@ def _restore_newer_backup(
     if point.outdated and not point.outdated.precedes(backup):
         text = f"no saved logs continue backup {describe_snapshot(backup)}, so it is taken as it is"
     history.context.reporter.emit(Warned("recovery.newer_backup", text))
-    report_passed_over(history.context.reporter, point.passed_over, request.command)
+    report_passed_over(history.context.reporter, point.passed_over, request)
     request = replace(request, snapshot=backup.id, point=point)
     return RecoveryResult(
         restore(history.engine, history.context, history.cluster, history.repository, request)
@@ -152,7 +152,7 @@ def recover_snapshot(
     """
     route = SavedRoute(history, asked.target, lineage, selection=asked.selection)
     options = replace(asked, compares=True, selection=_saved_selection(route))
-    recovery = _Recovery(history, options, route, command)
+    recovery = _Recovery(history, options, route, RestoreParameters(command=command))
     replayed = recovery.replay(recovery.plan())
     if replayed is None:
         return None
@@ -176,16 +176,17 @@ class _ReplayResult:
 
 
 class _Recovery:
-    """A recovery in a scratch server. `command` is the user's command, for hints."""
+    """A recovery in a scratch server. `request` has the user's command, for hints."""
 
     def __init__(
-        self, history: ClusterHistory, asked: RecoveryOptions, route: SavedRoute, command: str
+        self, history: ClusterHistory, asked: RecoveryOptions, route: SavedRoute, request: RestoreParameters
     ) -> None:
         self._history = history
         self._asked = asked
         self._options = _with_backups(history, asked, route)
         self._route = route
-        self._command = command
+        self._request = request
+        self._command = request.command
         self._named = "" if route.snapshot == LATEST else f" --snapshot {route.snapshot}"
         #: what a restore passes over; it is known once the plan is made
         self.passed_over: tuple[PassedOver, ...] = ()
@@ -230,7 +231,7 @@ class _Recovery:
         if planned.saved_until is None:
             # The server's own logs reach the present, so no backup of that server has more.
             self.passed_over = tuple(data for data in point.passed_over if data.code in OF_OTHER_HISTORY)
-        lines = list(report_passed_over(reporter, self.passed_over, self._command))
+        lines = list(report_passed_over(reporter, self.passed_over, self._request))
         for warning in point.warnings:
             reporter.emit(warning)
         if self._asked.target.latest:
@@ -238,7 +239,8 @@ class _Recovery:
                 flags = target_flags(replace(self._asked, target=RecoveryTarget(before=change)))
                 chain = f" --snapshot {planned.base[:8]}" if planned.saved_until else ""
                 text = (
-                    f"the logs drop database {database}; to stop before that: {self._command} {flags}{chain}"
+                    f"the logs drop database {database};"
+                    f" to stop before that, and lose what followed: {self._command} {flags}{chain}"
                 )
                 reporter.emit(Warned("recovery.dropped", text))
                 lines.append(text)

@@ -69,6 +69,11 @@ class RestoreParameters:
     selection: Selection = WHOLE
     plain_command: str = ""
     point: RecoveryPoint | None = None
+    repository_flags: tuple[str, ...] = ()
+
+    def line_about(self, data: PassedOver) -> str:
+        """Return the line that says why data is passed over, with commands that can be pasted."""
+        return data.line(self.command, self.repository_flags)
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,10 +168,10 @@ def restore(
 
 
 def report_passed_over(
-    reporter: Reporter, passed_over: Sequence[PassedOver], command: str
+    reporter: Reporter, passed_over: Sequence[PassedOver], request: RestoreParameters
 ) -> tuple[str, ...]:
     """Warn of the data that is passed over, unless that is routine. Return all lines, for the plan."""
-    lines = tuple(data.line(command) for data in passed_over)
+    lines = tuple(map(request.line_about, passed_over))
     for data, line in zip(passed_over, lines, strict=True):
         if not data.routine:
             reporter.emit(Warned(data.code, line))
@@ -268,10 +273,10 @@ class _RestoreRun:
                 self.older += (warning.text,)
         if request.point:
             self.passed_over = request.point.passed_over
-            self.older += tuple(data.line(request.command) for data in self.passed_over)
+            self.older += tuple(map(request.line_about, self.passed_over))
         else:
             self.passed_over = point.passed_over
-            self.older += report_passed_over(self.context.reporter, point.passed_over, request.command)
+            self.older += report_passed_over(self.context.reporter, point.passed_over, request)
 
     def _check_size(self, entry: SnapshotEntry) -> None:
         """Warn if the latest backup has shrunk, or raise Refused if it also comes from a new host.

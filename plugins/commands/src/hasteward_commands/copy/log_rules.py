@@ -9,7 +9,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from hasteward.domain.recovery.timeline import Timeline
+from hasteward.domain.recovery.timeline import Timeline, doubt_id, name_of_end
+from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType, entries
 from hasteward.domain.snapshots.log_chains import LogChain, cluster_of, log_chains
 from hasteward.domain.snapshots.log_histories import ReachablePart, StoredBase, base_at, reachable_parts
@@ -55,10 +56,17 @@ def missing_logs(
             if not any(start.base == stored.base for copied in copied_parts for stored in copied.bases):
                 missing.bases.add(start.entry.snapshot.id)
         # The records come first, so that a broken chain never looks as if it went on.
-        records = [found.snapshot for found in chain.breaks] if pieces or same else []
+        breaks = [found.snapshot for found in chain.breaks]
+        records = [*breaks, *_acceptances(chain, source)] if pieces or same else []
         lacking = [snapshot for snapshot in (*records, *pieces) if copy_key(snapshot) not in present]
         missing.snapshots += dict.fromkeys(lacking)
     return missing
+
+
+def _acceptances(chain: LogChain, source: Sequence[Snapshot]) -> list[Snapshot]:
+    """Return the records by which a person has said that the end of a chain is not needed."""
+    ids = {doubt_id(name_of_end(part)) for part in chain.parts()}
+    return [record for record in source if record.tags.settles and ids & accepted_ids([record])]
 
 
 def _starts(

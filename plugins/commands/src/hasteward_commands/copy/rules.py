@@ -12,6 +12,7 @@ from collections.abc import Collection, Hashable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from hasteward.domain.recovery.timeline import doubt_id
 from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType, entries
 from hasteward.domain.snapshots.pins import DEFAULT_DAYS, Pin, standing_pins
@@ -119,7 +120,8 @@ def _is_about(record: Snapshot, entry: SnapshotEntry) -> bool:
     """Return whether a record retires the backup's series or accepts one of the backup's gaps."""
     if record.tags.type == SnapshotType.RETIRED:
         return record.tags.selection == entry.snapshot.tags.selection and entry.snapshot.time <= record.time
-    return any(gap.id in accepted_ids([record]) for gap in entry.gaps)
+    accepted = accepted_ids([record])
+    return doubt_id(entry.snapshot.tags.run) in accepted or any(gap.id in accepted for gap in entry.gaps)
 
 
 def not_arrived(copied: Sequence[MissingBackup], target: Sequence[Snapshot]) -> list[Snapshot]:

@@ -163,13 +163,13 @@ class RestoreData(Result):
         return summary
 
 
-def _passed_over_data(data: PassedOver, command: str) -> dict[str, Any]:
+def _passed_over_data(data: PassedOver, command: str, repository_flags: tuple[str, ...]) -> dict[str, Any]:
     return {
         "code": data.code,
         "time": stamp(data.time),
         "reason": data.reason,
         "command": data.command(command),
-        "text": data.line(command),
+        "text": data.line(command, repository_flags),
         "routine": data.routine,
     }
 
@@ -220,6 +220,7 @@ class RestoreRequest:
             plain_command=self.cluster.command(
                 "restore", flags=(*self.cluster.flags, *self.repository.words)
             ),
+            repository_flags=self.repository.words,
         )
 
     def _data(self, run: Execution, engine: Engine, result: RestoreResult) -> RestoreData:
@@ -254,7 +255,9 @@ class RestoreRequest:
             skipped=tuple(SkippedObjectData(**asdict(skipped)) for skipped in result.outcome.skipped),
             missing_rows=result.unrestored.tables,
             missing_rows_hints=result.unrestored.restores,
-            passed_over=tuple(_passed_over_data(data, command) for data in result.passed_over),
+            passed_over=tuple(
+                _passed_over_data(data, command, self.repository.words) for data in result.passed_over
+            ),
         )
 
     def _require_extract_privileges(self, run: Execution, engine: Engine, repository: Repository) -> None:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from hasteward import EngineContext, Identity, attempt
+from hasteward import EngineContext, Identity, Restores, attempt
 from hasteward_sql.postgresql.collect.client import Login, query_each
 from hasteward_sql.postgresql.collect.look import parse_look, read_facts
-from hasteward_sql.postgresql.facts.marks import read_mark
+from hasteward_sql.postgresql.facts.marks import OWN_RECORD, RestoreRecord, read_mark
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX, OLD_PREFIX
 
 _DATABASES_FIELD = """'databases', (SELECT coalesce(json_agg(json_build_object('name', datname,
@@ -26,11 +26,11 @@ SELECT to_json(EXISTS (SELECT FROM pg_largeobject_metadata) OR EXISTS (SELECT FR
 
 
 def read_identity(context: EngineContext, login: Login) -> Identity:
-    """Return the server's system identifier and branch, and whether the server holds user data.
+    """Return the server's system identifier, its branch, its data's origins, and whether it has data.
 
     Raises RunFailed or Unproven if the server does not answer.
     """
-    facts = read_facts(context, login, _DATABASES_FIELD)
+    facts = read_facts(context, login, _DATABASES_FIELD, f"'record', {OWN_RECORD}")
     names = [
         str(row["name"])
         for row in facts["databases"]
@@ -39,7 +39,15 @@ def read_identity(context: EngineContext, login: Login) -> Identity:
     names.sort(key=lambda name: name in BUILTIN_DATABASES)  # the likeliest to have data come first
     has_data = attempt(f"the tables in {login}", lambda: _has_user_data(context, login, names))
     look = parse_look(login, facts)
-    return Identity(look.identifiers, has_data, look.branch, look.boot)
+    return Identity(look.identifiers, has_data, look.branch, look.boot, _origins(context, facts["record"]))
+
+
+def _origins(context: EngineContext, setting: str | None) -> tuple[str, ...]:
+    """Return the `Identity.origins`. Any role can write a record, so only that of our login is believed."""
+    record = RestoreRecord.of(setting)
+    restores = Restores.read(record.restores).with_subjects(record.subjects).with_origins(record.origins)
+    own_runs = (run for run in restores.in_effect if context.share.concerns(restores.subjects.get(run)))
+    return tuple(filter(None, map(restores.origins.get, own_runs)))
 
 
 def _has_user_data(context: EngineContext, login: Login, databases: list[str]) -> bool:

@@ -17,7 +17,7 @@ replaces (`RestoreRecord`)::
 
     {"role": "added", "copies": [Swap, ...], "tables": [AddedTable, ...], "restores": Restores.text,
      "serial", "access": {NAME: Access, ...}, "whole": {RUN: SetAside, ...},
-     "rows_of": {RUN: RowsOf, ...}, "subjects": Restores.subjects_text}
+     "rows_of": {RUN: RowsOf, ...}, "subjects": Restores.subjects_text, "origins": Restores.origins_text}
 
 Only a superuser may store a setting that the server does not know. Any other role uses `KEPT_BY_OWNER`.
 """
@@ -157,6 +157,7 @@ class RestoreRecord:
     serial: int = 0
     access: Mapping[str, Access] = field(default_factory=dict)
     subjects: str = ""
+    origins: str = ""
 
     @classmethod
     def of(cls, setting: str | None) -> RestoreRecord:
@@ -185,6 +186,7 @@ class RestoreRecord:
                 serial=int(mark.get("serial", 0)),
                 access={name: Access(**access) for name, access in mark.get("access", {}).items()},
                 subjects=str(mark.get("subjects", "")),
+                origins=str(mark.get("origins", "")),
             )
         except (KeyError, TypeError, ValueError, AttributeError, OverflowError):
             return cls(restores="damaged" if setting else "")

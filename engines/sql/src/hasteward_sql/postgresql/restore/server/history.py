@@ -75,7 +75,7 @@ def _own_restores(server: ServerSurvey) -> Restores:
     # A table has an oid once it is live, and a `former` name if its run was an undo.
     kept += [KeptBy(table.job, table.run, bool(table.former)) for table in record.tables if table.oid]
     restores = replace(Restores.read(record.restores, kept), subjects=_inferred_subjects(server))
-    return restores.with_subjects(record.subjects)
+    return restores.with_subjects(record.subjects).with_origins(record.origins)
 
 
 def _inferred_subjects(server: ServerSurvey) -> dict[str, RunSubject]:

@@ -111,8 +111,14 @@ class LockedServer:
         Each login stores its own record. The highest serial number shows which of them is the newest.
         """
         serial = 1 + max((record.serial for record in self.survey.records), default=0)
-        restores = restores.about(self.context.run.id, self.subject)
-        return replace(self.record, restores=restores.text, subjects=restores.subjects_text, serial=serial)
+        restores = restores.about(self.context.run.id, self.subject, self.context.origin)
+        return replace(
+            self.record,
+            restores=restores.text,
+            subjects=restores.subjects_text,
+            origins=restores.origins_text,
+            serial=serial,
+        )
 
 
 def _oid(server: ServerSurvey, name: str) -> int | None:
