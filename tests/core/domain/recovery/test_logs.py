@@ -416,3 +416,12 @@ def test_logs_are_no_longer_named_once_a_later_backup_has_got_them_back() -> Non
     replacement.dump(3)
 
     assert passed(replacement.find()) == []
+
+
+def test_logs_that_begin_with_an_emptied_server_name_the_data_before_them() -> None:
+    server = Server()
+    full = server.dump(1)
+    server.is_empty = True
+    logged(server, 2)
+
+    assert passed(server.at_latest()) == [("snapshot.successor", naming(full))]

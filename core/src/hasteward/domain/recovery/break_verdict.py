@@ -81,7 +81,7 @@ def newest_data(timeline: Timeline, chain: LogChain, besides: DataState | None =
     """Return what ``restore --at latest`` brings back of a broken chain's cluster; None if nothing.
 
     Left out are the later backups that the server `besides` is known to continue, because it lacks none of
-    their data. So are those that lack some of the chain's databases.
+    their data. So are all that lack some of the chain's databases.
     """
     later = [data for data in timeline.after(chain.reached) if data.chain is None]
     left_out = {
@@ -90,7 +90,8 @@ def newest_data(timeline: Timeline, chain: LogChain, besides: DataState | None =
         if besides and relate(data.state, besides) is Relation.CONTINUES
     }
     if saved := timeline.end_of(chain):
-        left_out |= {data.entry.snapshot.id for data in later if not data.has_databases_of(saved)}
+        every_backup = map(timeline.backup_data, timeline.backups)
+        left_out |= {data.entry.snapshot.id for data in every_backup if not data.has_databases_of(saved)}
     chain_end = timeline.chain_state(chain)
     namesakes = {
         data.entry.snapshot.tags.identity

@@ -23,7 +23,12 @@ from hasteward.domain.recovery.timeline import (
     doubt_id,
     without_repeats,
 )
-from hasteward.domain.snapshots.descriptions import describe_incomplete, describe_required, describe_snapshot
+from hasteward.domain.snapshots.descriptions import (
+    describe_incomplete,
+    describe_required,
+    describe_snapshot,
+    describe_succession,
+)
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.relation import NOW, Relation, is_ahead, is_same_server, relate
 from hasteward.domain.snapshots.selection import Selection
@@ -47,6 +52,11 @@ def passing_over(
 
 def before_breaks(timeline: Timeline, taken: SavedData, until: datetime | None) -> Iterator[PassedOver]:
     """Yield the data from before a break, up to `until`, that the `taken` data may lack."""
+    base = taken.entry
+    if taken.chain and base.snapshot.empty and base.predecessor:
+        yield PassedOver(
+            "snapshot.successor", describe_succession(base.snapshot, base.predecessor), base.predecessor
+        )
     doubts = [doubt for doubt in timeline.doubts(taken.state) if until is None or doubt.since <= until]
     for doubt in without_repeats([*doubts, *_not_in_logs(timeline, taken)], taken):
         data = doubt.data

@@ -335,7 +335,8 @@ class Timeline:
         """
         last = end
         for index, data in enumerate(later):
-            has_positions = last.state.position and data.state.position
+            saved = last.state.position
+            has_positions = saved and saved.position and data.state.position
             if not (has_positions or is_same_server(last.state.identifiers, data.state.identifiers)):
                 if not self._is_kept_by(last, later[index:]):
                     yield Doubt(last, data.time)
