@@ -1,0 +1,171 @@
+"""The end of every life: the server is lost, and the answers of hasteward are compared with the truth."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from .life import Life
+from .moves import Move
+from .sites import NOTES, Offer, Restore, RestoreAnswer
+from .truth import Data, Kind
+
+PLAIN = Restore()
+AT_LATEST = Restore(at_latest=True)
+
+
+class Ending:
+    """Adds its faults to those of the life. Each restore is tried on an empty server of its own."""
+
+    def __init__(self, life: Life) -> None:
+        self._life = life
+        self._site = life.site
+        self._truth = life.truth
+        self._answers: dict[tuple[Restore, ...], RestoreAnswer] = {}
+
+    def check(self) -> None:
+        newest_backup = self._truth.newest(Kind.WHOLE_BACKUP)
+        newest_state = self._truth.newest(Kind.WHOLE_BACKUP, Kind.LOGS)
+        assert newest_backup, "a history needs a backup"
+        assert newest_state
+        if self._life.is_calm:
+            self._check_that_alerts_pass()
+        suggestions = self._suggestions_for_empty_server()
+        self._check_restore(PLAIN, newest_backup.data)
+        self._check_restore(AT_LATEST, newest_state.data)
+        for offer in suggestions:
+            self._check_suggestion(offer, newest_state.data)
+
+    def _check_that_alerts_pass(self) -> None:
+        """Without a loss or a fork, all is well after the next scheduled backup."""
+        life = self._life
+        with self._site.trial():
+            backup = life.note("next backup", self._site.back_up())
+            logs = life.note("next logs", self._site.save_logs())
+            status = life.note("next status", self._site.status())
+        alerts = set(status.alerts)
+        if self._has_unknown_stand_in():
+            alerts.discard("logs.late")
+        if not backup.is_saved or backup.reports_fork or not logs.is_saved or alerts:
+            self._fault(f"an alert lasts without a loss or a fork: {backup}, {logs}, {status}")
+
+    def _suggestions_for_empty_server(self) -> list[Offer]:
+        life = self._life
+        with self._site.trial():
+            self._site.replace_servers()
+            logs = life.note("logs of the empty server", self._site.save_logs())
+            of_status = [offer for offer in self._site.status().offers if not offer.restore.table]
+        life.note("status of the empty server", of_status)
+        if logs.has_backed_up:
+            self._fault("the log job backs up the empty server")
+        if self._truth.newest(Kind.LOGS) and not logs.offers:
+            self._fault("the log job suggests no restore for the empty server")
+        return [*logs.offers, *of_status]
+
+    def _check_restore(self, restore: Restore, newest: Data) -> None:
+        """A restore brings back the newest data or names a command that does, and so for all the rest."""
+        answer = self._answer(restore)
+        if not self._leads_to(restore, newest):
+            self._fault(
+                f"{restore} gives {sorted(answer.commits)}, and names no command for the newest data,"
+                f" {sorted(newest.commits)} {answer.error}"
+            )
+        if answer.is_refused:
+            has_logs = self._truth.newest(Kind.LOGS) is not None and not self._has_unknown_stand_in()
+            if self._life.is_calm and (has_logs or not restore.at_latest):
+                self._fault(f"{restore} is refused without a loss or a fork: {answer.error}")
+            return
+        left_out = self._truth.owed() - answer.commits
+        for offer in answer.passed_over:
+            if left_out:
+                left_out -= self._answer(offer.restore).commits
+        if left_out:
+            self._fault(f"{restore} leaves out the saved {sorted(left_out)}, and names no command for them")
+        for offer in answer.passed_over:
+            self._check_passed_over(restore, offer)
+        if any(commit.database == "shop" for commit in answer.commits):
+            self._check_notes(restore, answer)
+        elif not (self._may_have_two_clusters() if answer.commits else self._may_take_empty_backup(restore)):
+            self._fault(f"{restore} takes a partial or an empty backup for the whole server")
+
+    def _has_unknown_stand_in(self) -> bool:
+        """Without GTIDs, nothing tells the stand-in of a failover from a namesake.
+
+        Its log job then counts as late until a person retires it. If its backup is the newest, the logs of
+        the first server are not taken for its own.
+        """
+        return Move.FAILBACK in self._life.moves and not self._site.variant.has_gtids
+
+    def _may_take_empty_backup(self, restore: Restore) -> bool:
+        """The restore must still name the data from before the empty server."""
+        moves = self._life.moves
+        # Backups with a new selection continue no series, and so do not count as those of a successor.
+        has_new_series = Move.EXCLUDE in moves
+        # Without an identifier, the logs after an empty backup pass for the cluster's, and may hold commits.
+        may_replay = restore.at_latest and not self._site.variant.has_identifier
+        return Move.EMPTY_TABLES in moves and (has_new_series or may_replay)
+
+    def _may_have_two_clusters(self) -> bool:
+        """A server that nothing links to the one before is another cluster. Its backups may be partial."""
+        life = self._life
+        has_new_server = Move.INSTALLED in life.moves or Move.FAILOVER in life.moves
+        return has_new_server and self._site.variant.has_identifier and not life.is_ordinary
+
+    def _check_passed_over(self, restore: Restore, offer: Offer) -> None:
+        if self._life.is_ordinary and not offer.is_routine:
+            self._fault(f"{restore} warns after an ordinary life: {offer.reason}")
+        if not (offer.time and offer.reason):
+            self._fault(f"{restore} names {offer.restore} without a time and a reason")
+        elif answer := self._answers.get((offer.restore,)):
+            if answer.is_refused:
+                self._fault(f"{restore} names {offer.restore}, which is refused: {answer.error}")
+            elif not self._truth.was_saved(answer.commits, offer.time):
+                self._fault(f"{restore} dates the data of {offer.restore} wrongly")
+
+    def _check_notes(self, restore: Restore, answer: RestoreAnswer) -> None:
+        """A restore that leaves out rows which nobody has excluded says so, and names their last backup."""
+        if answer.is_incomplete and answer.has_notes:
+            self._fault(f"{restore} reports missing rows, although it has brought back all")
+        if answer.has_notes or self._life.are_notes_given_up:
+            return
+        if not answer.is_incomplete:
+            self._fault(f"{restore} succeeds without the rows of {NOTES}")
+        of_table = [offer.restore for offer in answer.advice if offer.restore.table == NOTES]
+        if not any(self._answer(restore, mending).has_notes for mending in of_table):
+            self._fault(f"{restore} names no command that brings back the rows of {NOTES}")
+
+    def _check_suggestion(self, offer: Offer, newest: Data) -> None:
+        """A suggested restore that gives older data says so, and names the command for the newest."""
+        if not self._leads_to(offer.restore, newest):
+            commits = self._answer(offer.restore).commits
+            self._fault(
+                f"the suggested {offer.restore} gives {sorted(commits)}, not {sorted(newest.commits)}"
+            )
+
+    def _leads_to(self, restore: Restore, wanted: Data) -> bool:
+        """Return whether the restore, or one that its answer names, brings back the wanted commits."""
+        answer = self._answer(restore)
+        named = [offer.restore for offer in (*answer.passed_over, *answer.advice) if not offer.restore.table]
+        if restore != PLAIN and PLAIN in named:
+            # Without saved logs, ``--at latest`` refers to the plain restore, which has its own say.
+            return self._leads_to(PLAIN, wanted)
+        return any(wanted.is_within(self._answer(candidate).commits) for candidate in (restore, *named))
+
+    def _answer(self, *restores: Restore) -> RestoreAnswer:
+        """Run the restores in turn on a new empty server, and return the answer of the last."""
+        if restores not in self._answers:
+            with self._site.trial():
+                self._site.replace_servers()
+                answers = [self._run(restore) for restore in restores]
+            self._answers[restores] = self._life.note(f"{restores[-1]} at the end", answers[-1])
+        return self._answers[restores]
+
+    def _run(self, restore: Restore) -> RestoreAnswer:
+        """A recovery from a backup that lacks a table's rows is inexact, and needs a consent."""
+        answer = self._site.restore(restore)
+        forced = replace(restore, force=True)
+        if Move.DAMAGE in self._life.moves and Offer(forced) in answer.advice:
+            return self._site.restore(forced)
+        return answer
+
+    def _fault(self, text: str) -> None:
+        self._life.faults.append(text)

@@ -1,0 +1,132 @@
+"""The engine of a simulated site. It has only the hooks that the log job and the choice of data need."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, BinaryIO
+
+from hasteward import (
+    BranchPosition,
+    EngineInfo,
+    Identity,
+    LogBreak,
+    LogPosition,
+    LogRange,
+    Refused,
+    RestoreSource,
+    hookimpl,
+)
+from hasteward_sql.mysql.recovery.log_source import CREATED, find_break
+
+from .simulated_server import Event, LogFile, Notes, SimulatedServer, Tables
+from .sites import DATABASES
+
+DUMP_FILE = "dump"
+
+
+@dataclass(frozen=True)
+class Dump:
+    """What backup `number` holds. It was made at `position` of the log file that begins with `header`."""
+
+    number: int
+    tables: Tables
+    is_partial: bool
+    lacks_notes: bool
+    position: LogPosition
+    header: Event
+
+
+@dataclass
+class Contents:
+    """What the snapshots hold: the dumps by their run, and the events of each piece by its tag `details`."""
+
+    dumps: dict[str, Dump] = field(default_factory=dict)
+    ranges: list[tuple[Event, ...]] = field(default_factory=list)
+
+    def events_of(self, saved: LogRange) -> tuple[Event, ...]:
+        return self.ranges[int(saved.details["events"])]
+
+
+class SimulatedLog:
+    """Implements `LogSource` and `LogEvidence`, and what the real engine's `find_break` asks of a log."""
+
+    member = ""
+
+    def __init__(self, server: SimulatedServer, contents: Contents, now: datetime) -> None:
+        self._files: dict[str, LogFile] = {file.name: file for file in server.directory.files}
+        self._contents = contents
+        self._has_databases = server.directory.tables.notes is not Notes.ABSENT
+        self.identifiers: Mapping[str, str] = server.identifiers
+        self.until = now
+        self.sizes: Mapping[str, int] = {name: len(file.events) for name, file in self._files.items()}
+        self.branch: BranchPosition | None = server.branch()
+        self.boot = server.boot
+
+    def continues(self, dump: Dump) -> bool:
+        file = self._files.get(dump.position.file)
+        return file is not None and file.events[0] == dump.header and dump.position.offset <= len(file.events)
+
+    def position_of(self, backup: RestoreSource) -> LogPosition:
+        dump = self._contents.dumps[backup.manifest.run]
+        if not self.continues(dump):
+            raise Refused("does not fit the log", code="recovery.no_base")
+        return dump.position
+
+    def check(self, saved: LogRange, until: datetime) -> LogBreak | None:
+        file = self._files.get(saved.file)
+        if file and saved.end <= len(file.events) and _seam_of(file.events[saved.end - 1]) == saved.seam:
+            return None
+        as_binary_logs: Any = self
+        return find_break(as_binary_logs, saved, until)
+
+    def read(self, start: LogPosition, limit: int, last: LogRange | None, into: BinaryIO) -> LogRange:
+        file = self._files[start.file]
+        details = {CREATED: str(file.created), "events": str(len(self._contents.ranges))}
+        self._contents.ranges.append(file.events[start.offset :])
+        follows_crash = last is not None and last.file != file.name and not last.seam.endswith("closed")
+        seam = _seam_of(file.events[-1])
+        return LogRange(file.name, start.offset, len(file.events), seam, details, follows_crash)
+
+    def databases(self) -> Collection[str]:
+        return DATABASES if self._has_databases else ()
+
+    def restores(self) -> Collection[str]:
+        return ()
+
+    def require_current(self) -> None:
+        """A simulated primary is never a stale replica."""
+
+    def created_at(self, file: str) -> int:
+        return self._files[file].created
+
+    def opening_gtids(self, file: str) -> str:
+        return self._files[file].opening
+
+    def fetch(self, *_: object, limit: int) -> None:
+        """Send no bytes, so that `find_break` finds no seam. `check` has looked for it already."""
+
+
+def _seam_of(event: Event) -> str:
+    """Return a seam in the real engine's form: an offset, a type and a digest."""
+    return f"0.0.{event.serial}{'closed' if event.closes_file else ''}"
+
+
+class SimulatedEngine:
+    """Its hooks answer for the `server` of the site that is being played."""
+
+    server: SimulatedServer
+    contents: Contents
+
+    @hookimpl
+    def info(self) -> EngineInfo:
+        return EngineInfo(name="simulated", title="a simulation", dump_file=DUMP_FILE, dump_format="dump-1")
+
+    @hookimpl
+    def identify(self, context: Any, cluster: Any) -> Identity:
+        return self.server.identity()
+
+    @hookimpl
+    def logs(self, context: Any, cluster: Any, member: str) -> SimulatedLog:
+        return SimulatedLog(self.server, self.contents, context.clock.now())

@@ -1,0 +1,79 @@
+"""Histories on simulated servers. A failure prints the shortest history that has the fault."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+import sweeps
+
+from .histories import play, play_seeded, report, shortened
+from .moves import Move, Variant, history
+from .simulated_site import SimulatedSite
+
+#: Each of these has once shown a fault.
+KNOWN_FAULTS = [
+    "backup empty-tables backup",
+    "backup installed partial",
+    "backup logs failover partial logs",
+    "backup partial restart logs",
+    "failover reset blog backup failover",
+    "shop failover backup installed backup",
+    "backup logs installed backup",
+    "failover return shop backup return backup",
+    "backup empty-tables backup logs",
+    "backup logs reset shop failover partial",
+    "backup logs backup installed backup",
+    "backup save-files blog partial older-files logs restore logs",
+    "backup failover backup failback logs",
+    "backup logs installed partial recover logs",
+    "backup logs empty-tables restore partial",
+    "backup logs reset blog logs failover backup",
+    "failover reset shop backup failover shop",
+    "backup damage backup empty-tables exclude backup",
+    "backup shop logs installed logs shop failover logs",
+    "backup failover partial failback logs",
+    "failover backup failback partial",
+    "reset backup logs installed backup",
+]
+each_variant = pytest.mark.parametrize("variant", Variant)
+
+
+def play_seeds(variant: Variant, seeds: range, *, longest: int) -> Counter[Move]:
+    """Return how often each move was played."""
+    played: Counter[Move] = Counter()
+    for seed in seeds:
+        life = play_seeded(SimulatedSite(variant), seed, longest=longest)
+        if life.faults:
+            pytest.fail(report(shortened(life, SimulatedSite)), pytrace=False)
+        played.update(life.moves)
+    return played
+
+
+@pytest.mark.smoke
+@each_variant
+@pytest.mark.parametrize("moves", KNOWN_FAULTS)
+def test_a_history_that_has_shown_a_fault_ends_well(variant: Variant, moves: str) -> None:
+    life = play(SimulatedSite(variant), history(moves))
+
+    assert not life.faults, report(life)
+
+
+@pytest.mark.smoke
+@pytest.mark.no_cover
+@each_variant
+def test_after_a_seeded_history_the_newest_data_comes_back_or_is_named(variant: Variant) -> None:
+    first_seed = 1000 * list(Variant).index(variant)
+
+    play_seeds(variant, range(first_seed, first_seed + 125), longest=16)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3600)
+@each_variant
+def test_after_a_new_and_longer_history_the_newest_data_comes_back_or_is_named(variant: Variant) -> None:
+    first_seed = sweeps.dice(variant).randrange(10**9)
+
+    played = play_seeds(variant, range(first_seed, first_seed + sweeps.size(2500, 20_000)), longest=30)
+
+    assert set(played) == set(Move)

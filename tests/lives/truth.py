@@ -1,0 +1,154 @@
+"""The hidden truth: which commits each server, backup and piece really holds.
+
+It is told what has happened, and never asks hasteward what a backup holds or which one is the newest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from enum import Enum, auto
+
+from .sites import Commit
+
+#: how long `prune` keeps the last backup or chain that has data which later ones lack
+KEPT_AFTER_LOSS = timedelta(days=30)
+_LONGEST_RUN = timedelta(minutes=5)
+
+
+@dataclass(frozen=True)
+class Data:
+    """What a server holds. `discarded` are commits that a person has removed by a restore or an undo."""
+
+    commits: frozenset[Commit] = frozenset()
+    discarded: frozenset[Commit] = frozenset()
+
+    def lacks(self, commits: frozenset[Commit]) -> frozenset[Commit]:
+        """Return those of `commits` that are missing although nobody has wanted that."""
+        return commits - self.commits - self.discarded
+
+    def is_within(self, commits: frozenset[Commit]) -> bool:
+        """Return whether `commits` are this state or a later one, and not a state from before a restore."""
+        return self.commits <= commits and self.discarded.isdisjoint(commits)
+
+    def replaced_by(self, commits: frozenset[Commit]) -> Data:
+        return Data(commits, (self.discarded | self.commits) - commits)
+
+
+class Kind(Enum):
+    WHOLE_BACKUP = auto()
+    PARTIAL_BACKUP = auto()
+    LOGS = auto()
+
+
+@dataclass(eq=False)
+class Saved:
+    """A state that a backup or a run of the log job has put into the repository.
+
+    It `is_missed` once hasteward has looked at a server that lacks its commits. It `is_excused` if nothing
+    could show the lack at that look, or if it may have expired.
+    """
+
+    kind: Kind
+    time: datetime
+    data: Data
+    gtids: Mapping[str, int]
+    is_missed: bool = False
+    is_excused: bool = False
+
+
+@dataclass
+class Truth:
+    """`saved` is what the repository has, oldest first, and `copied` what its copy has."""
+
+    has_identifier: bool
+    saved: list[Saved] = field(default_factory=list)
+    copied: list[Saved] = field(default_factory=list)
+
+    def note_saved(self, kind: Kind, time: datetime, data: Data, gtids: Mapping[str, int]) -> None:
+        if kind is Kind.PARTIAL_BACKUP:
+            data = Data(_of_blog(data.commits), _of_blog(data.discarded))
+        if data.commits:
+            self.saved.append(Saved(kind, time, data, gtids))
+
+    def note_look(self, data: Data, gtids: Mapping[str, int], by: Kind | None) -> None:
+        """Note that a job has looked at a server, and has saved a state of the kind `by`, or a break."""
+        for saved in self.saved:
+            if saved.is_missed:
+                continue
+            if data.lacks(saved.data.commits):
+                saved.is_missed = True
+                saved.is_excused |= bool(data.commits) and self._hides_loss(saved, gtids, by)
+            elif not _has_reached(gtids, saved.gtids):
+                # After a reset, these lower GTIDs stand for the same commits.
+                saved.gtids = gtids
+
+    def _hides_loss(self, saved: Saved, gtids: Mapping[str, int], by: Kind | None) -> bool:
+        """Return whether that look can find no evidence that the server lacks commits of `saved`."""
+        if by is Kind.LOGS and saved.kind is Kind.PARTIAL_BACKUP:
+            # The log job compares the log with its bases, and a partial backup cannot be one.
+            return True
+        if saved.gtids:
+            # The server has given the same GTIDs to other commits before anything looked.
+            return _has_reached(gtids, saved.gtids)
+        if saved.kind is not Kind.LOGS:
+            # A backup without GTIDs has nothing to compare.
+            return True
+        # A piece has a seam, but a backup does not look at that. It could only notice another identifier.
+        return by in {Kind.WHOLE_BACKUP, Kind.PARTIAL_BACKUP} and not self.has_identifier
+
+    def note_promotion(self, gtids: Mapping[str, int]) -> None:
+        """A doubt is recorded of one server. Its replica inherits the reissued GTIDs, but not that record."""
+        for saved in self.saved:
+            if saved.is_missed and saved.gtids and _has_reached(gtids, saved.gtids):
+                saved.is_excused = True
+
+    def note_copy(self) -> None:
+        self.copied += [saved for saved in self.saved if saved not in self.copied]
+
+    def note_use_of_copy(self) -> None:
+        self.saved, self.copied = self.copied, []
+
+    def note_prune(self, now: datetime) -> None:
+        """Forget what may have expired. The newest backup and the newest state never do."""
+        lasting = (self.newest(Kind.WHOLE_BACKUP), self.newest(Kind.WHOLE_BACKUP, Kind.LOGS))
+        expired = [saved for saved in self.saved if now - saved.time >= KEPT_AFTER_LOSS]
+        for saved in expired:
+            if saved not in lasting:
+                saved.is_excused = True
+
+    def newest(self, *kinds: Kind) -> Saved | None:
+        return next((saved for saved in reversed(self.saved) if saved.kind in kinds), None)
+
+    def was_saved(self, commits: frozenset[Commit], time: datetime) -> bool:
+        """Return whether a state with just these commits was saved at about this time."""
+        states = (*self.saved, *self.copied)
+        return any(
+            saved.data.commits == commits and abs(saved.time - time) < _LONGEST_RUN for saved in states
+        )
+
+    def owed(self) -> frozenset[Commit]:
+        """Return the saved commits that a restore must bring back or lead to."""
+        owed: frozenset[Commit] = frozenset()
+        for saved in self.saved:
+            owed -= saved.data.discarded
+            if not saved.is_excused:
+                owed |= saved.data.commits
+        return owed
+
+    def after_restore(self, before: Data, commits: frozenset[Commit]) -> Data:
+        """Return what a server holds after a restore that has given it `commits`."""
+        after = before.replaced_by(commits)
+        for saved in (*self.saved, *self.copied):
+            if saved.data.commits == commits:
+                after = replace(after, discarded=after.discarded | saved.data.discarded)
+        return after
+
+
+def _has_reached(gtids: Mapping[str, int], others: Mapping[str, int]) -> bool:
+    return all(gtids.get(origin, 0) >= number for origin, number in others.items())
+
+
+def _of_blog(commits: frozenset[Commit]) -> frozenset[Commit]:
+    return frozenset(commit for commit in commits if commit.database == "blog")
