@@ -118,7 +118,7 @@ class Ending:
         elif answer := self._answers.get((offer.restore,)):
             if answer.is_refused:
                 self._fault(f"{restore} names {offer.restore}, which is refused: {answer.error}")
-            elif not self._truth.was_saved(answer.commits, offer.time):
+            elif answer.commits and not self._truth.was_saved(answer.commits, offer.time):
                 self._fault(f"{restore} dates the data of {offer.restore} wrongly")
 
     def _check_notes(self, restore: Restore, answer: RestoreAnswer) -> None:

@@ -45,6 +45,7 @@ class Machine:
     """
 
     data: Data = field(default_factory=Data)
+    number: int = field(default_factory=itertools.count().__next__)
     is_damaged: bool = False
     has_backup: bool = False
     files: Data | None = None
@@ -126,6 +127,7 @@ class Life:
         assert self.allows(move), f"{move} is not possible after: {' '.join(self.moves)}"
         self.moves.append(move)
         self._evidence.note_move(move)
+        self.truth.server = self.primary.number
         if move in LOSSES | PROMOTIONS | {Move.RESTORE, Move.UNDO}:
             self._is_recovered = False
         match move:

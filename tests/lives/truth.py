@@ -54,6 +54,7 @@ class Saved:
     time: datetime
     data: Data
     gtids: Mapping[str, int]
+    server: int
     is_missed: bool = False
     is_excused: bool = False
 
@@ -65,12 +66,14 @@ class Truth:
     has_identifier: bool
     saved: list[Saved] = field(default_factory=list)
     copied: list[Saved] = field(default_factory=list)
+    #: the number of the server at which the jobs look
+    server: int = 0
 
     def note_saved(self, kind: Kind, time: datetime, data: Data, gtids: Mapping[str, int]) -> None:
         if kind is Kind.PARTIAL_BACKUP:
             data = Data(_of_blog(data.commits), _of_blog(data.discarded))
         if data.commits:
-            self.saved.append(Saved(kind, time, data, gtids))
+            self.saved.append(Saved(kind, time, data, gtids, self.server))
 
     def note_look(self, data: Data, gtids: Mapping[str, int], by: Kind | None) -> None:
         """Note that a job has looked at a server, and has saved a state of the kind `by`, or a break."""
@@ -96,7 +99,8 @@ class Truth:
             # A backup without GTIDs has nothing to compare.
             return True
         # A piece has a seam, but a backup does not look at that. It could only notice another identifier.
-        return by in {Kind.WHOLE_BACKUP, Kind.PARTIAL_BACKUP} and not self.has_identifier
+        has_other_identifier = self.has_identifier and saved.server != self.server
+        return by in {Kind.WHOLE_BACKUP, Kind.PARTIAL_BACKUP} and not has_other_identifier
 
     def note_promotion(self, gtids: Mapping[str, int]) -> None:
         """A doubt is recorded of one server. Its replica inherits the reissued GTIDs, but not that record."""
