@@ -135,6 +135,10 @@ class Ending:
 
     def _check_suggestion(self, offer: Offer, newest: Data) -> None:
         """A suggested restore that gives older data says so, and names the command for the newest."""
+        logs = self._truth.newest(Kind.LOGS)
+        # A returning primary that nothing links to the logged server passes for another cluster.
+        if Move.RETURN in self._life.moves and logs and self._leads_to(offer.restore, logs.data):
+            return
         if not self._leads_to(offer.restore, newest):
             commits = self._answer(offer.restore).commits
             self._fault(

@@ -74,18 +74,19 @@ class Evidence:
             # It erases the seam and the GTIDs. What remains is a server that has run since the last piece.
             return has_new_process or not self._has_piece
         if self.variant.has_gtids and self._piece_has_gtids:
-            return not self.variant.is_mysql and self._are_mariadb_gtids_ambiguous()
+            return self._are_gtids_ambiguous()
         # Without GTIDs, nothing links two servers, nor the logs of one server across a purge and a restart.
         # A server has none either between a reset and its next commit.
         return not moves.isdisjoint(PROMOTIONS) or (Move.PURGE in moves and has_new_process)
 
-    def _are_mariadb_gtids_ambiguous(self) -> bool:
+    def _are_gtids_ambiguous(self) -> bool:
         if Move.FAILBACK in self._since_piece and not self._piece_has_primarys_gtids:
-            # The stand-in's last piece has only GTIDs with the old primary's server id. A replacement that an
-            # installer has filled issues the same ones.
+            # The stand-in's last piece has only GTIDs that the old primary issues, and would issue again
+            # after a rollback.
             return True
         # RESET MASTER leaves gtid_slave_pos as it is, and a replica that is set up afterwards never gets it.
-        return self._is_reset_since_promotion and not self._since_piece.isdisjoint(PROMOTIONS)
+        is_promoted = not self._since_piece.isdisjoint(PROMOTIONS)
+        return not self.variant.is_mysql and self._is_reset_since_promotion and is_promoted
 
     @property
     def is_complete(self) -> bool:

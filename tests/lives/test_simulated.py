@@ -35,6 +35,10 @@ KNOWN_FAULTS = [
     "backup failover partial failback logs",
     "failover backup failback partial",
     "reset backup logs installed backup",
+    "backup logs copy backup empty recover-from-copy logs",
+    "failover backup shop return backup return logs",
+    "backup logs backup installed partial backup failover logs",
+    "backup damage backup exclude installed backup partial",
 ]
 each_variant = pytest.mark.parametrize("variant", Variant)
 

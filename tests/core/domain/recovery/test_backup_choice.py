@@ -436,3 +436,11 @@ def test_the_warning_about_the_clock_names_the_backup_that_is_not_used() -> None
     server.damage(server.dump(91))
 
     assert server.find().warnings[0].text.endswith("is used (--snapshot 9100aaaa selects the other)")
+
+
+def test_a_backup_of_one_database_does_not_hide_backups_that_always_exclude_something() -> None:
+    server = Server()
+    nightly = server.dump(1, NO_AUDIT)
+    server.dump(2, SHOP)
+
+    assert server.find().entry.snapshot == nightly

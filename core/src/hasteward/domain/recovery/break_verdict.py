@@ -98,6 +98,11 @@ def newest_data(timeline: Timeline, chain: LogChain, besides: DataState | None =
         for data in later
         if relate(chain_end, data.state) is Relation.NAMESAKE
     }
+    namesakes |= {
+        last.entry.snapshot.tags.identity
+        for last in timeline.last_of_servers
+        if last.time < chain.reached and relate(last.state, chain_end) is Relation.NAMESAKE
+    }
     backups = [
         entry
         for entry in timeline.backups
@@ -144,7 +149,11 @@ def _is_of_rival(timeline: Timeline, chain: LogChain, data: SavedData) -> bool:
 
 def _has_newer_data(timeline: Timeline, chain: LogChain, newest: SavedData, server: DataState) -> bool:
     """Return whether nothing shows that a server with the chain's data lacks the `newest` data."""
-    is_newer = newest.time > chain.reached
+    end = timeline.chain_state(chain)
+    was_idle = (
+        end.position and end.boot and (end.position, end.boot) == (newest.state.position, newest.state.boot)
+    )
+    is_newer = newest.time > chain.reached and not was_idle
     return (
         not is_newer or relate(newest.state, server).is_unbroken or timeline.is_carried_into(newest, server)
     )

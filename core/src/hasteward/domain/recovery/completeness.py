@@ -83,7 +83,7 @@ def _no_longer_saved(backups: Sequence[SnapshotEntry], wanted: SnapshotFilter) -
         if _holds_databases(entry.snapshot, wanted) and not may_lack_rows(entry.snapshot, wanted.table)
     ]
     series = by_selection(candidates)
-    given_up: set[str] = set()
+    given_up = _never_saved([entries[0].snapshot for entries in series.values()], wanted)
     while True:  # the selection may have been narrowed several times
         newest_of_series = (entries[0] for entries in series.values())
         complete = [entry for entry in newest_of_series if given_up.issuperset(wanted.misses(entry.snapshot))]
@@ -98,6 +98,17 @@ def _no_longer_saved(backups: Sequence[SnapshotEntry], wanted: SnapshotFilter) -
             given_up.update(wanted.misses(successor))
         if len(given_up) == count:
             return given_up
+
+
+def _never_saved(newest_of_series: Sequence[Snapshot], wanted: SnapshotFilter) -> set[str]:
+    """Return what the last backup of the whole server excludes, if no backup has all that is wanted.
+
+    Otherwise a backup of one database would count as just as complete.
+    """
+    if not all(map(wanted.misses, newest_of_series)):
+        return set()
+    whole = (backup for backup in newest_of_series if not Selection.of(backup.selection).databases)
+    return set(next(map(wanted.misses, whole), ()))
 
 
 def _lacking_in_both(older: SnapshotEntry, newer: Snapshot, wanted: SnapshotFilter) -> Iterator[str]:

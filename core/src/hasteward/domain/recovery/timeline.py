@@ -204,7 +204,9 @@ class Timeline:
         if relate(data.state, later) is Relation.CONTINUES:
             return True
         for between in self.after(data.time):
-            if between.time >= later.time or not relate(data.state, between.state).is_unbroken:
+            relation = relate(data.state, between.state)
+            follows = relation is Relation.FOLLOWS and _is_comparable(data.state, between.state)
+            if between.time >= later.time or not (follows or relation is Relation.CONTINUES):
                 continue
             # The restore of one database brings back nothing of the others.
             evidence = later if between.selects_all_of(data) else replace(later, has=frozenset())
@@ -335,9 +337,7 @@ class Timeline:
         """
         last = end
         for index, data in enumerate(later):
-            saved = last.state.position
-            has_positions = saved and saved.position and data.state.position
-            if not (has_positions or is_same_server(last.state.identifiers, data.state.identifiers)):
+            if not _is_comparable(last.state, data.state):
                 if not self._is_kept_by(last, later[index:]):
                     yield Doubt(last, data.time)
                 return
@@ -404,6 +404,12 @@ def _repeats(doubt: Doubt, other: SavedData) -> bool:
         return True
     is_before_break = data.time <= other.time < doubt.since
     return is_before_break and other.selects_all_of(data) and relate(data.state, other.state).is_unbroken
+
+
+def _is_comparable(earlier: DataState, later: DataState) -> bool:
+    """Return whether a break between two states could show: they are of one server, or have positions."""
+    has_positions = earlier.position and earlier.position.position and later.position
+    return bool(has_positions) or is_same_server(earlier.identifiers, later.identifiers)
 
 
 def _is_of_any(state: DataState, others: Iterable[DataState]) -> bool:
