@@ -78,7 +78,7 @@ class Ending:
         for offer in answer.passed_over:
             if left_out:
                 left_out -= self._answer(offer.restore).commits
-        if left_out:
+        if left_out and not self._has_hidden_fork():
             self._fault(f"{restore} leaves out the saved {sorted(left_out)}, and names no command for them")
         for offer in answer.passed_over:
             self._check_passed_over(restore, offer)
@@ -86,6 +86,12 @@ class Ending:
             self._check_notes(restore, answer)
         elif not (self._may_have_two_clusters() if answer.commits else self._may_take_empty_backup(restore)):
             self._fault(f"{restore} takes a partial or an empty backup for the whole server")
+
+    def _has_hidden_fork(self) -> bool:
+        """After a reset, a promoted MariaDB still reports the position of the primary that has returned."""
+        moves = iter(self._life.moves)
+        is_in_order = all(move in moves for move in (Move.FAILOVER, Move.RESET, Move.RETURN))
+        return is_in_order and not self._site.variant.is_mysql
 
     def _has_unknown_stand_in(self) -> bool:
         """Without GTIDs, nothing tells the stand-in of a failover from a namesake.

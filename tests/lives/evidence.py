@@ -25,6 +25,7 @@ class Evidence:
     _has_piece: bool = False
     _is_reset_unseen: bool = False
     _was_promoted: bool = False
+    _is_promotion_unseen: bool = False
     _has_failed_back: bool = False
     _is_reset_since_promotion: bool = False
     _has_logged_gtids: bool = True
@@ -40,15 +41,17 @@ class Evidence:
             self._is_reset_unseen = True
             self._is_reset_since_promotion = self._was_promoted
             self._has_logged_gtids = False
+            # A promoted server that is reset before its first backup seems to have left the old line early.
+            self.mimics_fork |= self._is_promotion_unseen and self.variant.has_gtids
         elif move in PROMOTIONS:
-            self._was_promoted = True
+            self._was_promoted = self._is_promotion_unseen = True
             self._has_failed_back |= move is Move.FAILBACK
             self._has_primary_written = False
             # After a reset that nothing has seen, the promoted server seems to have left the old line early.
             self.mimics_fork |= self._is_reset_unseen and self.variant.has_gtids
 
     def note_backup(self) -> None:
-        self._is_reset_unseen = False
+        self._is_reset_unseen = self._is_promotion_unseen = False
 
     def note_only_partial_backup(self) -> None:
         """Note a partial backup of a server that has no whole one."""

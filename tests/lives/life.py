@@ -71,6 +71,7 @@ class Life:
         self._evidence = Evidence(site.variant)
         self._is_recovered = False
         self._has_backup_since_restore = False
+        self._has_asked_for_latest = False
         self._pause_ends: datetime | None = None
         self._install()
 
@@ -268,7 +269,7 @@ class Life:
         if answer.is_saved:
             self._note_saved(Kind.LOGS)
             self._evidence.note_piece()
-            self._is_recovered = False
+            self._is_recovered = self._has_asked_for_latest = False
 
     def _judge_log_job(self, answer: LogsAnswer) -> None:
         """The job goes on by itself if there is evidence that it may, and never hides a loss by a backup."""
@@ -282,7 +283,7 @@ class Life:
                 "the log job stops, although there is evidence that the server has all commits"
             )
         lost = self.primary.data.lacks(last_piece.data.commits)
-        if lost and answer.has_backed_up and not last_piece.is_excused:
+        if lost and answer.has_backed_up and not (last_piece.is_excused or self._has_asked_for_latest):
             self.faults.append(f"the log job backs up a server that lacks the saved {sorted(lost)}")
 
     def _restore(self, restore: Restore) -> None:
@@ -301,6 +302,8 @@ class Life:
         has_last_piece = last_piece is not None and last_piece.data.commits <= answer.commits
         is_current = not restore.from_copy or last_piece in self.truth.copied
         self._is_recovered = restore.at_latest and has_last_piece and is_current
+        # The job may go on after a newer backup has taken the place of the logs. Restores must name them.
+        self._has_asked_for_latest = restore.at_latest
 
     def _undo(self) -> None:
         machine = self.primary

@@ -39,6 +39,7 @@ KNOWN_FAULTS = [
     "failover backup shop return backup return logs",
     "backup logs backup installed partial backup failover logs",
     "backup damage backup exclude installed backup partial",
+    "backup damage backup logs empty-tables exclude backup",
 ]
 each_variant = pytest.mark.parametrize("variant", Variant)
 

@@ -77,6 +77,8 @@ class Truth:
 
     def note_look(self, data: Data, gtids: Mapping[str, int], by: Kind | None) -> None:
         """Note that a job has looked at a server, and has saved a state of the kind `by`, or a break."""
+        if by and not data.commits:
+            return  # The backup of an empty server hides nothing yet.
         for saved in self.saved:
             if saved.is_missed:
                 continue

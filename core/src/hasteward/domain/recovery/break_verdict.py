@@ -81,33 +81,20 @@ def newest_data(timeline: Timeline, chain: LogChain, besides: DataState | None =
     """Return what ``restore --at latest`` brings back of a broken chain's cluster; None if nothing.
 
     Left out are the later backups that the server `besides` is known to continue, because it lacks none of
-    their data. So are all that lack some of the chain's databases.
+    their data. So are those that cannot take the chain's place: of an empty server, or of some databases.
     """
-    later = [data for data in timeline.after(chain.reached) if data.chain is None]
-    left_out = {
-        data.entry.snapshot.id
-        for data in later
-        if besides and relate(data.state, besides) is Relation.CONTINUES
-    }
-    if saved := timeline.end_of(chain):
-        every_backup = map(timeline.backup_data, timeline.backups)
-        left_out |= {data.entry.snapshot.id for data in every_backup if not data.has_databases_of(saved)}
-    chain_end = timeline.chain_state(chain)
-    namesakes = {
-        data.entry.snapshot.tags.identity
-        for data in later
-        if relate(chain_end, data.state) is Relation.NAMESAKE
-    }
-    namesakes |= {
-        last.entry.snapshot.tags.identity
-        for last in timeline.last_of_servers
-        if last.time < chain.reached and relate(last.state, chain_end) is Relation.NAMESAKE
-    }
-    backups = [
-        entry
-        for entry in timeline.backups
-        if entry.snapshot.id not in left_out and entry.snapshot.tags.identity not in namesakes
-    ]
+    saved = timeline.end_of(chain)
+    namesakes = _namesakes_of(timeline, chain)
+
+    def counts(data: SavedData) -> bool:
+        backup = data.entry.snapshot
+        if backup.tags.identity in namesakes or (saved and not data.has_databases_of(saved)):
+            return False
+        if data.time <= chain.reached:
+            return True
+        return not (backup.empty or (besides and relate(data.state, besides) is Relation.CONTINUES))
+
+    backups = [entry for entry in timeline.backups if counts(timeline.backup_data(entry))]
     holdings = Holdings(backups, timeline.chains, timeline.accepted)
     point = find_recovery_point(holdings, Wish((SnapshotFilter(),), logs=LogUse.TO_END))
     if point.backup is None:
@@ -116,6 +103,18 @@ def newest_data(timeline: Timeline, chain: LogChain, besides: DataState | None =
     if end and end.chain and not end.chain.precedes(point.backup.snapshot):
         return end
     return timeline.backup_data(point.backup)
+
+
+def _namesakes_of(timeline: Timeline, chain: LogChain) -> set[str]:
+    """Return the identity tags of the servers that only share their name with the chain's server."""
+    end = timeline.chain_state(chain)
+    later = (data for data in timeline.after(end.time) if relate(end, data.state) is Relation.NAMESAKE)
+    earlier = (
+        data
+        for data in timeline.last_of_servers
+        if data.time < end.time and relate(data.state, end) is Relation.NAMESAKE
+    )
+    return {data.entry.snapshot.tags.identity for data in (*later, *earlier)}
 
 
 def way_back_to(data: SavedData | None) -> WayBack | None:
