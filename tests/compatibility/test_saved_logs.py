@@ -68,10 +68,13 @@ def test_the_tags_of_a_piece_and_of_a_break_keep_their_meaning() -> None:
         tried=TIME,
         is_partial=True,
     )
-    assert [found.record for found in chain.breaks] == [
-        BreakRecord(chain_id, "it was reset", tries_backup=True, has_lost_data=True, spoiled="r1")
-    ]
-    assert (f"logs={chain.last.tag}", f"logs={chain.breaks[0].record.tag}") == (PIECE[-2], BREAK[-1])
+    # That release made a backup only if it took the server to have the data.
+    (found,) = chain.breaks
+    assert found.record == BreakRecord(
+        chain_id, "it was reset", tries_backup=True, has_lost_data=True, spoiled="r1", is_continued=True
+    )
+    assert f"logs={chain.last.tag}" == PIECE[-2]
+    assert f"logs={found.record.tag}" == f"{BREAK[-1]}&continued=1"
 
 
 @pytest.mark.servers
