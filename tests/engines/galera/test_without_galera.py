@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -70,12 +70,13 @@ CREATE EVENT shop.e ON SCHEDULE EVERY 1 DAY DO DELETE FROM shop.t WHERE n < 0
 STATE = "SELECT GROUP_CONCAT(n ORDER BY n) FROM shop.t"
 
 
-def pod(number: int) -> dict[str, Any]:
+def pod(number: int, options: str = "") -> dict[str, Any]:
     *shell, script = COMMANDS["mariadb"]
+    options += f" --log-bin=db --gtid-strict-mode --server-id={10 + number}"
     container = {
         "name": "mariadb",
         "image": "docker.io/library/mariadb:10.11",
-        "command": [*shell, f"{script.rstrip()} --log-bin=db --gtid-strict-mode --server-id={10 + number}"],
+        "command": [*shell, f"{script.rstrip()} {options}"],
         "securityContext": {"runAsUser": 999},
         "env": [{"name": "MARIADB_ROOT_PASSWORD", "value": "word"}],
     }
@@ -100,14 +101,14 @@ def name_primary(lab: Lab, member: str, *conditions: str) -> None:
 
 
 @pytest.fixture
-def pair() -> Iterator[Lab]:
-    """db-1 is the primary, and db-0 its replica."""
+def pair(request: pytest.FixtureRequest) -> Iterator[Lab]:
+    """db-1 is the primary, and db-0 its replica. The parameter has further options of the servers."""
     with Lab.up(part="bare", members=1) as lab:
         secret = {"metadata": {"name": "db-root"}, "data": {"password": base64.b64encode(b"word").decode()}}
         lab.client.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", DEFINITION)
         lab.client.call("POST", "/api/v1/namespaces/db/secrets", secret)
         for number in (0, 1):
-            lab.client.call("POST", "/api/v1/namespaces/db/pods", pod(number))
+            lab.client.call("POST", "/api/v1/namespaces/db/pods", pod(number, getattr(request, "param", "")))
         for member in ("db-0", "db-1"):
             says(lab, member, "RESET MASTER; SELECT 1", "1")
         kind = {"apiVersion": "k8s.mariadb.com/v1alpha1", "kind": "MariaDB"}
@@ -223,6 +224,7 @@ def test_a_single_server_on_a_new_volume_starts_no_chain(pair: Lab, tmp_path: Pa
     assert hasteward.answer(*logs, status=5)["data"]["logs"]["backup"] == ""
     hasteward.json("restore", *where, "--at", "latest", "--scratch-namespace", "db", "--yes", "--force")
     assert pair.mariadb("db-0", STATE) == "1,2,3"
+    assert hasteward.answer(*logs, status=5)["data"]["logs"]["backup"]
 
 
 def findings(hasteward: Hasteward) -> dict[str, str]:
@@ -351,3 +353,71 @@ def test_a_commit_that_a_failover_left_on_the_old_primary_is_errant(pair: Lab, t
     switch_primary(pair, "db-1", "db-0", unreplicated="INSERT INTO shop.t VALUES (3)")
 
     assert "replication-errant" in findings(Hasteward.on(pair, tmp_path))
+
+
+@pytest.mark.servers
+@pytest.mark.long
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("pair", ["", "--log-slave-updates"], indirect=True)
+def test_a_switchover_and_back_is_no_fork_and_pins_nothing(pair: Lab, tmp_path: Path) -> None:
+    hasteward, where = Hasteward.on(pair, tmp_path), ("-c", "db", "-n", "db")
+    cheap_repository(hasteward.repository)
+    name_primary(pair, "db-1")
+    hasteward.json("backup", *where)
+    for number, (old, new) in enumerate([("db-1", "db-0"), ("db-0", "db-1"), ("db-1", "db-0")], 3):
+        switch_primary(pair, old, new)
+        pair.mariadb(new, f"INSERT INTO shop.t VALUES ({number})")  # noqa: S608 - a number
+        assert hasteward.answer("backup", *where)["warnings"] == []
+
+    assert hasteward.json("restore", *where, "--dry-run")["passedOver"] == []
+
+
+def reset_log(lab: Lab) -> None:
+    lab.mariadb("db-0", "STOP SLAVE")
+    lab.mariadb("db-1", "KILL USER repl")
+    says(lab, "db-1", "RESET MASTER; SELECT 1", "1")
+
+
+def purge_log(lab: Lab) -> None:
+    lab.mariadb("db-1", "INSERT INTO shop.t VALUES (4); FLUSH BINARY LOGS")
+    purge = "PURGE BINARY LOGS TO 'db.000002'; SHOW BINARY LOGS"
+    lab.wait(lambda: "db.000001" not in lab.mariadb("db-1", purge), 60)
+
+
+def fail_over(lab: Lab) -> None:
+    switch_primary(lab, "db-1", "db-0")
+
+
+def fail_over_to_stale_replica(lab: Lab) -> None:
+    lab.mariadb("db-0", "RESET SLAVE ALL; SET GLOBAL read_only = 0")
+    lab.mariadb("db-0", "INSERT INTO shop.t VALUES (8); INSERT INTO shop.t VALUES (9)")
+    lab.mariadb("db-1", "SET GLOBAL read_only = 1")
+    name_primary(lab, "db-0", "PrimarySwitched")
+
+
+@pytest.mark.servers
+@pytest.mark.long
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("pair", ["--log-slave-updates"], indirect=True)
+@pytest.mark.parametrize("event", [reset_log, purge_log, fail_over, fail_over_to_stale_replica])
+def test_a_backup_follows_a_break_if_the_primary_has_the_saved_commits(
+    pair: Lab, tmp_path: Path, event: Callable[[Lab], None]
+) -> None:
+    hasteward, where = Hasteward.on(pair, tmp_path), ("-c", "db", "-n", "db")
+    cheap_repository(hasteward.repository)
+    logs = ("backup", *where, "--method", "logs", "--restart-chain")
+    has_data = event is not fail_over_to_stale_replica
+    name_primary(pair, "db-1")
+    hasteward.json("backup", *where)
+    if not has_data:
+        pair.mariadb("db-0", "STOP SLAVE")
+    pair.mariadb("db-1", "INSERT INTO shop.t VALUES (3)")
+    hasteward.json(*logs)
+
+    event(pair)
+
+    result = hasteward.answer(*logs, status=5)["data"]["logs"]
+    assert (result["broken"]["hasData"], bool(result["backup"])) == (has_data, has_data)
+    if has_data:
+        hasteward.json(*logs)
+        assert hasteward.json("restore", *where, "--dry-run")["passedOver"] == []

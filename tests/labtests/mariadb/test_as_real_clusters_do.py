@@ -15,7 +15,7 @@ import pytest
 from hasteward_lab.api.store import now
 from hasteward_lab.kubelet.status import is_ready
 from hasteward_lab.lab import Lab
-from hasteward_lab.mariadb import hand
+from hasteward_lab.mariadb import config, hand
 from hasteward_lab.mariadb.files import GaleraState
 from hasteward_lab.scenarios import load, run
 from hasteward_lab.state import LabError
@@ -191,6 +191,27 @@ def test_a_dead_cluster_is_begun_again_by_hand_while_the_operator_is_suspended(l
     hand.suspend(lab, on=False)
     hand.healthy(lab)
     assert uids(lab) == before
+
+
+@pytest.mark.timeout(600)
+def test_after_all_pods_are_deleted_the_rows_and_gtids_go_on_under_a_new_uuid() -> None:
+    """The seqno counts from 0, and the members that follow by a full transfer lose their binary logs."""
+    settings = "log_bin\nlog_slave_updates=ON\nwsrep_gtid_mode=ON\n"
+    with hand.well(spec={"myCnf": config.MY_CNF + settings}) as lab:
+        lab.mariadb("db-1", "CREATE DATABASE d; CREATE TABLE d.t (n SERIAL);" + "INSERT d.t VALUE ();" * 50)
+        before = hand.wsrep(lab, "db-1")
+        hand.delete_all_pods(lab, ["db-0", "db-2", "db-1"])
+        lab.operator_up()
+        hand.healthy(lab, 400)
+        after = hand.wsrep(lab, "db-1")
+        lab.mariadb("db-0", "INSERT d.t VALUE ()")
+
+        assert after["cluster_state_uuid"] != before["cluster_state_uuid"]
+        assert int(after["last_committed"]) < int(before["last_committed"])
+        query = "SET wsrep_sync_wait = 1; SELECT COUNT(*) FROM d.t; SELECT @@gtid_binlog_pos"
+        assert [lab.mariadb(pod, query).split() for pod in PODS] == [["51", "0-1-53"]] * 3
+        logs = [lab.mariadb(pod, "SHOW BINLOG EVENTS") for pod in ("db-0", "db-2")]
+        assert ["CREATE DATABASE d" in log for log in logs] == [False, False]
 
 
 def test_a_suspension_is_told_when_the_recovery_that_is_under_way_has_ended(lab: Lab) -> None:

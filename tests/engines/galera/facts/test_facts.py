@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
+
 import pytest
 
 from hasteward.kit.processes.answers import Answer
 from hasteward_galera.evidence import Grastate, Position, View
 from hasteward_galera.facts.galera import (
+    began_before,
+    has_gtid,
     parse_grastate,
     parse_gvwstate,
     parse_recovered,
@@ -76,3 +80,20 @@ def test_a_server_that_refuses_says_why() -> None:
 def test_a_line_of_df_without_the_size_is_reported_with_its_text() -> None:
     with pytest.raises(ValueError, match="df printed '10 90 10% /data'"):
         parse_volume(Answer(0, "10 90 10% /data"))
+
+
+def test_a_uuid_tells_when_its_cluster_began() -> None:
+    made_by_galera = "ca23416c-0774-11f2-864c-565d1ff7260a"
+    without_time = "1337bc73-f8ac-4976-9e29-0ecc28f211d4"
+    times = [datetime(2027, 1, 3, 12, 54, second, tzinfo=UTC) for second in (18, 19)]
+
+    assert [began_before(made_by_galera, time) for time in times] == [False, True]
+    assert not began_before(without_time, datetime.max.replace(tzinfo=UTC))
+
+
+@pytest.mark.parametrize(
+    ("gtids", "expected"),
+    [("[]", False), ("[0-1-123,1-1-900]", False), ("[0-1-124]", True), ("[0-1-7,0-2-130]", True)],
+)
+def test_a_gtid_is_looked_for_in_its_own_domain(gtids: str, expected: bool) -> None:
+    assert has_gtid(gtids, "0-1-124") is expected

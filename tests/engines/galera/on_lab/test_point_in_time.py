@@ -3,17 +3,19 @@
 
 from __future__ import annotations
 
+import shutil
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, nullcontext
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 from local_servers import mariadb_11_8
 
 from hasteward_lab.conformance import cheap_repository
-from hasteward_lab.mariadb import config, hand
+from hasteward_lab.mariadb import config, files, hand
 
 from tests.engines.galera.support.galera_logs import (
     ADVISED,
@@ -23,7 +25,7 @@ from tests.engines.galera.support.galera_logs import (
     LoggedSite,
     logged_site,
 )
-from tests.engines.galera.support.galera_site import MEMBERS, Site, member_down
+from tests.engines.galera.support.galera_site import BOOTSTRAP, MEMBERS, Site, member_down
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(1200)]
 LATEST = ("--at", "latest")
@@ -60,17 +62,41 @@ def break_of(site: LoggedSite, *flags: str) -> str:
     return str(site.save_logs(*flags, status=5)["data"]["logs"]["broken"]["reason"])
 
 
+def break_with_backup(site: LoggedSite) -> str:
+    """Return the reason of a break after which the log job makes a backup by itself."""
+    logs = site.save_logs("--restart-chain", status=5)["data"]["logs"]
+    assert (logs["broken"]["hasData"], bool(logs["backup"])) == (True, True), logs
+    return str(logs["broken"]["reason"])
+
+
+def break_without_backup(site: LoggedSite) -> str:
+    """Return the reason of a break after which the log job leaves the choice to a person, in every run."""
+    for _ in range(2):
+        logs = site.save_logs("--restart-chain", status=5)["data"]["logs"]
+        assert (logs["broken"]["hasData"], logs["backup"]) == (False, ""), logs
+    return str(logs["broken"]["reason"])
+
+
+def complaints(site: LoggedSite) -> list[Any]:
+    """Return what ``get status`` and the plan of a plain restore warn of."""
+    plan = site.hasteward("restore", "--dry-run")
+    return [*site.hasteward("get", "status")["data"]["reasons"], *plan["warnings"]]
+
+
 def replace_cluster(site: LoggedSite, saved: range) -> None:
-    """Lose all volumes. The replacement must count up to a number in `saved`, and go on from there."""
+    """Lose all volumes. The replacement must count up to a number in `saved`, and go on from there.
+
+    It is recovered from a copy, so only the server can tell the log job of that.
+    """
     site.lab.down()
     assert site.tool is not None
     folder = site.tool.folder / "replacement"
     folder.mkdir()
     (folder / "repository").symlink_to(site.tool.repository)
     with mariadb_11_8(), logged_site(folder) as empty:
-        for _ in range(2):
-            assert "another server" in break_of(empty, "--restart-chain")
-        empty.recover(*LATEST)
+        copy = shutil.copytree(site.tool.repository, folder / "copy")
+        assert "another server" in break_without_backup(empty)
+        empty.recover(*LATEST, "--backups-path", str(copy))
         events = "SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'"
         assert [name for pod in MEMBERS for name in empty.sql(pod, events).split()] == ["e"]
         empty.count = empty.last_number()
@@ -78,13 +104,15 @@ def replace_cluster(site: LoggedSite, saved: range) -> None:
         empty.write(*MEMBERS)
         assert [empty.last_number(pod=pod) for pod in MEMBERS] == [empty.count] * 3
         empty.lab.wait(lambda: not empty.scratch_pods())
+        assert "another server" in break_with_backup(empty)
+        assert complaints(empty) == []
 
 
 def test_the_saved_logs_outlast_a_state_transfer_and_the_loss_of_all_volumes(site: LoggedSite) -> None:
     site.lab.chaos.lose_pvc("db-2")
     site.write("db-0")
     site.settle()
-    assert "as after a state transfer" in break_of(site, "--restart-chain")
+    assert "as after a state transfer" in break_with_backup(site)
 
     with site.writing():
         site.lab.wait(lambda: site.count > 200, 120)
@@ -93,6 +121,123 @@ def test_the_saved_logs_outlast_a_state_transfer_and_the_loss_of_all_volumes(sit
         saved = range(committed, site.count + 21)
     site.write(*MEMBERS)
     replace_cluster(site, saved)
+
+
+@pytest.mark.parametrize("last", ["db-1", pytest.param("db-2", marks=pytest.mark.long)])
+def test_the_log_job_goes_on_after_the_operator_has_recovered_the_cluster_under_a_new_uuid(
+    site: LoggedSite, last: str
+) -> None:
+    """The member that stops `last` is bootstrapped, and keeps its log. The others get a state transfer."""
+    site.write("db-0")
+    early = (moment(), site.count)
+    site.write("db-1")
+    site.save_logs()
+    hand.delete_all_pods(site.lab, sorted(MEMBERS, key=lambda pod: pod == last))
+    site.lab.operator_up()
+    site.lab.wait(lambda: hand.told(site.lab, last).startswith("Synced"), 300)
+    # On a busy machine the lab's operator would time out, and start again from another member.
+    site.lab.operator_down()
+    site.lab.exec(last, ["rm", BOOTSTRAP])
+    site.write(last)
+    site.lab.wait(lambda: all(hand.told(site.lab, pod) == "Synced 3" for pod in MEMBERS), 300)
+    hand.latch(site.lab, on=False)
+    site.lab.operator_up()
+    site.settle()
+
+    assert "no longer has the galera uuid" in break_with_backup(site)
+    site.write(*MEMBERS)
+    site.save_logs()
+    assert complaints(site) == []
+    assert site.recovered_number(*LATEST) == site.count
+    assert site.recovered_number("--at", early[0]) == early[1]
+
+
+@pytest.mark.long
+def test_the_log_job_goes_on_after_all_members_were_killed(site: LoggedSite) -> None:
+    site.write(*MEMBERS)
+    site.save_logs()
+    site.lab.operator_down()
+    site.lab.stop("db-2")
+    site.lab.wait(lambda: hand.told(site.lab, "db-0") == "Synced 2", 60)
+    site.write("db-0")
+    for pod in ("db-0", "db-1"):
+        site.lab.stop(pod)
+    site.lab.chaos.lose("db-2", "grastate.dat")
+    site.lab.operator_up()
+    hand.healthy(site.lab, 300)
+
+    assert "as after a state transfer" in break_with_backup(site)
+
+
+def bootstrap_by_hand(site: LoggedSite, pod: str, position: tuple[str, int]) -> None:
+    """Start a stopped member as a cluster of one."""
+    site.lab.chaos.put(pod, BOOTSTRAP, '[galera]\nwsrep_new_cluster="ON"\n')
+    state = files.GaleraState("2.1", *position, safe_to_bootstrap=True)
+    site.lab.chaos.put(pod, files.GRASTATE, state.render())
+    site.lab.start(pod)
+    site.lab.wait(lambda: hand.told(site.lab, pod) == "Synced 1", 120)
+    site.lab.exec(pod, ["rm", BOOTSTRAP])
+
+
+def join_by_state_transfer(site: LoggedSite, pod: str, size: int) -> None:
+    """Start a stopped member, and wait until the cluster of that `size` has no donor."""
+    site.lab.chaos.lose(pod, files.GRASTATE)
+    site.lab.start(pod)
+    site.lab.wait(
+        lambda: [hand.told(site.lab, name) for name in MEMBERS].count(f"Synced {size}") == size, 300
+    )
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("has_new_uuid", [False, True])
+def test_numbers_that_are_reached_again_after_a_restart_from_behind_are_no_evidence(
+    site: LoggedSite, has_new_uuid: bool
+) -> None:
+    site.lab.operator_down()
+    site.lab.shut_down("db-1")
+    site.write("db-0")
+    saved, saved_at = site.count, moment()
+    site.save_logs()
+    for pod in ("db-0", "db-2"):
+        site.lab.shut_down(pod)
+    uuid, seqno = hand.position(site.lab, "db-1")
+    bootstrap_by_hand(site, "db-1", (uuid, -1 if has_new_uuid else seqno))
+    site.count = site.last_number(pod="db-1")
+    while site.count <= saved + 20:
+        site.write("db-1")
+
+    join_by_state_transfer(site, "db-2", 2)
+    assert site.save_logs("--restart-chain", status=21)["errors"][0]["code"] == "logs.member_away"
+    join_by_state_transfer(site, "db-0", 3)
+    site.lab.operator_up()
+    site.settle()
+    assert ("galera uuid" if has_new_uuid else "a member that was behind") in break_without_backup(site)
+
+    site.hasteward("backup")
+    site.save_logs()
+    assert site.hasteward("restore", "--dry-run")["data"]["passedOver"]
+    assert site.recovered_number("--at", saved_at) == saved
+
+
+@pytest.mark.long
+def test_an_installer_on_new_volumes_is_not_taken_for_the_saved_data(site: LoggedSite) -> None:
+    saved = site.count
+    site.lab.operator_down()
+    for pod in MEMBERS:
+        site.lab.shut_down(pod)
+    site.lab.chaos.put("db-0", BOOTSTRAP, '[galera]\nwsrep_new_cluster="ON"\n')
+    for pod in MEMBERS:
+        site.lab.chaos.lose_pvc(pod)
+    site.lab.wait(lambda: hand.told(site.lab, "db-0").startswith("Synced"), 120)
+    site.sql("db-0", LEDGER)
+    site.count = 0
+    while site.count <= saved + 20:
+        site.write("db-0")
+    site.lab.operator_up()
+    site.settle()
+
+    assert "no longer has the galera uuid" in break_without_backup(site)
+    assert site.recovered_number(*LATEST) == saved
 
 
 @pytest.mark.long
@@ -132,7 +277,7 @@ def test_the_chain_starts_again_on_another_member_if_its_own_stays_away(site: Lo
         for condition in status["conditions"]:
             condition["lastTransitionTime"] = f"{datetime.now(UTC) - timedelta(minutes=11):%FT%TZ}"
         site.lab.client.call("PATCH", "/api/v1/namespaces/db/pods/db-2/status", {"status": status})
-        assert "they are of db-2" in break_of(site, "--restart-chain")
+        assert "they are of db-2" in break_with_backup(site)
         site.write("db-0", "db-1")
         site.save_logs("--restart-chain")
         saved = site.count

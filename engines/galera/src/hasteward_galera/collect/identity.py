@@ -2,21 +2,15 @@
 
 from __future__ import annotations
 
-from hasteward import (
-    ClusterRef,
-    EngineContext,
-    HastewardError,
-    Identity,
-    Unread,
-    attempt,
-    short,
-)
+from dataclasses import replace
+
+from hasteward import ClusterRef, EngineContext, HastewardError, Identity, Unread, short
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.evidence import ClusterFacts
 from hasteward_galera.resources import MARIADBS, ZERO, pod_of
 from hasteward_sql import mysql
-from hasteward_sql.mysql.collect.identity import holds_data, read_identifiers
+from hasteward_sql.mysql.collect.identity import identity_of, read_identifiers
 from hasteward_sql.mysql.collect.look import read_look
 
 OBJECT = "mariadb-uid"
@@ -59,11 +53,25 @@ def volume_identifiers(context: EngineContext, facts: ClusterFacts, server: mysq
 def _identity_from(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, member: str, of_object: dict[str, str]
 ) -> Identity:
-    """Ask one member for Galera's cluster UUID and whether it holds data, and return the identity."""
+    """Ask one member for the cluster's identity.
+
+    A branch and a boot describe one server, so they are given only for the one that backups are made of.
+    """
     root_password = require_password(context, cluster, facts)
     server = mysql.connect(context, pod_of(cluster, member), user="root", password=root_password)
-    cluster_uuid = read_look(context, server).galera_uuid
+    look = read_look(context, server)
     identifiers = of_object | volume_identifiers(context, facts, server)
-    if cluster_uuid and cluster_uuid != ZERO:
-        identifiers[HISTORY] = cluster_uuid
-    return Identity(identifiers, attempt(f"the tables of {member}", lambda: holds_data(context, server)))
+    if look.galera_uuid not in {"", ZERO}:
+        identifiers[HISTORY] = look.galera_uuid
+    identity = identity_of(context, server, look, identifiers)
+
+    if facts.galera or (facts.replication and member != facts.primary):
+        return replace(identity, branch=None, boot="")
+    if facts.replication and not _logs_replicated(context, server):
+        # The operator makes a promoted replica forget what it has replicated. That would look like a loss.
+        return replace(identity, branch=None)
+    return identity
+
+
+def _logs_replicated(context: EngineContext, server: mysql.Server) -> bool:
+    return server.plain(context, "SELECT @@GLOBAL.log_slave_updates").strip() not in {"0", "OFF"}

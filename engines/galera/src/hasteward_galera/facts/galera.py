@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Mapping
+from datetime import UTC, datetime, timedelta
+from uuid import UUID
 
 from hasteward import Absent, Answer
 from hasteward_galera.evidence import FileFacts, Grastate, Position, Recovered, ServerFacts, View, Volume
@@ -13,6 +15,10 @@ from hasteward_galera.resources import ZERO
 
 _UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}")
 _RECOVERED = re.compile(r"WSREP: Recovered position: ([0-9a-f-]{36}):(-?\d+)")
+#: MariaDB's GTID: domain, server id and sequence number
+_GTID = re.compile(r"(\d+)-\d+-(\d+)")
+#: A UUID of version 1 counts tenths of a microsecond from this day.
+_UUID_EPOCH = datetime(1582, 10, 15, tzinfo=UTC)
 #: the view type of a Primary component in gvwstate.dat
 _PRIMARY_VIEW = "3"
 #: a higher seqno is impossible and means damage
@@ -35,6 +41,19 @@ def position(uuid: str, seqno: int) -> Position | None:
     if seqno > _MAX_SEQNO:
         raise ValueError(f"seqno {seqno} is impossible: the file or the server is damaged")
     return None if uuid == ZERO or seqno < 0 else Position(uuid, seqno)
+
+
+def began_before(uuid: str, time: datetime) -> bool:
+    """Return whether a cluster is known to have got its UUID by `time`. Galera makes it from the clock."""
+    parsed = UUID(uuid)
+    return parsed.version == 1 and _UUID_EPOCH + timedelta(seconds=parsed.time // 10**7) <= time
+
+
+def has_gtid(gtids: str, wanted: str) -> bool:
+    """Return whether a list such as ``[0-1-124,1-1-2]`` has reached the GTID `wanted` in its domain."""
+    wanted_domain, _, wanted_number = wanted.split("-")
+    numbers = (int(number) for domain, number in _GTID.findall(gtids) if domain == wanted_domain)
+    return max(numbers, default=0) >= int(wanted_number)
 
 
 def parse_grastate(text: str) -> Grastate:

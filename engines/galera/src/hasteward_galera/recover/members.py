@@ -58,6 +58,11 @@ class LogMembers:
         names = [f"{self.cluster.name}-{ordinal}" for ordinal in reversed(range(self.facts.replicas))]
         return sorted(names, key=lambda name: name == self.facts.primary)
 
+    @property
+    def synced_names(self) -> list[str]:
+        """The Synced members of the single Primary component."""
+        return list(self._synced(self._states))
+
     def connect(self, name: str = "") -> LogMember:
         """Log in to the member `name`, or to any. Raise Refused unless its log is up to date.
 
@@ -85,19 +90,30 @@ class LogMembers:
         ready = self.facts.conditions.get("Ready")
         return ready is not None and ready.status == "False" and ready.seconds >= _AWAY_SECONDS
 
-    def require_unchanged(self, member: LogMember) -> None:
-        """Raise Refused if the member has lost its role since the login: it would look idle."""
+    def require_none_away(self) -> None:
+        """Raise Refused if a Galera member is not Synced, and may be back soon."""
+        synced = self.synced_names
+        for name in self.names:
+            if name not in synced and not self.is_gone(name):
+                raise self._away_error(name, self._states)
+
+    def require_unchanged(self, member: LogMember) -> ServerFacts | None:
+        """Return the member's Galera state as it is now; None without Galera.
+
+        Raise Refused if the member has lost its role since the login: it would look idle.
+        """
         if member.state is None:
             primary = named_primary(self.cluster, read_cluster(self.context, self.cluster))
             if primary != member.name:
                 raise self._unusable_error(member.name, f"{primary} has replaced it as the primary")
-            return
+            return None
         states = self._read_states()
         now = self._synced(states).get(member.name)
         if now is None:
             raise self._away_error(member.name, states)
         if (now.uuid, now.node) != (member.state.uuid, member.state.node):
             raise self._unusable_error(member.name, "it has just rejoined the cluster")
+        return now
 
     def _read_states(self) -> dict[str, Reading[ServerFacts]]:
         return read_servers(self.context, self.cluster, self.names, self._password)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from hasteward_lab.state import LabError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
     from hasteward_lab.lab import Lab
 
@@ -69,6 +69,21 @@ def scale(lab: Lab, replicas: int) -> None:
     path = f"/apis/apps/v1/namespaces/{lab.namespace}/statefulsets/{lab.cluster}/scale"
     lab.client.call("PATCH", path, {"spec": {"replicas": replicas}})
     lab.wait(lambda: len([pod for pod in lab.pods if _is_member(lab, pod)]) == replicas)
+
+
+def delete_all_pods(lab: Lab, order: Sequence[str]) -> None:
+    """Stop the members cleanly in this `order`, replace their pods, and leave the operator down.
+
+    The new servers wait for a Primary component, and have reset their seqno to -1. Once it is up,
+    mariadb-operator 26.6 bootstraps the member that stopped last with that seqno, so under a new UUID.
+    """
+    lab.operator_down()
+    for pod in order:
+        if told(lab, pod):
+            lab.shut_down(pod)
+    for pod in order:
+        lab.delete_pod(pod)
+    lab.wait(lambda: all(state(lab, pod)["grastate"]["seqno"] == -1 for pod in order), 120)
 
 
 def suspend(lab: Lab, *, on: bool = True) -> None:
