@@ -478,6 +478,17 @@ def test_the_log_job_goes_on_after_at_latest_has_restored_all_databases(
     assert log_job_goes_on(site) is goes_on
 
 
+def test_the_log_job_does_not_go_on_after_the_only_database_was_recovered_as_a_copy() -> None:
+    site = telling(started(), databases=("box",))
+    site.logs.replace()
+
+    site.recover(options=RestoreOptions(databases=("box",), rename="copy"))
+
+    recovered = [snapshot for snapshot in site.world.repository.snapshots() if snapshot.is_recovered]
+    assert [snapshot.tags.restored for snapshot in recovered] == [""]
+    assert not log_job_goes_on(site)
+
+
 def test_the_log_job_does_not_go_on_after_the_restore_of_an_earlier_moment() -> None:
     site = started()
     moment = site.moment()

@@ -252,6 +252,8 @@ class _Recovery:
         end = point.end
         if not (self._asked.target.latest and end and end.chain) or planned.saved_until != end.chain.until:
             return frozenset()
+        if self._asked.restore and self._asked.restore.only_adds:
+            return frozenset()  # The live data stays as it is.
         dumped = self._asked.selection
         has_all = not dumped.lacks(point.selection)
         if planned.databases is not None:
