@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from hasteward import RecoveryOptions, RecoveryTarget, Refused, RestoreOptions, SavedChain
 from hasteward.domain.recovery.owner import SnapshotOwner
-from hasteward.domain.recovery.request import LATEST, RecoveryPoint, Target
+from hasteward.domain.recovery.request import LATEST, Recipient, RecoveryPoint
 from hasteward.domain.snapshots.identity import to_tag
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.origins import DataOrigin
@@ -72,7 +72,7 @@ class SimulatedRestore:
             history.engine.layout({}),
             cluster=history.cluster,
             instance=None,
-            target=Target(history.look, owner, COMMAND, refuses_forks=True, refuses_successor=True),
+            target=Recipient(history.look, owner, COMMAND, refuses_forks=True, refuses_successor=True),
             holdings=holdings_of(history.snapshots, history.context.clock.now(), str(history.cluster)),
         )
         return self._backup_alone(point)

@@ -13,7 +13,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.reading import Known
 from hasteward.domain.recovery.owner import SnapshotOwner
 from hasteward.domain.recovery.point import find_recovery_point
-from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, RecoveryPoint, Target, Wish
+from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, Recipient, RecoveryPoint, Wish
 from hasteward.domain.recovery.timeline import Timeline, doubt_id
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.forks import branch_id
@@ -145,17 +145,17 @@ class Server(LoggedServer):
         holdings = self.holdings
         return Timeline(holdings.entries, holdings.chains, holdings.accepted)
 
-    def target(self, *, force: bool = False) -> Target:
+    def target(self, *, force: bool = False) -> Recipient:
         """Return this server as the target of a restore."""
         owner = SnapshotOwner(ClusterRef("toy", "db", "box"), self.look, force, "restore")
-        return Target(self.look, owner, "restore", refuses_forks=True, refuses_successor=True)
+        return Recipient(self.look, owner, "restore", refuses_forks=True, refuses_successor=True)
 
     def find(
         self,
         snapshot: str = LATEST,
         logs: LogUse = LogUse.NONE,
         until: float | None = None,
-        target: Target | None = None,
+        target: Recipient | None = None,
         **wanted: Any,
     ) -> RecoveryPoint:
         """Return the recovery point, by default that of a plain restore into this server."""

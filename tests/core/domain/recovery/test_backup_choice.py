@@ -9,7 +9,7 @@ from made_snapshots import at, data, gap, record
 
 from hasteward.domain.errors import InvalidInput, Refused, Unproven
 from hasteward.domain.recovery.point import find_recovery_point
-from hasteward.domain.recovery.request import LATEST_VERIFIED, RecoveryPoint, Target, Wish
+from hasteward.domain.recovery.request import LATEST_VERIFIED, Recipient, RecoveryPoint, Wish
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE, StoredGap
 from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotType
 from hasteward.domain.snapshots.selection import Selection
@@ -18,7 +18,7 @@ from hasteward.domain.snapshots.verdict import VerdictResult, verdict_subject
 from tests.core.domain.recovery.servers import NO_AUDIT, SHOP, Server, naming, passed, primary, warned
 
 NO_EVENTS = Selection(exclude_table_data=("events",))
-NOBODY = Target()
+NOBODY = Recipient()
 
 
 def unread(table: str) -> StoredGap:
@@ -281,7 +281,7 @@ def test_the_older_backups_of_a_namesake_concern_only_a_server_that_may_be_eithe
 
 def test_the_source_of_a_copy_must_be_named_if_two_clusters_were_saved_at_the_same_time() -> None:
     server = Server()
-    copying = Target(command="restore", refuses_namesakes=True)
+    copying = Recipient(command="restore", refuses_namesakes=True)
     server.dump(1)
     successor = server.other("b").dump(2)
     assert server.find(target=copying).entry.snapshot == successor

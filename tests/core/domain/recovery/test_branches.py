@@ -9,7 +9,7 @@ import pytest
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.recovery.break_verdict import judge_break
-from hasteward.domain.recovery.request import Target
+from hasteward.domain.recovery.request import Recipient
 from hasteward.domain.recovery.timeline import name_of_end
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.listing import Snapshot
@@ -97,7 +97,7 @@ def test_an_installed_replacement_with_the_server_id_of_one_branch_gets_the_newe
 def test_a_command_that_only_reads_takes_the_newest_branch_and_names_the_other() -> None:
     fork = forked()
 
-    point = fork.old.find(target=Target())
+    point = fork.old.find(target=Recipient())
 
     assert point.entry.snapshot == fork.of_old
     assert passed(point) == [("snapshot.forked", naming(fork.of_promoted))]

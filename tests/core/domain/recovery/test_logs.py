@@ -6,7 +6,7 @@ import pytest
 from made_snapshots import at, pin_record
 
 from hasteward.domain.errors import InvalidInput, Refused
-from hasteward.domain.recovery.request import Target
+from hasteward.domain.recovery.request import Recipient
 from hasteward.domain.recovery.timeline import doubt_id, name_of_end
 from hasteward.domain.snapshots.listing import Snapshot
 from hasteward.domain.snapshots.selection import WHOLE, Selection
@@ -171,7 +171,7 @@ def test_the_logs_are_followed_to_a_new_primary_whose_backup_is_not_the_newest()
     promoted.write()
     promoted.save_logs(3)
 
-    for point in (old.at_latest(target=Target()), old.at_moment(2.5, target=Target())):
+    for point in (old.at_latest(target=Recipient()), old.at_moment(2.5, target=Recipient())):
         assert point.chains == (promoted.chain,)
     # The old primary still has data and backups, so it is only told of them.
     assert (old.at_latest().chains, passed(old.at_latest())) == (

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from hasteward.domain.backups.history import own_backups
 from hasteward.domain.errors import Refused, Unproven
 from hasteward.domain.recovery.completeness import most_complete
-from hasteward.domain.recovery.request import Holdings, Target
+from hasteward.domain.recovery.request import Holdings, Recipient
 from hasteward.domain.recovery.timeline import Timeline
 from hasteward.domain.snapshots.descriptions import describe_origin, describe_snapshot
 from hasteward.domain.snapshots.forks import ForkedBranch
@@ -33,7 +33,7 @@ def incomplete_databases(snapshot: Snapshot, selected: Selection) -> list[str]:
 def choose_backup(
     candidates: Sequence[SnapshotEntry],
     wanted: Sequence[SnapshotFilter],
-    target: Target,
+    target: Recipient,
     *,
     timeline: Timeline,
     holdings: Holdings,
@@ -63,7 +63,7 @@ def choose_backup(
 
 
 def _of_target_branch(
-    backups: Sequence[SnapshotEntry], target: Target, timeline: Timeline
+    backups: Sequence[SnapshotEntry], target: Recipient, timeline: Timeline
 ) -> Sequence[SnapshotEntry]:
     """Return the backups without those of branches that compete with the branch of the target.
 
@@ -114,7 +114,7 @@ def _of_target_branch(
 def _of_target_cluster(
     backups: Sequence[SnapshotEntry],
     wanted: Sequence[SnapshotFilter],
-    target: Target,
+    target: Recipient,
     origins: Sequence[Mapping[str, str]],
 ) -> SnapshotEntry | None:
     """Return the newest backup that the target may take. Raise Refused if it may be another cluster's."""

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from hasteward.domain.recovery.point import find_recovery_point
 from hasteward.domain.recovery.request import Holdings, LogUse, Wish
-from hasteward.domain.recovery.timeline import SavedData, Timeline, name_of_passed_end
+from hasteward.domain.recovery.timeline import RestorableData, Timeline, name_of_passed_end
 from hasteward.domain.snapshots.identity import Identity, may_be_same
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.domain.snapshots.log_chains import LogChain
@@ -77,7 +77,9 @@ def judge_break(
     return BreakVerdict(has_data=False, way_back=way_back_to(lacking or timeline.end_of(chain)))
 
 
-def newest_data(timeline: Timeline, chain: LogChain, besides: DataState | None = None) -> SavedData | None:
+def newest_data(
+    timeline: Timeline, chain: LogChain, besides: DataState | None = None
+) -> RestorableData | None:
     """Return what ``restore --at latest`` brings back of a broken chain's cluster; None if nothing.
 
     Left out are the later backups that the server `besides` is known to continue, because it lacks none of
@@ -86,7 +88,7 @@ def newest_data(timeline: Timeline, chain: LogChain, besides: DataState | None =
     saved = timeline.end_of(chain)
     namesakes = _namesakes_of(timeline, chain)
 
-    def counts(data: SavedData) -> bool:
+    def counts(data: RestorableData) -> bool:
         backup = data.entry.snapshot
         if backup.tags.identity in namesakes or (saved and not data.has_databases_of(saved)):
             return False
@@ -117,7 +119,7 @@ def _namesakes_of(timeline: Timeline, chain: LogChain) -> set[str]:
     return {data.entry.snapshot.tags.identity for data in (*later, *earlier)}
 
 
-def way_back_to(data: SavedData | None) -> WayBack | None:
+def way_back_to(data: RestorableData | None) -> WayBack | None:
     """Return how `data` is restored."""
     if data is None:
         return None
@@ -141,12 +143,12 @@ def _has_end(timeline: Timeline, chain: LogChain, server: DataState) -> bool:
     return timeline.is_carried_into(replace(end, state=replace(end.state, is_broken=True)), server)
 
 
-def _is_of_rival(timeline: Timeline, chain: LogChain, data: SavedData) -> bool:
+def _is_of_rival(timeline: Timeline, chain: LogChain, data: RestorableData) -> bool:
     """Return whether data is of another branch than the chain. A backup does not hide it: the fork stays."""
     return data.entry.fork is not None and relate(timeline.chain_state(chain), data.state) is Relation.FORK
 
 
-def _has_newer_data(timeline: Timeline, chain: LogChain, newest: SavedData, server: DataState) -> bool:
+def _has_newer_data(timeline: Timeline, chain: LogChain, newest: RestorableData, server: DataState) -> bool:
     """Return whether nothing shows that a server with the chain's data lacks the `newest` data."""
     end = timeline.chain_state(chain)
     was_idle = (

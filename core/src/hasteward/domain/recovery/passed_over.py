@@ -14,11 +14,11 @@ from itertools import takewhile
 from hasteward.domain.backups.history import by_selection, own_backups
 from hasteward.domain.moment import format_moment
 from hasteward.domain.recovery.backup_choice import incomplete_databases
-from hasteward.domain.recovery.request import PassedOver, Target
+from hasteward.domain.recovery.request import PassedOver, Recipient
 from hasteward.domain.recovery.timeline import (
     DOUBT_PERIOD,
     Doubt,
-    SavedData,
+    RestorableData,
     Timeline,
     doubt_id,
     without_repeats,
@@ -43,14 +43,14 @@ OF_OTHER_HISTORY = frozenset(
 
 
 def passing_over(
-    data: SavedData, code: str, reason: str, *, routine: bool = False, gap: str = ""
+    data: RestorableData, code: str, reason: str, *, routine: bool = False, gap: str = ""
 ) -> PassedOver:
     """Return the line about a backup, or about the end of saved logs."""
     logs_until = data.chain.until if data.chain else None
     return PassedOver(code, reason, data.entry.snapshot, logs_until, routine, gap)
 
 
-def before_breaks(timeline: Timeline, taken: SavedData, until: datetime | None) -> Iterator[PassedOver]:
+def before_breaks(timeline: Timeline, taken: RestorableData, until: datetime | None) -> Iterator[PassedOver]:
     """Yield the data from before a break, up to `until`, that the `taken` data may lack."""
     base = taken.entry
     if taken.chain and base.snapshot.empty and base.predecessor:
@@ -76,7 +76,7 @@ def before_breaks(timeline: Timeline, taken: SavedData, until: datetime | None) 
             yield passing_over(data, "snapshot.before_break", reason, gap=gap)
 
 
-def _not_in_logs(timeline: Timeline, taken: SavedData) -> Iterator[Doubt]:
+def _not_in_logs(timeline: Timeline, taken: RestorableData) -> Iterator[Doubt]:
     """Yield the last backups that the taken logs have gone past, if they may not continue them.
 
     A server that is rolled back to the very end of its saved logs continues them without a break. The sign
@@ -105,12 +105,12 @@ class PassedBackups:
     """
 
     timeline: Timeline
-    taken: SavedData
+    taken: RestorableData
     candidates: Sequence[SnapshotEntry]
     wanted: SnapshotFilter
-    target: Target
+    target: Recipient
     now: datetime | None
-    logs: SavedData | None = None
+    logs: RestorableData | None = None
 
     def lines(self) -> Iterator[PassedOver]:
         """Yield a line for each series, server and chain."""
@@ -203,7 +203,7 @@ class PassedBackups:
         if is_ahead(data.state, self.taken.state) and doubt_id(data.state.name) not in self.timeline.accepted:
             yield self._line_about_other(data)
 
-    def _last_of_others(self) -> Iterator[SavedData]:
+    def _last_of_others(self) -> Iterator[RestorableData]:
         """Yield the ends of the other chains, and the newest backup of each series of each other server."""
         taken = self.taken.entry
         own = (taken.snapshot.tags.identity, taken.fork.id if taken.fork else "")
@@ -217,7 +217,7 @@ class PassedBackups:
         own_names = {data.state.name for data in (self.taken, self.logs) if data}
         yield from (end for end in self.timeline.ends if end.state.name not in own_names)
 
-    def _matters(self, data: SavedData) -> bool:
+    def _matters(self, data: RestorableData) -> bool:
         """Return whether another server's data is newer than the taken data, or may hold other commits."""
         if self._is_of_rival_branch(data):
             return True
@@ -243,11 +243,11 @@ class PassedBackups:
             return not self.timeline.is_carried_into(data, self.taken.state)
         return False
 
-    def _is_of_rival_branch(self, data: SavedData) -> bool:
+    def _is_of_rival_branch(self, data: RestorableData) -> bool:
         fork, own = data.entry.fork, self.taken.entry.fork
         return fork is not None and (own is None or own.id != fork.id)
 
-    def _line_about_other(self, data: SavedData) -> PassedOver:
+    def _line_about_other(self, data: RestorableData) -> PassedOver:
         """Return the line that says whose the data is."""
         snapshot = data.entry.snapshot
         taken = self.taken.entry

@@ -21,11 +21,11 @@ from hasteward.domain.recovery.request import (
     Holdings,
     LogUse,
     PassedOver,
+    Recipient,
     RecoveryPoint,
-    Target,
     Wish,
 )
-from hasteward.domain.recovery.timeline import SavedData, Timeline, name_of_passed_end
+from hasteward.domain.recovery.timeline import RestorableData, Timeline, name_of_passed_end
 from hasteward.domain.snapshots.descriptions import (
     describe_incomplete,
     describe_snapshot,
@@ -42,10 +42,10 @@ from hasteward.domain.snapshots.verdict import VerdictResult
 
 #: the code of the warning that a snapshot is not of the live server's branch
 OTHER_BRANCH = "snapshot.other_branch"
-_NOBODY = Target()
+_NOBODY = Recipient()
 
 
-def find_recovery_point(holdings: Holdings, wish: Wish, target: Target = _NOBODY) -> RecoveryPoint:
+def find_recovery_point(holdings: Holdings, wish: Wish, target: Recipient = _NOBODY) -> RecoveryPoint:
     """Return the data that `wish` means for the `target`, and what is passed over for it.
 
     Raises InvalidInput if there is no such snapshot, Refused if the choice needs a person, and Unproven if
@@ -61,7 +61,7 @@ def find_recovery_point(holdings: Holdings, wish: Wish, target: Target = _NOBODY
 class _Search:
     """One search for a recovery point."""
 
-    def __init__(self, holdings: Holdings, wish: Wish, target: Target) -> None:
+    def __init__(self, holdings: Holdings, wish: Wish, target: Recipient) -> None:
         self._holdings = holdings
         self._wish = wish
         self._target = target
@@ -177,9 +177,9 @@ class _Search:
     def _with_passed_over(
         self,
         point: RecoveryPoint,
-        taken: SavedData,
+        taken: RestorableData,
         candidates: Sequence[SnapshotEntry],
-        logs: SavedData | None = None,
+        logs: RestorableData | None = None,
     ) -> RecoveryPoint:
         """Return the point with a line for all that is newer than the `taken` data, or may hold more."""
         passed = PassedBackups(
@@ -199,7 +199,9 @@ class _Search:
                 warnings += (Warned("snapshot.partial", text),)
         return replace(point, passed_over=tuple(lines.values()), warnings=warnings)
 
-    def _last_full_backup(self, taken: SavedData, candidates: Sequence[SnapshotEntry]) -> Snapshot | None:
+    def _last_full_backup(
+        self, taken: RestorableData, candidates: Sequence[SnapshotEntry]
+    ) -> Snapshot | None:
         """Return the cluster's last backup that leaves out nothing that is wanted, or None."""
         for entry in candidates:
             snapshot = entry.snapshot
@@ -246,7 +248,7 @@ class _Search:
             newest = next(chain for chain in self._holdings.chains if end.chain and chain.id == end.chain.id)
         return [newest] if newest else []
 
-    def _is_of_other_branch(self, chain: LogChain, backup: SavedData) -> bool:
+    def _is_of_other_branch(self, chain: LogChain, backup: RestorableData) -> bool:
         """Return whether a chain belongs to a rival of the backup's branch, whose identifiers are equal."""
         end = self._timeline.end_of(chain)
         # A backup has no `fork` once its rivals are given up.
@@ -254,7 +256,7 @@ class _Search:
             return False
         return relate(backup.state, end.state) is Relation.FORK and end.time > backup.time
 
-    def _continuing_logs(self, taken: SavedData) -> list[SavedData]:
+    def _continuing_logs(self, taken: RestorableData) -> list[RestorableData]:
         """Return the ends of other servers' chains that are known to go on from `taken`, oldest first.
 
         So the logs are followed through a failover and back. A server with backups of its own gets another's
@@ -274,7 +276,7 @@ class _Search:
                 ends.append(data)
         return ends
 
-    def _logs_after(self, entry: SnapshotEntry) -> SavedData | None:
+    def _logs_after(self, entry: SnapshotEntry) -> RestorableData | None:
         """Return the saved logs that ``--at latest`` would take, if they have more than this backup."""
         snapshot = entry.snapshot
         chains = self._chains_for(entry) if self._holdings.chains and not self._wish.until else []
@@ -287,7 +289,7 @@ class _Search:
         last = end.chain.last.range
         return None if base and base.position == (last.file, last.end) else end
 
-    def _last_chain_before(self, backup: SavedData) -> LogChain | None:
+    def _last_chain_before(self, backup: RestorableData) -> LogChain | None:
         """Return the newest chain of the backup's cluster that has ended before the backup."""
         ended = [
             chain
@@ -297,7 +299,7 @@ class _Search:
         ]
         return max(ended, key=lambda chain: chain.reached, default=None)
 
-    def _chain_replaced_by(self, named: SavedData) -> LogChain | None:
+    def _chain_replaced_by(self, named: RestorableData) -> LogChain | None:
         """Return the chain whose place a named backup takes; None if its own server has newer logs."""
         if chain := self._last_chain_before(named):
             return chain
@@ -305,7 +307,7 @@ class _Search:
         has_own_logs = any(chain.is_of(named.state.identifiers) for chain in chains)
         return None if has_own_logs else max(chains, key=lambda chain: chain.reached, default=None)
 
-    def _earlier_logs(self, taken: SavedData) -> PassedOver | None:
+    def _earlier_logs(self, taken: RestorableData) -> PassedOver | None:
         """Return the last logs of the cluster that have ended before the `taken` data."""
         ends = [
             end

@@ -12,7 +12,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.events import Warned
 from hasteward.domain.moment import format_moment
 from hasteward.domain.recovery.owner import SnapshotOwner
-from hasteward.domain.recovery.timeline import SavedData
+from hasteward.domain.recovery.timeline import RestorableData
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter
@@ -44,7 +44,7 @@ class Holdings:
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class Recipient:
     """For whom the data is chosen. By default that is nobody: the newest is taken, and nothing is refused.
 
     `live` is the look at the server. `owner` is set if that has identifiers, and its own backups are meant.
@@ -150,7 +150,7 @@ class RecoveryPoint:
     passed_over: tuple[PassedOver, ...] = ()
     warnings: tuple[Warned, ...] = ()
     earlier: PassedOver | None = None
-    end: SavedData | None = None
+    end: RestorableData | None = None
     states: tuple[str, ...] = ()
 
     @property

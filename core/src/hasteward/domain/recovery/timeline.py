@@ -30,7 +30,7 @@ DOUBT_PERIOD = timedelta(days=DEFAULT_DAYS)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class SavedData:
+class RestorableData:
     """A state that can be restored: the backup `entry`, or the end of a `chain` that continues it."""
 
     state: DataState
@@ -42,12 +42,12 @@ class SavedData:
         """When the state was saved, by the clock that dates the backups."""
         return self.state.time
 
-    def selects_all_of(self, other: SavedData) -> bool:
+    def selects_all_of(self, other: RestorableData) -> bool:
         """Return whether this data has every database and row that `other` was asked to hold."""
         own, others = self.entry.snapshot, other.entry.snapshot
         return not Selection.of(own.selection).lacks(Selection.of(others.selection))
 
-    def has_databases_of(self, other: SavedData) -> bool:
+    def has_databases_of(self, other: RestorableData) -> bool:
         """Return whether this data has every database that `other` was asked to hold."""
         own = replace(Selection.of(self.entry.snapshot.selection), exclude_table_data=())
         return not own.lacks(Selection.of(other.entry.snapshot.selection))
@@ -56,7 +56,7 @@ class SavedData:
 class Doubt(NamedTuple):
     """Saved data that the data from `since` on may lack."""
 
-    data: SavedData
+    data: RestorableData
     since: datetime
 
 
@@ -86,7 +86,7 @@ class Timeline:
     chains: Sequence[LogChain] = ()
     accepted: Container[str] = frozenset()
     _states: dict[str, DataState] = field(default_factory=dict, init=False, repr=False)
-    _ends: dict[ChainId, SavedData | None] = field(default_factory=dict, init=False, repr=False)
+    _ends: dict[ChainId, RestorableData | None] = field(default_factory=dict, init=False, repr=False)
 
     @cached_property
     def _with_data(self) -> list[SnapshotEntry]:
@@ -136,35 +136,35 @@ class Timeline:
             is_broken=chain.open_break is not None,
         )
 
-    def backup_data(self, entry: SnapshotEntry) -> SavedData:
+    def backup_data(self, entry: SnapshotEntry) -> RestorableData:
         """Return a backup as saved data."""
         snapshot = entry.snapshot
         if snapshot.id not in self._states:
             self._states[snapshot.id] = self.backup_state(snapshot)
-        return SavedData(self._states[snapshot.id], entry)
+        return RestorableData(self._states[snapshot.id], entry)
 
-    def end_of(self, chain: LogChain) -> SavedData | None:
+    def end_of(self, chain: LogChain) -> RestorableData | None:
         """Return the last state of a chain that can be recovered, or None if no backup leads to any."""
         if chain.id not in self._ends:
             self._ends[chain.id] = self._find_end(chain)
         return self._ends[chain.id]
 
-    def _find_end(self, chain: LogChain) -> SavedData | None:
+    def _find_end(self, chain: LogChain) -> RestorableData | None:
         parts = reachable_parts(chain, self.backups)
         if not parts:
             return None
         bases = [stored.entry for stored in parts[0].bases]
         # A backup of one database can be a base too, but does not limit what the logs bring back.
         whole = (entry for entry in bases if not Selection.of(entry.snapshot.selection).databases)
-        return SavedData(self.chain_state(parts[0].part), next(whole, bases[0]), parts[0].part)
+        return RestorableData(self.chain_state(parts[0].part), next(whole, bases[0]), parts[0].part)
 
     @cached_property
-    def ends(self) -> list[SavedData]:
+    def ends(self) -> list[RestorableData]:
         """The ends of the chains that can be recovered, and whose branch nobody has given up."""
         ends = filter(None, map(self.end_of, self.chains))
         return [end for end in ends if not self._is_given_up(end)]
 
-    def _is_given_up(self, end: SavedData) -> bool:
+    def _is_given_up(self, end: RestorableData) -> bool:
         """Return whether a chain's base, or a later backup of its server, is of a branch given up."""
         writes = end.state.position.writes if end.state.position else None
         later = takewhile(lambda entry: entry is not end.entry, self.backups)
@@ -176,17 +176,17 @@ class Timeline:
         return False
 
     @cached_property
-    def last_of_servers(self) -> list[SavedData]:
+    def last_of_servers(self) -> list[RestorableData]:
         """The last data that was saved of each server, newest first."""
         last_backups = {entry.snapshot.tags.identity: entry for entry in reversed(self._with_data)}
         candidates = sorted([*map(self.backup_data, last_backups.values()), *self.ends], key=_time_of)
-        last: list[SavedData] = []
+        last: list[RestorableData] = []
         for data in reversed(candidates):
             if not any(is_same_server(data.state.identifiers, later.state.identifiers) for later in last):
                 last.append(data)
         return last
 
-    def after(self, time: datetime) -> list[SavedData]:
+    def after(self, time: datetime) -> list[RestorableData]:
         """Return the data that was saved after `time`, oldest first."""
         later_backups = takewhile(lambda entry: made_at(entry.snapshot) > time, self._with_data)
         later_ends = (end for end in self.ends if end.time > time)
@@ -199,7 +199,7 @@ class Timeline:
                 return relate(last.state, state) is Relation.NAMESAKE
         return False
 
-    def is_carried_into(self, data: SavedData, later: DataState) -> bool:
+    def is_carried_into(self, data: RestorableData, later: DataState) -> bool:
         """Return whether there is evidence that `later` has `data`, perhaps through a state in between."""
         if relate(data.state, later) is Relation.CONTINUES:
             return True
@@ -273,7 +273,7 @@ class Timeline:
             if not self.is_namesake(doubt.data.state.identifiers, taken)
         ]
 
-    def in_doubt_after(self, chain: LogChain) -> list[SavedData]:
+    def in_doubt_after(self, chain: LogChain) -> list[RestorableData]:
         """Return the backups since the end of a broken chain whose data the later backups may lack."""
         end = self.end_of(chain) if chain.open_break else None
         suspects = (doubt.data for doubt in self._around_break(end)) if end else ()
@@ -293,14 +293,14 @@ class Timeline:
                 if not self._was_restored(data, pin.since):
                     yield Doubt(data, pin.since)
 
-    def _was_restored(self, data: SavedData, break_time: datetime) -> bool:
+    def _was_restored(self, data: RestorableData, break_time: datetime) -> bool:
         """Return whether `data`, or what had followed it before the break, was restored since."""
         later = self.after(data.time)
         before_break = (other for other in later if other.time < break_time and other.selects_all_of(data))
         names = {data.state.name, *(other.state.name for other in before_break)}
         return any(other.chain is None and not names.isdisjoint(other.state.has) for other in later)
 
-    def _around_break(self, end: SavedData) -> Iterator[Doubt]:
+    def _around_break(self, end: RestorableData) -> Iterator[Doubt]:
         """Yield the end of a chain, and the backups before its break was found, if later data may lack them.
 
         The break lies anywhere between the chain's end and the run that has found it.
@@ -325,12 +325,12 @@ class Timeline:
             if not (follows or self._is_kept_by(suspect, following)):
                 yield Doubt(suspect, following[0].time)
 
-    def _is_kept_by(self, data: SavedData, following: Sequence[SavedData]) -> bool:
+    def _is_kept_by(self, data: RestorableData, following: Sequence[RestorableData]) -> bool:
         """Return whether there is evidence that the next state has `data`, or that a later one has."""
         relations = (relate(data.state, later.state) for later in following)
         return Relation.CONTINUES in relations or self.is_carried_into(data, following[0].state)
 
-    def _before_move(self, end: SavedData, later: Sequence[SavedData]) -> Iterator[Doubt]:
+    def _before_move(self, end: RestorableData, later: Sequence[RestorableData]) -> Iterator[Doubt]:
         """Yield the last data of a chain's server, if another server follows that no position links to it.
 
         No log goes on in another server, so that is a break, even if no run has found it yet.
@@ -344,7 +344,7 @@ class Timeline:
             if data.selects_all_of(last):
                 last = data
 
-    def _is_rival_server(self, end: SavedData, data: SavedData) -> bool:
+    def _is_rival_server(self, end: RestorableData, data: RestorableData) -> bool:
         """Return whether later `data` cannot hide a chain: it is a namesake's, or another branch's."""
         relation = relate(end.state, data.state)
         if data.entry.fork and (data.entry.fork.given_up or relation is Relation.FORK):
@@ -387,7 +387,7 @@ class Timeline:
         return False
 
 
-def without_repeats(doubts: Sequence[Doubt], taken: SavedData | None = None) -> list[Doubt]:
+def without_repeats(doubts: Sequence[Doubt], taken: RestorableData | None = None) -> list[Doubt]:
     """Return the doubts, newest first, without those whose data another one, or the `taken` data, has too."""
     kept: list[Doubt] = []
     for doubt in sorted(doubts, key=lambda doubt: doubt.data.time, reverse=True):
@@ -397,7 +397,7 @@ def without_repeats(doubts: Sequence[Doubt], taken: SavedData | None = None) -> 
     return kept
 
 
-def _repeats(doubt: Doubt, other: SavedData) -> bool:
+def _repeats(doubt: Doubt, other: RestorableData) -> bool:
     """Return whether `other` has the data of a doubt, because it followed that before the break."""
     data = doubt.data
     if data.state.name == other.state.name:
@@ -416,11 +416,11 @@ def _is_of_any(state: DataState, others: Iterable[DataState]) -> bool:
     return any(is_same_server(state.identifiers, other.identifiers) for other in others)
 
 
-def _last_trace(end: SavedData) -> datetime:
+def _last_trace(end: RestorableData) -> datetime:
     """Return when a chain has ended, or when its break was found."""
     breaks = end.chain.ending_breaks if end.chain else []
     return max([end.time, *(made_at(found.snapshot) for found in breaks)])
 
 
-def _time_of(data: SavedData) -> datetime:
+def _time_of(data: RestorableData) -> datetime:
     return data.time

@@ -44,7 +44,7 @@ class ForkedBranch:
 
 
 @dataclass(eq=False, slots=True)
-class _Branch:
+class _BackupBranch:
     """Backups of which each follows the one before, oldest first, and their positions.
 
     `last` is the state of the newest.
@@ -53,7 +53,7 @@ class _Branch:
     last: DataState
     backups: list[Snapshot] = field(default_factory=list)
     positions: list[BranchPosition] = field(default_factory=list)
-    rivals: list[_Branch] = field(default_factory=list)
+    rivals: list[_BackupBranch] = field(default_factory=list)
 
     @property
     def name(self) -> str:
@@ -128,7 +128,7 @@ class _Tree:
     """The `branches` of one cluster's backups, with their rivals. The current history began at `start`."""
 
     def __init__(self, backups: Sequence[Snapshot], history_tags: Mapping[str, str]) -> None:
-        self.branches: list[_Branch] = []
+        self.branches: list[_BackupBranch] = []
         self.start: datetime | None = None
         first_saved: dict[str, datetime] = {}
         for backup in backups:
@@ -152,7 +152,7 @@ class _Tree:
         if candidates := on_same_lines or continued or restarted or followed:
             own = max(candidates, key=lambda branch: branch.last.time)
         else:
-            own = _Branch(state)
+            own = _BackupBranch(state)
             self.branches.append(own)
         own.last = state
         own.backups.append(backup)
@@ -166,7 +166,7 @@ class _Tree:
                 branch.rivals.append(own)
 
 
-def _after_fork(branch: _Branch, age_rank: Mapping[str, int]) -> Iterator[Snapshot]:
+def _after_fork(branch: _BackupBranch, age_rank: Mapping[str, int]) -> Iterator[Snapshot]:
     """Yield the branch's backups that are not in the past of every rival."""
     for backup, position in zip(branch.backups, branch.positions, strict=True):
         is_common = all(
@@ -177,13 +177,13 @@ def _after_fork(branch: _Branch, age_rank: Mapping[str, int]) -> Iterator[Snapsh
             yield backup
 
 
-def _is_given_up(branch: _Branch, accepted: Mapping[str, datetime]) -> bool:
+def _is_given_up(branch: _BackupBranch, accepted: Mapping[str, datetime]) -> bool:
     newest = branch.backups[-1]
     time = accepted.get(branch_id(newest))
     return time is not None and time >= newest.time
 
 
-def _as_forked_branch(branch: _Branch, accepted: Mapping[str, datetime]) -> ForkedBranch | None:
+def _as_forked_branch(branch: _BackupBranch, accepted: Mapping[str, datetime]) -> ForkedBranch | None:
     """Return the branch as a forked branch, or None if no rival disputes it."""
     if not branch.rivals:
         return None
@@ -197,7 +197,7 @@ def _as_forked_branch(branch: _Branch, accepted: Mapping[str, datetime]) -> Fork
     return ForkedBranch(own_id, position, given_up=False, gaps=gaps, state=branch.last) if gaps else None
 
 
-def _gap(branch: _Branch, rival: _Branch) -> BackupGap:
+def _gap(branch: _BackupBranch, rival: _BackupBranch) -> BackupGap:
     """Return the gap which says that the backups of `branch` lack the commits of `rival`."""
     other = rival.backups[-1]
     accept = (

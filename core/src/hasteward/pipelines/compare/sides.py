@@ -9,7 +9,7 @@ from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Warned
 from hasteward.domain.recovery.named import snapshot_by_id
 from hasteward.domain.recovery.owner import SnapshotOwner
-from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, Target
+from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, Recipient
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, match_identity
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
 from hasteward.pipelines.compare.parameters import SIDES, CompareParameters, require_two_sides
@@ -85,7 +85,7 @@ def choose_side(
     After a fork it is of the `live` server's branch. `command` is the user's command, for hints.
     """
     context = history.context
-    target = Target(live, owner, command, refuses_forks=True, refuses_namesakes=owner is None)
+    target = Recipient(live, owner, command, refuses_forks=True, refuses_namesakes=owner is None)
     entry = choose_dump(
         history.engine,
         history.repository,

@@ -10,7 +10,7 @@ from dataclasses import replace
 from hasteward.domain.backups.contents import backup_contains
 from hasteward.domain.errors import HastewardError, Refused, Untried
 from hasteward.domain.moment import format_moment
-from hasteward.domain.recovery.request import LATEST, Holdings, Target, Wish
+from hasteward.domain.recovery.request import LATEST, Holdings, Recipient, Wish
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.selection import Selection
@@ -113,7 +113,7 @@ def _latest_of(
     table = options.restore.table if options.restore else ""
     selection = options.selection
     wanted = replace(history.wanted, selected=selection, required=selection.databases, table=table)
-    return find_point(history.repository, Holdings(backups), Wish((wanted,)), Target(history.look)).entry
+    return find_point(history.repository, Holdings(backups), Wish((wanted,)), Recipient(history.look)).entry
 
 
 def _may_restore(history: ClusterHistory, entry: SnapshotEntry, options: RecoveryOptions) -> bool:

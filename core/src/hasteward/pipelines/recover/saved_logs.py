@@ -11,7 +11,7 @@ from itertools import dropwhile
 from hasteward.domain.errors import Refused
 from hasteward.domain.recovery.owner import SnapshotOwner
 from hasteward.domain.recovery.point import find_recovery_point
-from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, RecoveryPoint, Target, Wish
+from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, Recipient, RecoveryPoint, Wish
 from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, log_chains
@@ -78,13 +78,13 @@ class SavedRoute:
             target.owner.require_identity(point.backup.snapshot)
         return point
 
-    def _target(self, *, may_refuse: bool) -> Target:
+    def _target(self, *, may_refuse: bool) -> Recipient:
         history = self.history
         owner = None
         if live := history.live:
             origin = self.lineage.origin(live.identifiers) if self.lineage else {}
             owner = SnapshotOwner(history.cluster, live, self.force, self.command, origin)
-        return Target(
+        return Recipient(
             history.look,
             owner,
             self.command,

@@ -19,7 +19,7 @@ from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan
 from hasteward.domain.recovery.owner import SnapshotOwner
 from hasteward.domain.recovery.point import OTHER_BRANCH
-from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, PassedOver, RecoveryPoint, Target
+from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, PassedOver, Recipient, RecoveryPoint
 from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
 from hasteward.domain.server_states import DataOperation, ServerState, reaction_to
 from hasteward.domain.snapshots.gaps import SHRUNK
@@ -235,7 +235,7 @@ class _RestoreRun:
             operation = DataOperation.ADD_TABLE if options.table else DataOperation.RESTORE
             force = reaction_to(ServerState.NAMESAKE, operation).admits(force=options.force)
             self.owner = SnapshotOwner(self.cluster, self.identity, force, request.command, origin)
-        target = Target(
+        target = Recipient(
             self.look,
             self.owner,
             request.command,

@@ -11,7 +11,7 @@ from hasteward.domain.errors import InvalidInput, RunFailed, Unproven
 from hasteward.domain.events import Event, Warned
 from hasteward.domain.recovery.named import describe_wanted
 from hasteward.domain.recovery.point import find_recovery_point
-from hasteward.domain.recovery.request import Holdings, RecoveryPoint, Target, Wish
+from hasteward.domain.recovery.request import Holdings, Recipient, RecoveryPoint, Wish
 from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, entries, newest_proven
 from hasteward.domain.snapshots.log_chains import log_chains
@@ -21,7 +21,7 @@ from hasteward.pipelines.snapshots.holders import last_with_required
 from hasteward.pipelines.snapshots.manifests import read_manifest
 from hasteward.ports.repository import Repository
 
-_NOBODY = Target()
+_NOBODY = Recipient()
 
 
 def list_backups(repository: Repository, wanted: SnapshotFilter) -> list[SnapshotEntry]:
@@ -43,7 +43,7 @@ def find_point(
     repository: Repository,
     holdings: Holdings,
     wish: Wish,
-    target: Target = _NOBODY,
+    target: Recipient = _NOBODY,
     *,
     selections: SelectionReaders | None = None,
     tell: Callable[[Event], None] = lambda _: None,

@@ -11,7 +11,7 @@ from hasteward.domain.capability import Capability, DumpLayout
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Event
-from hasteward.domain.recovery.request import Holdings, RecoveryPoint, Target, Wish
+from hasteward.domain.recovery.request import Holdings, Recipient, RecoveryPoint, Wish
 from hasteward.domain.snapshots.listing import (
     Snapshot,
     SnapshotEntry,
@@ -26,7 +26,7 @@ from hasteward.ports.repository import Repository
 
 #: the `reason` tag of a dump that was made from a capture
 EXTRACT_REASON = "extract"
-_NOBODY = Target()
+_NOBODY = Recipient()
 
 
 def dump_filter(
@@ -77,7 +77,7 @@ def choose_point(
     cluster: ClusterRef,
     instance: int | None,
     selected: Selection = WHOLE,
-    target: Target = _NOBODY,
+    target: Recipient = _NOBODY,
     tell: Callable[[Event], None] = lambda _: None,
     now: datetime | None = None,
     databases: tuple[str, ...] = (),
@@ -134,7 +134,7 @@ def choose_dump(
     reference: str,
     layout: DumpLayout,
     *,
-    target: Target = _NOBODY,
+    target: Recipient = _NOBODY,
     tell: Callable[[Event], None] = lambda _: None,
     **asked: Any,
 ) -> SnapshotEntry:

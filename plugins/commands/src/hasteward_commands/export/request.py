@@ -12,7 +12,7 @@ from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, Target
+from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, Recipient
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.units import size
@@ -167,7 +167,7 @@ class ExportRequest:
             cluster=cluster,
             instance=instance,
             selected=self.selection,
-            target=Target(command=self._command_line(), refuses_forks=True),
+            target=Recipient(command=self._command_line(), refuses_forks=True),
             now=run.clock.now(),
             databases=self.options.databases,
             table=self.options.table,
