@@ -27,6 +27,7 @@ class Ending:
         newest_state = self._truth.newest(Kind.WHOLE_BACKUP, Kind.LOGS)
         assert newest_backup, "a history needs a backup"
         assert newest_state
+        self._truth.note_expiry(self._site.now())
         if self._life.is_calm:
             self._check_that_alerts_pass()
         suggestions = self._suggestions_for_empty_server()
@@ -113,7 +114,8 @@ class Ending:
     def _may_have_two_clusters(self) -> bool:
         """A server that nothing links to the one before is another cluster. Its backups may be partial."""
         life = self._life
-        has_new_server = Move.INSTALLED in life.moves or Move.FAILOVER in life.moves
+        # After an undo, the record of restores no longer links a replacement to the lost server.
+        has_new_server = not {Move.INSTALLED, Move.FAILOVER, Move.UNDO}.isdisjoint(life.moves)
         return has_new_server and self._site.variant.has_identifier and not life.is_ordinary
 
     def _check_passed_over(self, restore: Restore, offer: Offer) -> None:
@@ -145,8 +147,13 @@ class Ending:
         # A returning primary that nothing links to the logged server passes for another cluster.
         if Move.RETURN in self._life.moves and logs and self._leads_to(offer.restore, logs.data):
             return
+        # Without GTIDs, that holds in both directions.
+        if Move.RETURN in self._life.moves and not self._site.variant.has_gtids:
+            return
+        commits = self._answer(offer.restore).commits
+        if not commits and Move.EXCLUDE in self._life.moves and self._may_take_empty_backup(offer.restore):
+            return
         if not self._leads_to(offer.restore, newest):
-            commits = self._answer(offer.restore).commits
             self._fault(
                 f"the suggested {offer.restore} gives {sorted(commits)}, not {sorted(newest.commits)}"
             )

@@ -70,7 +70,6 @@ class Life:
         self.are_notes_given_up = False
         self._evidence = Evidence(site.variant)
         self._is_recovered = False
-        self._has_backup_since_restore = False
         self._has_asked_for_latest = False
         self._pause_ends: datetime | None = None
         self._install()
@@ -233,7 +232,7 @@ class Life:
                 self.truth.note_use_of_copy()
             case _:
                 self.site.prune()
-                self.truth.note_prune(self.site.now())
+                self.truth.note_expiry(self.site.now())
 
     def _back_up(self, databases: tuple[str, ...] = ()) -> None:
         answer = self.note(self.moves[-1], self.site.back_up(databases))
@@ -254,7 +253,6 @@ class Life:
             self._evidence.note_only_partial_backup()
         if kind is Kind.WHOLE_BACKUP:
             self.primary.has_backup = True
-            self._has_backup_since_restore = True
             self._has_unread_notes |= self.primary.is_damaged
 
     def _save_logs(self) -> None:
@@ -283,7 +281,9 @@ class Life:
                 "the log job stops, although there is evidence that the server has all commits"
             )
         lost = self.primary.data.lacks(last_piece.data.commits)
-        if lost and answer.has_backed_up and not (last_piece.is_excused or self._has_asked_for_latest):
+        # A backup after a crash or an undo is of a server whose own chain goes on, even if that server lags.
+        hides_loss = lost and answer.has_backed_up and answer.reports_break
+        if hides_loss and not (last_piece.is_excused or self._has_asked_for_latest):
             self.faults.append(f"the log job backs up a server that lacks the saved {sorted(lost)}")
 
     def _restore(self, restore: Restore) -> None:
@@ -294,16 +294,18 @@ class Life:
             if self.is_calm and machine.has_backup:
                 self.faults.append(f"{restore} is refused without a loss or a fork: {answer.error}")
             return
+        before = machine.data
         machine.before_restore = machine.data if machine.data.commits else None
         machine.data = self.truth.after_restore(machine.data, answer.commits)
-        self._has_backup_since_restore = False
         self.are_notes_given_up |= not answer.has_notes
         last_piece = self.truth.newest(Kind.LOGS)
         has_last_piece = last_piece is not None and last_piece.data.commits <= answer.commits
         is_current = not restore.from_copy or last_piece in self.truth.copied
-        self._is_recovered = restore.at_latest and has_last_piece and is_current
+        # A server that lacks nothing is recovered from its own log, which proves nothing about the saved one.
+        was_lacking = last_piece is not None and not last_piece.data.commits <= before.commits
+        self._is_recovered = restore.at_latest and has_last_piece and is_current and was_lacking
         # The job may go on after a newer backup has taken the place of the logs. Restores must name them.
-        self._has_asked_for_latest = restore.at_latest
+        self._has_asked_for_latest |= restore.at_latest
 
     def _undo(self) -> None:
         machine = self.primary
@@ -311,6 +313,3 @@ class Life:
         self.site.undo()
         machine.data = machine.data.replaced_by(machine.before_restore.commits)
         machine.before_restore = None
-        if self._has_backup_since_restore:
-            # The manual asks for it: the logs now refer to a pre-restore copy, which that backup lacks.
-            self._back_up()

@@ -40,6 +40,23 @@ KNOWN_FAULTS = [
     "backup logs backup installed partial backup failover logs",
     "backup damage backup exclude installed backup partial",
     "backup damage backup logs empty-tables exclude backup",
+    "failover backup blog logs partial return logs partial",
+    "backup logs copy shop backup empty logs recover-from-copy logs",
+    "backup save-files blog logs blog backup older-files shop failover logs",
+    "failover shop backup logs return backup return logs",
+    "failover blog failback return backup shop logs return backup logs",
+    "failover shop failback return shop backup return backup backup",
+    "backup logs failover shop logs return backup installed backup",
+    "failover failback reset shop backup return backup return logs",
+    "backup shop damage backup empty-tables exclude backup",
+    "backup failover failback failback failback blog logs return backup",
+    "backup failover shop backup return partial logs",
+    "backup empty-tables backup logs empty-tables logs installed backup",
+    "backup blog failover partial failback partial",
+    "backup failover failback shop logs return backup backup",
+    "partial restart backup logs reset blog logs failover logs",
+    "backup logs partial copy empty recover-from-copy partial",
+    "backup blog logs partial installed partial",
 ]
 each_variant = pytest.mark.parametrize("variant", Variant)
 

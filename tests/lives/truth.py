@@ -1,6 +1,6 @@
 """The hidden truth: which commits each server, backup and piece really holds.
 
-It is told what has happened, and never asks hasteward what a backup holds or which one is the newest.
+It follows the moves of a life, and uses none of hasteward's rules.
 """
 
 from __future__ import annotations
@@ -97,12 +97,20 @@ class Truth:
         if saved.gtids:
             # The server has given the same GTIDs to other commits before anything looked.
             return _has_reached(gtids, saved.gtids)
-        if saved.kind is not Kind.LOGS:
+        if saved.kind is not Kind.LOGS or self._was_backed_up_elsewhere(saved):
             # A backup without GTIDs has nothing to compare.
             return True
         # A piece has a seam, but a backup does not look at that. It could only notice another identifier.
         has_other_identifier = self.has_identifier and saved.server != self.server
         return by in {Kind.WHOLE_BACKUP, Kind.PARTIAL_BACKUP} and not has_other_identifier
+
+    def _was_backed_up_elsewhere(self, logs: Saved) -> bool:
+        """Return whether a later server's backup has taken over the commits of these logs."""
+        later = self.saved[self.saved.index(logs) :]
+        backups = (
+            saved for saved in later if saved.kind is Kind.WHOLE_BACKUP and saved.server != logs.server
+        )
+        return any(logs.data.commits <= backup.data.commits for backup in backups)
 
     def note_promotion(self, gtids: Mapping[str, int]) -> None:
         """A doubt is recorded of one server. Its replica inherits the reissued GTIDs, but not that record."""
@@ -116,7 +124,7 @@ class Truth:
     def note_use_of_copy(self) -> None:
         self.saved, self.copied = self.copied, []
 
-    def note_prune(self, now: datetime) -> None:
+    def note_expiry(self, now: datetime) -> None:
         """Forget what may have expired. The newest backup and the newest state never do."""
         lasting = (self.newest(Kind.WHOLE_BACKUP), self.newest(Kind.WHOLE_BACKUP, Kind.LOGS))
         expired = [saved for saved in self.saved if now - saved.time >= KEPT_AFTER_LOSS]

@@ -104,6 +104,11 @@ def _of_target_branch(
         f"for {branch.position.name}: {target.command} --snapshot {last.short_id}"
         for branch, last in newest.values()
     ]
+    if backups[0].fork is None:
+        last = backups[0].snapshot
+        commands.append(
+            f"for the newest backup, which is of neither: {target.command} --snapshot {last.short_id}"
+        )
     raise Refused(
         f"`latest` could be of either branch of the cluster: {' or '.join(named)}",
         hint="name a backup of the branch that you mean\n" + "\n".join(commands),
@@ -172,7 +177,8 @@ def _with_predecessors(
     After a failover or a replacement, the first backup may be that of one database.
     """
     state = timeline.backup_state(partial.snapshot)
-    restored = (entry.snapshot.identifiers for entry in backups if entry.snapshot.tags.run in state.has)
+    saved = (*map(timeline.backup_data, backups), *timeline.ends)
+    restored = (data.state.identifiers for data in saved if data.state.name in state.has)
     servers = [state.identifiers, *timeline.predecessors(state), *restored]
     family = [
         entry

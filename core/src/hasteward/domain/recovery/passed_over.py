@@ -30,7 +30,7 @@ from hasteward.domain.snapshots.descriptions import (
     describe_succession,
 )
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
-from hasteward.domain.snapshots.relation import NOW, Relation, is_ahead, is_same_server, relate
+from hasteward.domain.snapshots.relation import NOW, Relation, is_ahead, is_same_server, relate, shows_break
 from hasteward.domain.snapshots.selection import Selection
 
 #: the code of the warning that a newer backup lacks what is wanted
@@ -61,6 +61,10 @@ def before_breaks(timeline: Timeline, taken: RestorableData, until: datetime | N
     for doubt in without_repeats([*doubts, *_not_in_logs(timeline, taken)], taken):
         data = doubt.data
         gap = doubt_id(data.state.name)
+        if data.entry.snapshot.empty and (former := data.entry.predecessor):
+            yield PassedOver(
+                "snapshot.successor", describe_succession(data.entry.snapshot, former), former, gap=gap
+            )
         if data.chain:
             broken = data.chain.open_break
             cause = f" ({broken.record.reason})" if broken else ""
@@ -194,14 +198,25 @@ class PassedBackups:
             yield self._line_about_other(doubt.data)
 
     def _backup_ahead(self) -> Iterator[PassedOver]:
-        """Yield the backup before the taken one, if that is of a member which was further ahead."""
+        """Yield the last backup before those of the taken member, if that other member was further ahead."""
         older = (entry for entry in self.candidates if entry.position < self.taken.entry.position)
-        previous = next((entry for entry in older if not (entry.damaged or _is_left_out(entry))), None)
-        if previous is None or self.taken.chain:
-            return
-        data = self.timeline.backup_data(previous)
-        if is_ahead(data.state, self.taken.state) and doubt_id(data.state.name) not in self.timeline.accepted:
-            yield self._line_about_other(data)
+        usable = (entry for entry in older if not (entry.damaged or _is_left_out(entry)))
+        own = self.taken.state.position
+        for data in map(self.timeline.backup_data, usable):
+            position = data.state.position
+            is_of_own_member = own and position and own.writes and position.writes == own.writes
+            if not is_of_own_member:
+                if self._is_ahead(data):
+                    yield self._line_about_other(data)
+                return
+            if self.taken.time - data.time >= DOUBT_PERIOD:
+                return
+
+    def _is_ahead(self, data: RestorableData) -> bool:
+        """Return whether `data` is of a member that had commits which the taken member still lacked."""
+        if not is_ahead(data.state, self.taken.state) or doubt_id(data.state.name) in self.timeline.accepted:
+            return False
+        return not self.timeline.is_carried_into(data, self.taken.state)
 
     def _last_of_others(self) -> Iterator[RestorableData]:
         """Yield the ends of the other chains, and the newest backup of each series of each other server."""
@@ -222,9 +237,15 @@ class PassedBackups:
         if self._is_of_rival_branch(data):
             return True
         relation = relate(data.state, self.taken.state)
-        if relation is Relation.CONTINUES or doubt_id(data.state.name) in self.timeline.accepted:
+        # After a reset, newer data has the lower numbers.
+        is_after_break = data.time > self.taken.time and shows_break(self.taken.state, data.state)
+        is_contained = relation is Relation.CONTINUES and not is_after_break
+        if is_contained or doubt_id(data.state.name) in self.timeline.accepted:
             return False
         if data.chain is None and self._is_newer(data.entry):
+            return not self._is_superseded(data)
+        is_recent = self.taken.time - data.time < DOUBT_PERIOD
+        if is_recent and self._is_ahead(data):
             return True
         if (
             is_same_server(data.state.identifiers, self.taken.state.identifiers)
@@ -237,11 +258,19 @@ class PassedBackups:
             return False
         if data.time > self.taken.time:
             return True
-        is_recent = self.taken.time - data.time < DOUBT_PERIOD
-        has_other_commits = relation in {Relation.FORK, Relation.NAMESAKE}
-        if is_recent and (has_other_commits or is_ahead(data.state, self.taken.state)):
+        if is_recent and relation in {Relation.FORK, Relation.NAMESAKE}:
             return not self.timeline.is_carried_into(data, self.taken.state)
         return False
+
+    def _is_superseded(self, data: RestorableData) -> bool:
+        """Return whether a later backup of the taken server has all of `data`, as after a failback."""
+        return any(
+            later.chain is None
+            and is_same_server(later.state.identifiers, self.taken.state.identifiers)
+            and later.selects_all_of(data)
+            and relate(data.state, later.state) is Relation.CONTINUES
+            for later in self.timeline.after(data.time)
+        )
 
     def _is_of_rival_branch(self, data: RestorableData) -> bool:
         fork, own = data.entry.fork, self.taken.entry.fork

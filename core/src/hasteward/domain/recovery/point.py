@@ -94,7 +94,18 @@ class _Search:
                 raise _no_logs_error(snapshot)
             point = replace(point, earlier=self._earlier_logs(taken))
         until = self._wish.until or taken.time
-        return replace(point, passed_over=tuple(before_breaks(self._timeline, taken, until)))
+        passed_over = tuple(before_breaks(self._timeline, taken, until))
+        if self._wish.logs is LogUse.TO_END:
+            passed_over += tuple(self._notes_on_others(taken, passed_over))
+        return replace(point, passed_over=passed_over)
+
+    def _notes_on_others(self, taken: RestorableData, said: Sequence[PassedOver]) -> Iterator[PassedOver]:
+        """Yield notes on the data that the named logs lack. Hints name logs, even after a fork."""
+        commands = {line.command("") for line in said}
+        passed = PassedBackups(
+            self._timeline, taken, self._matching, self._wanted, self._target, self._holdings.now
+        )
+        return (replace(line, routine=True) for line in passed.lines() if line.command("") not in commands)
 
     def newest_backup(self) -> RecoveryPoint:
         """Return ``latest`` without logs."""
@@ -193,26 +204,30 @@ class _Search:
         if missing := self._wanted.misses(snapshot):
             text = f"the newest backup, {snapshot.short_id}, leaves out {', '.join(missing)}"
             if fuller := self._last_full_backup(taken, candidates):
-                line = PassedOver("snapshot.partial", f"{text}, which an older one has", fuller)
-                lines.setdefault(line.command(""), line)
+                reason = f"{text}, which an older one has"
+                for data in filter(None, (self._timeline.backup_data(fuller), self._logs_after(fuller))):
+                    line = passing_over(data, "snapshot.partial", reason)
+                    if data.state.name != taken.state.name and data is not logs:
+                        lines.setdefault(line.command(""), line)
             else:
                 warnings += (Warned("snapshot.partial", text),)
         return replace(point, passed_over=tuple(lines.values()), warnings=warnings)
 
     def _last_full_backup(
         self, taken: RestorableData, candidates: Sequence[SnapshotEntry]
-    ) -> Snapshot | None:
+    ) -> SnapshotEntry | None:
         """Return the cluster's last backup that leaves out nothing that is wanted, or None."""
         for entry in candidates:
             snapshot = entry.snapshot
             if entry.damaged or snapshot.empty or self._wanted.misses(snapshot):
                 continue
             unread = (gap.subject for gap in entry.gaps if gap.code == UNREAD_TABLE)
-            if any(may_lack_rows(taken.entry.snapshot, table) for table in unread):
+            lacks_same_rows = any(may_lack_rows(taken.entry.snapshot, table) for table in unread)
+            if lacks_same_rows and not taken.entry.snapshot.empty:
                 continue
             is_usable = not incomplete_databases(snapshot, self._wanted.selected)
             if is_usable and not self._timeline.is_namesake(snapshot.identifiers, taken.state):
-                return snapshot
+                return entry
         return None
 
     # The saved logs
@@ -304,7 +319,8 @@ class _Search:
         if chain := self._last_chain_before(named):
             return chain
         chains = self._holdings.chains
-        has_own_logs = any(chain.is_of(named.state.identifiers) for chain in chains)
+        own = (chain for chain in chains if chain.is_of(named.state.identifiers))
+        has_own_logs = any(not self._is_of_other_branch(chain, named) for chain in own)
         return None if has_own_logs else max(chains, key=lambda chain: chain.reached, default=None)
 
     def _earlier_logs(self, taken: RestorableData) -> PassedOver | None:

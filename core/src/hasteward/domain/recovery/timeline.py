@@ -21,7 +21,14 @@ from hasteward.domain.snapshots.log_chains import LogChain, made_at
 from hasteward.domain.snapshots.log_histories import reachable_parts
 from hasteward.domain.snapshots.log_pieces import ChainId
 from hasteward.domain.snapshots.pins import DEFAULT_DAYS
-from hasteward.domain.snapshots.relation import DataState, Relation, is_same_server, relate, shows_break
+from hasteward.domain.snapshots.relation import (
+    DataState,
+    Relation,
+    is_ahead,
+    is_same_server,
+    relate,
+    shows_break,
+)
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import tag_text
 
@@ -200,18 +207,22 @@ class Timeline:
         return False
 
     def is_carried_into(self, data: RestorableData, later: DataState) -> bool:
-        """Return whether there is evidence that `later` has `data`, perhaps through a state in between."""
+        """Return whether there is evidence that `later` has `data`, perhaps through the states in between."""
         if relate(data.state, later) is Relation.CONTINUES:
             return True
+        carrier = data
         for between in self.after(data.time):
-            relation = relate(data.state, between.state)
-            follows = relation is Relation.FOLLOWS and _is_comparable(data.state, between.state)
-            if between.time >= later.time or not (follows or relation is Relation.CONTINUES):
+            if between.time >= later.time or not _passes_on(data, carrier, between):
                 continue
             # The restore of one database brings back nothing of the others.
-            evidence = later if between.selects_all_of(data) else replace(later, has=frozenset())
-            if relate(between.state, evidence) is Relation.CONTINUES:
+            has_all = between.selects_all_of(data)
+            if (
+                relate(between.state, later if has_all else replace(later, has=frozenset()))
+                is Relation.CONTINUES
+            ):
                 return True
+            if has_all:
+                carrier = between
         return False
 
     def predecessors(self, state: DataState) -> list[Mapping[str, str]]:
@@ -307,9 +318,11 @@ class Timeline:
         """
         breaks = end.chain.ending_breaks if end.chain else []
         verdicts = [found.record.is_continued for found in breaks if found.record.is_continued is not None]
-        if verdicts and verdicts[-1]:
-            return
         later = [data for data in self.after(end.time) if not self._is_rival_server(end, data)]
+        if verdicts and verdicts[-1]:
+            # The next server has the chain, but perhaps from a copy that lacks the backups after it.
+            yield from (doubt for doubt in self._before_move(end, later) if doubt.data is not end)
+            return
         suspects = [end]
         if breaks:
             found_at = made_at(breaks[0].snapshot)
@@ -404,6 +417,18 @@ def _repeats(doubt: Doubt, other: RestorableData) -> bool:
         return True
     is_before_break = data.time <= other.time < doubt.since
     return is_before_break and other.selects_all_of(data) and relate(data.state, other.state).is_unbroken
+
+
+def _passes_on(data: RestorableData, carrier: RestorableData, later: RestorableData) -> bool:
+    """Return whether `later` has `data`: it follows without a break, or continues a `carrier` that has it.
+
+    A server that lags behind follows too, but lacks the last commits.
+    """
+    relation = relate(data.state, later.state)
+    if relation is Relation.FOLLOWS and _is_comparable(data.state, later.state):
+        if not is_ahead(data.state, later.state):
+            return True
+    return Relation.CONTINUES in {relation, relate(carrier.state, later.state)}
 
 
 def _is_comparable(earlier: DataState, later: DataState) -> bool:
