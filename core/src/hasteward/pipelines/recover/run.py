@@ -85,7 +85,7 @@ def recover(
 
     `asked` names the moment, and `request` says how to restore. Nothing is restored if the scratch server is
     to be kept and no database is named. If `request` names a backup, the saved logs after it are used.
-    `spare` returns a repository for the recovered dump if the cluster's is read-only, as after a disaster.
+    `spare` returns a repository for the recovered dump if the cluster's is read-only or full.
     """
     engine = history.engine
     context = history.context
@@ -266,7 +266,7 @@ class _Recovery:
         """Run the recovery. Return None if its plan is not approved.
 
         As asked, the server is then dumped into a snapshot, left running, or both. `spare` returns the
-        repository for the snapshot if the cluster's is read-only.
+        repository for the snapshot if the cluster's is read-only or full.
         """
         history = self._history
         context = history.context
@@ -293,20 +293,17 @@ class _Recovery:
             snapshot = ""
             store = history.repository
             if asked.saves:
-                identity = _identity_of_data(history, planned.base)
-                with shared_lock(history.repository) as is_writable:
-                    if spare and not is_writable:
-                        text = "the repository is read-only, so the recovered dump lasts only for this run"
-                        context.reporter.emit(Warned("recovery.read_only", text))
-                        store = spare()
-                    tags = replace(
-                        _recovered_tags(history, asked.selection),
-                        identity=identity,
-                        expires=expires.isoformat(),
-                        restored=DataOrigin(self._states_in(planned)).text,
-                    )
-                    gaps = _unread_tables(history, planned)
-                    snapshot = _save_recovered(history, store, server, asked.selection, tags, gaps=gaps)
+                tags = replace(
+                    _recovered_tags(history, asked.selection),
+                    identity=_identity_of_data(history, planned.base),
+                    expires=expires.isoformat(),
+                    restored=DataOrigin(self._states_in(planned)).text,
+                )
+                gaps = _unread_tables(history, planned)
+                save = partial(
+                    _save_recovered, history, server=server, selection=asked.selection, tags=tags, gaps=gaps
+                )
+                snapshot, store = _save_somewhere(history, save, spare)
             kept = server.keep() if asked.keep else None
             if kept:
                 context.reporter.emit(StepDone("recover", f"the server is kept as {kept.name}"))
@@ -436,13 +433,38 @@ def _unread_tables(history: ClusterHistory, planned: PlannedRecovery) -> list[Ga
     return gaps
 
 
+def _save_somewhere(
+    history: ClusterHistory, save: Callable[[Repository], str], spare: Callable[[], Repository] | None
+) -> tuple[str, Repository]:
+    """Call `save` with the cluster's repository, or with the `spare` one if that does not take the dump.
+
+    Return the id of the snapshot, and the repository that has it. Only the attempt shows whether a dump fits,
+    because it shares most of its data with the backup.
+    """
+    reporter = history.context.reporter
+    consequence = "so the recovered dump lasts only for this run"
+    with shared_lock(history.repository) as is_writable:
+        if spare and not is_writable:
+            reporter.emit(Warned("recovery.read_only", f"the repository is read-only, {consequence}"))
+        else:
+            try:
+                return save(history.repository), history.repository
+            except HastewardError as error:
+                if spare is None or not error.code.startswith("restic."):
+                    raise
+                text = f"the repository cannot store more, {consequence}: {error.message}"
+                reporter.emit(Warned("recovery.not_saved", text))
+    store = spare()
+    return save(store), store
+
+
 def _save_recovered(
     history: ClusterHistory,
     store: Repository,
+    *,
     server: RecoveredServer,
     selection: Selection,
     tags: SnapshotTags,
-    *,
     gaps: Sequence[Gap],
 ) -> str:
     """Dump the scratch server into a recovered snapshot, dated at its last commit, and return the id."""
