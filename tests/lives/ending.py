@@ -28,6 +28,8 @@ class Ending:
         assert newest_backup, "a history needs a backup"
         assert newest_state
         self._truth.note_expiry(self._site.now())
+        if self._has_given_up_standby():
+            return
         if self._life.is_calm:
             self._check_that_alerts_pass()
         suggestions = self._suggestions_for_empty_server()
@@ -93,6 +95,11 @@ class Ending:
         moves = iter(self._life.moves)
         is_in_order = all(move in moves for move in (Move.FAILOVER, Move.RESET, Move.RETURN))
         return is_in_order and not self._site.variant.is_mysql
+
+    def _has_given_up_standby(self) -> bool:
+        """A standby that has missed a restore has only commits that a person has discarded since."""
+        moves = iter(self._life.moves)
+        return all(move in moves for move in (Move.FAILBACK, Move.RESTORE, Move.RETURN))
 
     def _has_unknown_stand_in(self) -> bool:
         """Without GTIDs, nothing tells the stand-in of a failover from a namesake.

@@ -281,8 +281,10 @@ class Life:
                 "the log job stops, although there is evidence that the server has all commits"
             )
         lost = self.primary.data.lacks(last_piece.data.commits)
-        # A backup after a crash or an undo is of a server whose own chain goes on, even if that server lags.
-        hides_loss = lost and answer.has_backed_up and answer.reports_break
+        # After a crash or an undo, it backs up a server whose own chain goes on, perhaps from a new backup.
+        newest = self.truth.newest(Kind.WHOLE_BACKUP, Kind.LOGS)
+        is_hidden_already = newest is not None and newest.data.lacks(lost)
+        hides_loss = lost and answer.has_backed_up and answer.reports_break and not is_hidden_already
         if hides_loss and not (last_piece.is_excused or self._has_asked_for_latest):
             self.faults.append(f"the log job backs up a server that lacks the saved {sorted(lost)}")
 

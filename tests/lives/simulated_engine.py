@@ -12,6 +12,7 @@ from hasteward import (
     EngineInfo,
     Identity,
     LogBreak,
+    LoggedSwap,
     LogPosition,
     LogRange,
     Refused,
@@ -87,7 +88,12 @@ class SimulatedLog:
         self._contents.ranges.append(file.events[start.offset :])
         follows_crash = last is not None and last.file != file.name and not last.seam.endswith("closed")
         seam = _seam_of(file.events[-1])
-        return LogRange(file.name, start.offset, len(file.events), seam, details, follows_crash)
+        saved_end = last.end if last and last.file == file.name else start.offset
+        ends = [
+            offset + 1 for offset, event in enumerate(file.events) if event.is_undo and offset >= saved_end
+        ]
+        swap = LoggedSwap(ends[-1], frozenset(DATABASES), is_undo=True) if ends else None
+        return LogRange(file.name, start.offset, len(file.events), seam, details, follows_crash, swap=swap)
 
     def databases(self) -> Collection[str]:
         return DATABASES if self._has_databases else ()

@@ -49,6 +49,7 @@ class Event:
     origin: str = ""
     number: int = 0
     closes_file: bool = False
+    is_undo: bool = False
     serial: int = field(default_factory=lambda: next(_serials))
 
 
@@ -166,7 +167,7 @@ class SimulatedServer:
 
     def undo(self) -> None:
         self.directory.origins = ()
-        self._commit(Event(tables=self.directory.kept), transactions=_UNDO_TRANSACTIONS)
+        self._commit(Event(tables=self.directory.kept, is_undo=True), transactions=_UNDO_TRANSACTIONS)
 
     def damage_notes(self) -> None:
         self.directory.tables = replace(self.directory.tables, notes=Notes.UNREADABLE)

@@ -303,6 +303,7 @@ from .ports.recovery import LoggedChange as LoggedChange
 
 # Saving logs
 from .ports.logs import LogSource as LogSource
+from .domain.snapshots.log_pieces import LoggedSwap as LoggedSwap
 from .domain.snapshots.log_pieces import LogPosition as LogPosition
 from .domain.snapshots.log_pieces import LogRange as LogRange
 from .ports.logs import LogBreak as LogBreak

@@ -55,7 +55,8 @@ class LogSource(Protocol):
 
         The range MUST end at the file's size, or have at least `limit` bytes and not many more. It may be
         empty. The offset 0 means the beginning of a file. `last` is the range that was saved last, if any.
-        Raises Refused with the code ``recovery.log_broken`` if the log is damaged or lacks a change.
+        Raises Refused with the code ``recovery.log_broken`` if the log is damaged or lacks a change, and
+        another error if it may only be slow.
         """
 
     def databases(self) -> Collection[str]:
@@ -99,7 +100,8 @@ class SavedChain:
     """The saved log of one server, which has every commit from `since` up to `until`.
 
     `ranges` are in the order of the log, and have no hole, but may overlap. `backups` returns the backups
-    that they continue, the nearest to the recovery's target first. `member` is as in `LogSource`.
+    that they continue: first one that the user has named, then the nearest to the recovery's target.
+    `member` is as in `LogSource`.
 
     `may_go_on` is False if the server's log is known not to continue the chain. If it is True, the engine
     still has to check that. `is_outdated` means that a backup was made after the last range was saved.

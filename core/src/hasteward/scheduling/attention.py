@@ -42,6 +42,7 @@ from hasteward.scheduling.saved_logs import (
     LOGS_BROKEN,
     LOGS_CRASHED,
     LOGS_LATE,
+    LOGS_NEED_BACKUP,
     LOGS_NO_BASE,
     is_log_job,
     log_failure,
@@ -72,6 +73,7 @@ _SUMMARIES = {
     SHRUNK: "backup has shrunk",
     LOGS_BROKEN: "saved logs have a break",
     LOGS_CRASHED: "saved logs may lack changes",
+    LOGS_NEED_BACKUP: "saved logs need a backup",
     LOGS_LATE: "log backup is late",
 }
 #: the tasks that messages do not call by their kind
@@ -337,7 +339,7 @@ def _recovery_reason(fact: PointInTime, now: datetime) -> Reason:
 
 
 def _log_reasons(fact: SavedLogs, now: datetime) -> Iterator[Reason]:
-    """Yield the worst that a repository shows about a chain: a break, a job that has stopped, or a crash."""
+    """Yield the worst that a repository shows about a chain: a break, a stopped job, a crash or an undo."""
     command = _command_line("backup", fact.flags)
     hint = f"only if its logs are no longer saved on purpose: hasteward retire {fact.flags} --late"
     end = f"end at {format_moment(fact.until)}" if fact.until else "cannot be recovered"
@@ -361,6 +363,10 @@ def _log_reasons(fact: SavedLogs, now: datetime) -> Iterator[Reason]:
     elif fact.has_crashed:
         code = LOGS_CRASHED
         text = "the server has crashed, which can truncate its log, and no backup has followed"
+        hint = ""
+    elif fact.has_swap:
+        code = LOGS_NEED_BACKUP
+        text = "an undo or a restore has moved data that the last backup lacks, so the logs may not replay"
         hint = ""
     else:
         return

@@ -170,7 +170,8 @@ class SavedLogs:
     It can be recovered up to `until`; that is None if no backup leads into
     it. It was last up to date when `saved`, and more is `due` by the schedule that it records, even
     from an idle server. `broken` says why it does not go on. `has_crashed` means that no backup has followed
-    a crash. `hole` is the last period before `until` that cannot be recovered.
+    a crash, and `has_swap` that none has followed an undo or a restore which may not replay. `hole` is the
+    last period before `until` that cannot be recovered.
 
     After a break, ``--at latest`` with the backup `base` restores the newest saved data, which is of
     `base_time`. `has_data` is whether the server is known to have that data, or to lack it; None if unknown.
@@ -187,6 +188,7 @@ class SavedLogs:
     hole: tuple[datetime, datetime] | None = None
     base_time: datetime | None = None
     has_data: bool | None = None
+    has_swap: bool = False
 
 
 Fact = (

@@ -15,6 +15,7 @@ from hasteward.scheduling.promise import TaskKind
 LOGS_BROKEN = "logs.broken"
 LOGS_CRASHED = "logs.crashed"
 LOGS_LATE = "logs.late"
+LOGS_NEED_BACKUP = "logs.need_backup"
 LOGS_NO_BASE = "logs.no_base"
 
 

@@ -348,14 +348,13 @@ class Timeline:
 
         No log goes on in another server, so that is a break, even if no run has found it yet.
         """
-        last = end
+        last_of_series = [end]
         for index, data in enumerate(later):
-            if not _is_comparable(last.state, data.state):
-                if not self._is_kept_by(last, later[index:]):
-                    yield Doubt(last, data.time)
+            if not _is_comparable(last_of_series[-1].state, data.state):
+                lost = (last for last in last_of_series if not self._is_kept_by(last, later[index:]))
+                yield from (Doubt(last, data.time) for last in lost)
                 return
-            if data.selects_all_of(last):
-                last = data
+            last_of_series = [*(last for last in last_of_series if not data.selects_all_of(last)), data]
 
     def _is_rival_server(self, end: RestorableData, data: RestorableData) -> bool:
         """Return whether later `data` cannot hide a chain: it is a namesake's, or another branch's."""

@@ -45,7 +45,7 @@ class LogChain:
 
     `pieces` are in the order of their ends, and never empty. They may overlap, and have holes if some were
     removed or damaged. `superseded` are the snapshots whose bytes one of the `pieces` has too. `breaks` are
-    oldest first.
+    oldest first, and leave out those that have healed.
     """
 
     cluster: str
@@ -80,8 +80,13 @@ class LogChain:
 
     @property
     def own_break(self) -> StoredBreak | None:
-        """The first break that was found on the chain's own server, or None. The chain never goes on then."""
-        return next((found for found in self.breaks if self.is_of(found.snapshot.identifiers)), None)
+        """The first break that was found on the chain's own server, or None."""
+        return next(iter(self.own_breaks), None)
+
+    @property
+    def own_breaks(self) -> list[StoredBreak]:
+        """The breaks that were found on the chain's own server, oldest first."""
+        return [found for found in self.breaks if self.is_of(found.snapshot.identifiers)]
 
     @property
     def open_break(self) -> StoredBreak | None:
@@ -197,8 +202,19 @@ def log_chains(snapshots: Sequence[Snapshot], cluster: str = "") -> list[LogChai
     for (subject, chain_id), stored in pieces.items():
         current, superseded = _without_superseded(stored)
         in_order = sorted(breaks[subject, chain_id], key=lambda found: made_at(found.snapshot))
-        chains.append(LogChain(subject, chain_id, current, superseded, tuple(in_order)))
+        chains.append(_without_healed(LogChain(subject, chain_id, current, superseded, tuple(in_order))))
     return sorted(chains, key=lambda chain: (chain.id.number, chain.until, chain.id.run), reverse=True)
+
+
+def _without_healed(chain: LogChain) -> LogChain:
+    """Remove the records of breaks after which a run has found the log whole again."""
+    own = chain.own_breaks
+    if not own:
+        return chain
+    # Any piece counts, because an overlapping run may have saved a later one from an older listing.
+    runs = {piece.healed for piece, _ in chain.pieces if piece.healed}
+    count = max((index + 1 for index, found in enumerate(own) if found.snapshot.tags.run in runs), default=0)
+    return replace(chain, breaks=tuple(found for found in chain.breaks if found not in own[:count]))
 
 
 def furthest_chain(chains: Sequence[LogChain]) -> LogChain:

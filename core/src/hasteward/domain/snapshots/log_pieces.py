@@ -24,14 +24,27 @@ class LogPosition(NamedTuple):
     offset: int
 
 
+class LoggedSwap(NamedTuple):
+    """What hasteward's own restores and undos have logged, up to the offset `end` of a log file.
+
+    A replay needs a backup that has all tables of the `databases`. `is_undo` means that data has come back
+    from a pre-restore copy, which no backup holds.
+    """
+
+    end: int
+    databases: frozenset[str]
+    is_undo: bool
+
+
 @dataclass(frozen=True, slots=True)
 class LogRange:
     """The bytes from `start` up to `end` of the log file `file`.
 
     `seam` lets the engine recognise the end of the range in the server's log. `details` are whatever else the
     engine needs to replay it without the server. They are stored in a tag, so they must be short.
-    `follows_crash` means that the server did not close the previous file. For `LogSource.check`, core sets
-    `branch` to the `LogEvidence.branch` of the run that has saved the range.
+    `follows_crash` means that the server did not close the previous file. `swap` is about the part that no
+    earlier range has. For `LogSource.check`, core sets `branch` to the `LogEvidence.branch` of the run that
+    has saved the range.
     """
 
     file: str
@@ -41,6 +54,7 @@ class LogRange:
     details: Mapping[str, str] = field(default_factory=dict, hash=False)
     follows_crash: bool = field(default=False, compare=False)
     branch: BranchPosition | None = field(default=None, compare=False)
+    swap: LoggedSwap | None = field(default=None, compare=False)
 
     @property
     def length(self) -> int:
@@ -85,7 +99,9 @@ class LogPiece:
     begun, and `seen` is the run of the newest backup that was examined as a base.
 
     `crash` is the file that the server has opened after a crash, if no base follows it: the log may lack
-    changes before that file. `tried` is when a run last set out to make a backup after a crash.
+    changes before that file. `swap` is where a restore or an undo ends that may not replay onto `base`.
+    Either needs a backup, and `tried` is when a run last set out to make that. `healed` is the run of the
+    last `BreakRecord` that has turned out to be wrong.
 
     `digest` is the SHA-256 of the stored bytes. `is_partial` means that the log had more than this piece.
     """
@@ -101,6 +117,8 @@ class LogPiece:
     digest: str = ""
     tried: datetime | None = None
     is_partial: bool = False
+    swap: LogPosition | None = None
+    healed: str = ""
 
     @property
     def end_offset(self) -> int:
@@ -110,6 +128,9 @@ class LogPiece:
     @property
     def tag(self) -> str:
         """The value of the snapshot's tag ``logs``."""
+        optional: dict[str, object] = {"healed": self.healed} if self.healed else {}
+        if self.swap:
+            optional |= {"swap_file": self.swap.file, "swap_offset": self.swap.offset}
         return urlencode(
             {
                 "chain": self.chain,
@@ -129,6 +150,7 @@ class LogPiece:
                 "sha256": self.digest,
                 "tried": int(self.tried.timestamp()) if self.tried else "",
                 "partial": int(self.is_partial),
+                **optional,
             }
         )
 
@@ -146,6 +168,9 @@ class LogPiece:
         details = _decoded(snapshot.tags.details)
         try:
             base_position = LogPosition(values["base_file"], int(values["base_offset"]))
+            swap = None
+            if "swap_file" in values:
+                swap = LogPosition(values["swap_file"], int(values["swap_offset"]))
             return cls(
                 chain=ChainId.parse(values["chain"]),
                 member=values["member"],
@@ -160,6 +185,8 @@ class LogPiece:
                 digest=values["sha256"],
                 tried=_time(values["tried"]) if values["tried"] else None,
                 is_partial=values["partial"] == "1",
+                swap=swap,
+                healed=values.get("healed", ""),
             )
         except (KeyError, ValueError, OverflowError, OSError):
             return None

@@ -1,4 +1,4 @@
-"""When, and with which selection, a backup follows a break or a crash by itself.
+"""When, and with which selection, a backup follows a break, a crash or an undo by itself.
 
 Whether the server may be backed up at all is decided by `domain.recovery.break_verdict`.
 """
@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 from hasteward.domain.reading import Known
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotEntry
-from hasteward.domain.snapshots.log_chains import NEW_CHAIN, LogChain
+from hasteward.domain.snapshots.log_chains import NEW_CHAIN
 from hasteward.domain.snapshots.log_pieces import ChainBase
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.logs.stored import StoredLogs
@@ -43,7 +43,10 @@ def holds_data(identity: Identity | None) -> bool:
     return identity is not None and isinstance(identity.data, Known) and identity.data.value
 
 
-def base_selection(chain: LogChain, listing: Iterable[SnapshotEntry], default: Selection) -> Selection:
-    """Return what the chain's backup holds, or `default` if no such backup is left."""
-    selections = (Selection.of(entry.snapshot.selection) for _, entry in chain.bases(listing))
-    return next(selections, default)
+def base_selection(
+    bases: Iterable[ChainBase], backups: Iterable[SnapshotEntry], default: Selection
+) -> Selection:
+    """Return what the first of the `bases` holds that is among the `backups`, or `default` if none is."""
+    selections = {entry.snapshot.tags.run: entry.snapshot.selection for entry in backups}
+    found = (Selection.of(selections[base.run]) for base in bases if base.run in selections)
+    return next(found, default)

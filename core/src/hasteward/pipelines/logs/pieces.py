@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field, replace
 from typing import BinaryIO
@@ -55,7 +55,8 @@ def with_evidence(tags: SnapshotTags, source: LogSource) -> SnapshotTags:
 class PieceWriter:
     """Saves the pieces of one run at `path`. `tags` are those that all of them have.
 
-    `saved` collects each new piece with its snapshot, and `new_bytes` counts what no earlier piece had.
+    `lacks_tables` tells whether a base lacks tables of some databases. `saved` collects each new piece with
+    its snapshot, and `new_bytes` counts what no earlier piece had.
     """
 
     context: EngineContext
@@ -63,6 +64,7 @@ class PieceWriter:
     path: str
     tags: SnapshotTags
     piece_bytes: int = PIECE_BYTES
+    lacks_tables: Callable[[ChainBase, Collection[str]], bool] = lambda _base, _databases: False
     saved: list[tuple[LogPiece, Saved]] = field(default_factory=list)
     new_bytes: int = 0
 
@@ -71,7 +73,7 @@ class PieceWriter:
         with self._reading(source, base.position, None) as (log_range, spool):
             first = LogPiece(chain, source.member, log_range, offset=0, until=base.time, base=base, seen=seen)
             self.new_bytes += log_range.length
-            first = self._save(source, first, spool)
+            first = self._save(source, self._with_swap(first), spool)
         return self.catch_up(source, first)
 
     def catch_up(self, source: LogSource, last: LogPiece) -> LogPiece:
@@ -93,7 +95,12 @@ class PieceWriter:
         """
         files = list(source.sizes)
         since_base = files[files.index(base.position.file) + 1 :]
-        renamed = replace(last, base=base, crash=last.crash if last.crash in since_base else "")
+        crash = last.crash if last.crash in since_base else ""
+        swap = last.swap
+        if swap and swap.file not in since_base:
+            is_after_base = swap.file == base.position.file and swap.offset > base.position.offset
+            swap = swap if is_after_base else None
+        renamed = replace(last, base=base, crash=crash, swap=swap)
         return self._save_from(source, LogPosition(last.range.file, last.range.end), renamed)
 
     def record_break(self, record: BreakRecord) -> None:
@@ -109,9 +116,20 @@ class PieceWriter:
             is_extension = start == (last.range.file, last.range.start)
             offset = last.offset if is_extension else last.end_offset
             crash = log_range.file if log_range.follows_crash else last.crash
-            piece = replace(last, range=log_range, offset=offset, crash=crash)
+            piece = self._with_swap(replace(last, range=log_range, offset=offset, crash=crash))
             self.new_bytes += piece.end_offset - last.end_offset
             return self._save(source, piece, spool)
+
+    def _with_swap(self, piece: LogPiece) -> LogPiece:
+        """Mark the piece if a restore or an undo in its new part may not replay onto its base.
+
+        That is decided before the piece is saved, because no later run reads that part again.
+        """
+        swap = piece.range.swap
+        # A backup that was tried while an undo was still at work must not put off the next one.
+        if swap and (swap.is_undo or piece.swap or self.lacks_tables(piece.base, swap.databases)):
+            return replace(piece, swap=LogPosition(piece.range.file, swap.end), tried=None)
+        return piece
 
     @contextmanager
     def _reading(

@@ -6,18 +6,19 @@ piece exists only after it was proven, so a killed run leaves a shorter chain, a
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
-from hasteward.domain.events import Warned
+from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.moment import format_moment
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.recovery.break_verdict import WayBack
 from hasteward.domain.snapshots.gaps import truncate_text
 from hasteward.domain.snapshots.identity import may_be_same, to_tag
-from hasteward.domain.snapshots.listing import data_path, entries
+from hasteward.domain.snapshots.listing import SnapshotEntry, data_path, entries
 from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, StoredBreak, log_chains
 from hasteward.domain.snapshots.log_histories import reachable_parts
 from hasteward.domain.snapshots.log_pieces import BreakRecord, ChainId, LogPiece
@@ -94,7 +95,8 @@ class LogsResult:
     no chain goes on. `size` counts the new bytes of the log. `added` and `stored` are as in `Saved`.
 
     `broken` is set by the run that finds a break, and until a new chain starts. `has_crashed` means that no
-    backup has followed a crash. `backup` is the selection of the backup that the caller is to make now.
+    backup has followed a crash, and `has_swap` that none has followed a restore or an undo which may not
+    replay. `backup` is the selection of the backup that the caller is to make now.
     """
 
     member: str = ""
@@ -108,6 +110,7 @@ class LogsResult:
     has_crashed: bool = False
     backup: Selection | None = None
     dry_run: bool = False
+    has_swap: bool = False
 
 
 def save_logs(
@@ -142,7 +145,8 @@ def save_logs(
         zone=context.run.zone,
         schedule=text_tag(options.schedule),
     )
-    writer = PieceWriter(context, repository, data_path(cluster, "logs"), tags, options.piece_bytes)
+    path = data_path(cluster, "logs")
+    writer = PieceWriter(context, repository, path, tags, options.piece_bytes, stored.lacks_tables)
     result = _LogRun(engine, context, cluster, options, stored, survey.server, writer, surveyor).perform(
         survey
     )
@@ -215,7 +219,7 @@ class _LogRun:
         last = self.writer.begin(
             first.source, ChainId(number, first.base.run), first.base, self.server.newest_run
         )
-        return self._result(first.source, last)
+        return self._finish(first.source, last)
 
     def _begin_if_readable(self, first: FoundBase) -> LogsResult | None:
         """Start a new chain. Return None if the log is damaged after this backup."""
@@ -234,6 +238,7 @@ class _LogRun:
         seen = self.server.newest_run or chain.last.seen
         # `seen` changes only with the base, so that the next run finds the backup if this one is killed.
         last = self.writer.catch_up(source, chain.last if newer else replace(chain.last, seen=seen))
+        last = self._heal(chain, source, last)
         if newer and newer.source.member == source.member:
             last = self.writer.name_base(source, replace(last, seen=seen), newer.base)
         elif newer and (moved := self._begin_if_readable(newer)):
@@ -245,11 +250,32 @@ class _LogRun:
         source.require_current()
         if not self.writer.saved and self._needs_renewal(chain, source, seen):
             last = self.writer.renew(source, replace(last, seen=seen))
-        if not (last.crash and self._backs_up_after_crash(last)):
-            return self._result(source, last, chain.last_snapshot.id)
-        # A failed backup leaves no trace of its own.
-        last = self.writer.renew(source, replace(last, tried=self.context.clock.now()))
-        return replace(self._result(source, last), backup=self._selection(chain))
+        return self._finish(source, last, chain.last_snapshot.id)
+
+    def _heal(self, chain: LogChain, source: LogSource, last: LogPiece) -> LogPiece:
+        """Take back the chain's recorded breaks. The log has just been saved from its seam to its end."""
+        if not chain.own_break:
+            return last
+        healed = self.writer.renew(source, replace(last, healed=chain.own_breaks[-1].snapshot.tags.run))
+        self.context.reporter.emit(StepDone("logs", f"a break has healed ({chain.own_break.record.reason})"))
+        return healed
+
+    def _finish(self, source: LogSource, last: LogPiece, earlier_snapshot: str = "") -> LogsResult:
+        """Return the result for a chain that ends with `last`, and ask for a backup if it needs one."""
+        backup = None
+        if self._is_backup_due(last):
+            backup = follow_up.base_selection([last.base], self._backups, self.options.selection)
+            # A failed backup leaves no trace of its own.
+            last = self.writer.renew(source, replace(last, tried=self.context.clock.now()))
+        snapshot = self.writer.saved[-1][1].snapshot_id if self.writer.saved else earlier_snapshot
+        return LogsResult(
+            source.member,
+            source.until,
+            snapshot,
+            has_crashed=bool(last.crash),
+            has_swap=last.swap is not None,
+            backup=backup,
+        )
 
     def _needs_renewal(self, chain: LogChain, source: LogSource, seen: str) -> bool:
         """Return whether an idle log has to be saved again, so that the repository shows that it goes on."""
@@ -261,15 +287,16 @@ class _LogRun:
         has_news = has_new_schedule or lacks_boot or seen != chain.last.seen
         return is_stale or has_news or chain.open_break is not None
 
-    def _backs_up_after_crash(self, last: LogPiece) -> bool:
-        if not self._is_backup_allowed():
+    def _is_backup_due(self, last: LogPiece) -> bool:
+        """Return whether to make the backup that a crash, a restore or an undo calls for."""
+        if not (self.options.may_back_up and (last.crash or last.swap)):
+            return False
+        # Only a person's command causes a swap, so its first backup need not wait.
+        is_new_swap = last.swap is not None and last.tried is None
+        if not (is_new_swap or self._is_backup_allowed()):
             return False
         self.stored.require_whole()
         return not follow_up.was_in_vain(self.server, last.base) and self._holds_data()
-
-    def _result(self, source: LogSource, last: LogPiece, earlier_snapshot: str = "") -> LogsResult:
-        snapshot = self.writer.saved[-1][1].snapshot_id if self.writer.saved else earlier_snapshot
-        return LogsResult(source.member, source.until, snapshot, has_crashed=bool(last.crash))
 
     def _answer_break(self, survey: ChainEnds) -> LogsResult:
         """Record the break, and start a new chain if a backup allows that. Otherwise ask for a backup."""
@@ -292,8 +319,8 @@ class _LogRun:
         may_help = survey.source is not None and not follow_up.was_in_vain(self.server, chain.last.base)
         backs_up = has_data and follow_up.holds_data(survey.live) and may_help and self._is_backup_allowed()
         self._record(survey, tries_backup=backs_up)
-        backup = self._selection(chain) if backs_up else None
-        return LogsResult(broken=report, backup=backup)
+        selection = follow_up.base_selection(chain.named_bases, self._backups, self.options.selection)
+        return LogsResult(broken=report, backup=selection if backs_up else None)
 
     def _restart(self, survey: ChainEnds, first: FoundBase, report: BrokenChain) -> LogsResult | None:
         """Start the chain that follows a break, and report the break unless an earlier run has done so."""
@@ -346,5 +373,6 @@ class _LogRun:
     def _holds_data(self) -> bool:
         return follow_up.holds_data(read_identity(self.engine, self.context, self.cluster))
 
-    def _selection(self, chain: LogChain) -> Selection:
-        return follow_up.base_selection(chain, self.stored.listing, self.options.selection)
+    @property
+    def _backups(self) -> Sequence[SnapshotEntry]:
+        return self.stored.timeline.backups

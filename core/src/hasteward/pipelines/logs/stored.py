@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
 from hasteward.domain.recovery.timeline import Timeline
+from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.identity import may_be_same
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.log_chains import LogChain, StoredBreak
+from hasteward.domain.snapshots.log_pieces import ChainBase
+from hasteward.domain.snapshots.selection import Selection
 
 
 class NeedsListing(Exception):
@@ -39,6 +42,18 @@ class StoredLogs:
         """Raise NeedsListing if only the last piece was listed."""
         if not self.is_whole:
             raise NeedsListing
+
+    def lacks_tables(self, base: ChainBase, databases: Collection[str]) -> bool:
+        """Return whether a backup has left out any of the databases, or a table of theirs as unreadable."""
+        self.require_whole()
+        backups = (entry for entry in self.timeline.backups if entry.snapshot.tags.run == base.run)
+        for entry in backups:
+            selection = Selection.of(entry.snapshot.selection)
+            unread = [gap.subject for gap in entry.gaps if gap.code == UNREAD_TABLE]
+            for name in databases:
+                if not selection.holds(name) or any(table.startswith(f"{name}.") for table in unread):
+                    return True
+        return False
 
     def chains_of(self, identifiers: Mapping[str, str]) -> list[LogChain]:
         """Return the server's chains, newest first."""

@@ -231,8 +231,11 @@ def _find_break(source: LogSource, chain: LogChain) -> LogBreak | None:
     recorded = chain.own_break
     if recorded is None:
         return found
-    # The log may look whole again, as when a filter was removed.
-    return LogBreak(recorded.record.reason, found.has_data if found else True)
+    if found:
+        return LogBreak(recorded.record.reason, found.has_data)
+    # A log that was off or filtered looks whole again. After any other break, the seam shows that it is.
+    spoiling = (stored.record for stored in chain.own_breaks if stored.record.spoiled)
+    return next((LogBreak(record.reason, has_data=True) for record in spoiling), None)
 
 
 def _break_of_other_server(source: LogSource, chain: LogChain) -> LogBreak:

@@ -70,8 +70,8 @@ ACCEPTED = per_run(
 RESTART_CHAIN = per_run(
     "restart_chain",
     Kind.BOOLEAN,
-    "With --method logs: after a break or a crash, also make the backup that the logs need, at most once an"
-    " hour and only if the server still has its data. Jobs and policies set it automatically.",
+    "With --method logs: after a break, a crash or an undo, also make the backup that the logs need, at"
+    " most once an hour and only if the server still has its data. Jobs and policies set it automatically.",
 )
 LAST_PIECE = per_run(
     "last_piece",

@@ -29,8 +29,8 @@ if TYPE_CHECKING:
 class LogsRequest:
     """Save the logs. For the fields see `LogsOptions`.
 
-    With `restart_chain`, the run also makes the backup that is needed after a break or a crash, and saves
-    `configuration` with it. The parts that match `may_shrink` raise no alert in that backup.
+    With `restart_chain`, the run also makes the backup that is needed after a break, a crash or an undo, and
+    saves `configuration` with it. The parts that match `may_shrink` raise no alert in that backup.
     """
 
     command: ClassVar[str] = "backup"
@@ -62,6 +62,12 @@ class LogsRequest:
                 f" until the next backup: hasteward backup {cluster.flags}"
             )
             run.warn("logs.crashed", text)
+        elif result.has_swap:
+            text = (
+                "an undo or a restore has moved data that the last backup lacks; the logs are saved, but may"
+                f" not replay until the next backup: hasteward backup {cluster.flags}"
+            )
+            run.warn("logs.need_backup", text)
         broken = _broken_data(result.broken) if result.broken else None
         return BackupData(
             cluster=ClusterData.of(cluster),

@@ -61,7 +61,7 @@ def assess_logs(
         if fact.broken and fact.base:
             fact = _with_way_back(fact, chain, timeline)
         if is_followed:
-            fact = replace(fact, has_crashed=False)
+            fact = replace(fact, has_crashed=False, has_swap=False)
         if timetable := RecordedSchedule.of(scheduled) if scheduled else None:
             fact = replace(fact, due=timetable.next(fact.saved + RENEWAL))
         yield ChainAssessment(fact, traces[0])
@@ -111,4 +111,6 @@ def _describe(chain: LogChain, backups: Sequence[SnapshotEntry], naming: Naming)
         return replace(fact, broken=chain.open_break.record.reason)
     if not chain.base_of_end(backups):
         return replace(fact, broken="the repository has lost their backup, or a piece after it")
-    return replace(fact, has_crashed=bool(chain.last.crash) and not last.copied)
+    if last.copied:
+        return fact
+    return replace(fact, has_crashed=bool(chain.last.crash), has_swap=chain.last.swap is not None)

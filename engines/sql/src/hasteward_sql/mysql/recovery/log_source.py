@@ -20,6 +20,7 @@ from hasteward import (
     Check,
     EngineContext,
     LogBreak,
+    LoggedSwap,
     LogPosition,
     LogRange,
     RecoveryTarget,
@@ -44,7 +45,8 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
 )
 from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs, find_logs
 from hasteward_sql.mysql.recovery.binlog.mysql_events import file_number
-from hasteward_sql.mysql.recovery.binlog.reader import incomplete_logs_error, parse_events
+from hasteward_sql.mysql.recovery.binlog.reader import SyncWait, incomplete_logs_error, parse_events
+from hasteward_sql.mysql.recovery.swaps import with_event
 
 #: the keys of `LogRange.details` beside those of `ReplaySettings`: the file's creation and the server's time
 CREATED = "created"
@@ -86,6 +88,7 @@ class _Scan(NamedTuple):
     seam: _Seam | None
     stored: int
     needed: int
+    swap: LoggedSwap | None
 
 
 def log_source(
@@ -141,17 +144,20 @@ class BinlogSource:
         size = self.sizes[file]
         at = max(offset, len(MAGIC))
         count = min(size - at, limit) + _MARGIN
+        saved_end = last.end if last and last.file == file else 0
+        wait = SyncWait(self.logs, file)
         while True:
             into.seek(0)
             into.truncate()
             self.logs.fetch(file, at, into.write, limit=count)
             is_cut_by_us = into.tell() == count
-            scan = _scan(into, file, at, size)
+            scan = _scan(into, file, at, size, saved_end)
             if scan.end == size or scan.end - offset >= limit:
                 break
-            if not is_cut_by_us or scan.needed <= count:
-                raise incomplete_logs_error(f"{file} is truncated at position {scan.end}")
-            count = scan.needed + _MARGIN
+            if is_cut_by_us and scan.needed > count:
+                count = scan.needed + _MARGIN
+            else:
+                wait.sleep(scan.end)
         into.truncate(scan.stored)
 
         earlier_seam = _Seam.of_range(last) if last else None
@@ -160,9 +166,8 @@ class BinlogSource:
         details = {CREATED: str(scan.created), NOW: str(self.logs.now), **self.logs.replay_settings().details}
         # Without a seam, the previous file has ended right after a backup. A server closes it with an event.
         was_closed = earlier_seam is not None and earlier_seam.kind in {ROTATE, STOP}
-        return LogRange(
-            file, offset, scan.end, str(seam or ""), details, follows_crash=is_next_file and not was_closed
-        )
+        follows_crash = is_next_file and not was_closed
+        return LogRange(file, offset, scan.end, str(seam or ""), details, follows_crash, swap=scan.swap)
 
     def databases(self) -> Collection[str]:
         """Return the user's schemas. Raise Refused if the server hides some, because its log does not."""
@@ -209,11 +214,15 @@ class BinlogSource:
         return wanted_options(self.logs)
 
 
-def _scan(stream: BinaryIO, file: str, at: int, size: int) -> _Scan:
-    """Check the events that were fetched from offset `at` of a file, and find the last whole one."""
+def _scan(stream: BinaryIO, file: str, at: int, size: int, saved_end: int) -> _Scan:
+    """Check the events that were fetched from offset `at` of a file, and find the last whole one.
+
+    Those up to `saved_end` were searched for restores and undos when they were first saved.
+    """
     stream.seek(0)
     created = None
     last = None
+    swap = None
     stored = 0
     for event in parse_events(stream, file, at, size):
         stored += len(event.data)
@@ -224,15 +233,16 @@ def _scan(stream: BinaryIO, file: str, at: int, size: int) -> _Scan:
         # The opening events are sent for any offset, and then do not advance it.
         if event.end > at:
             last = event
+        if event.end > saved_end:
+            swap = with_event(swap, event)
     if created is None:
         raise incomplete_logs_error(f"{file} has no opening event")
     stored += len(MAGIC)
     stream.seek(stored)
     header = stream.read(HEADER.size)
     next_length = HEADER.unpack(header)[3] if len(header) == HEADER.size else HEADER.size
-    return _Scan(
-        created, last.end if last else at, _Seam.of(last) if last else None, stored, stored + next_length
-    )
+    end, seam = (last.end, _Seam.of(last)) if last else (at, None)
+    return _Scan(created, end, seam, stored, stored + next_length, swap)
 
 
 def find_break(logs: BinaryLogs, saved: LogRange, until: datetime) -> LogBreak | None:
@@ -270,7 +280,7 @@ def _has_seam(logs: BinaryLogs, saved: LogRange) -> bool:
     with suppress(Refused):
         logs.fetch(saved.file, at, fetched.write, limit=saved.end - at + _SEAM_BYTES)
     try:
-        scan = _scan(fetched, saved.file, at, saved.end)
+        scan = _scan(fetched, saved.file, at, saved.end, saved.end)
     except Refused:  # in another file, no event need begin at that offset
         return False
     return (scan.created, scan.seam) == (int(saved.details[CREATED]), seam)

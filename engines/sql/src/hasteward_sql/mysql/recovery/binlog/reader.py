@@ -11,7 +11,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Generator, Iterator, Mapping
 from typing import BinaryIO
 
-from hasteward import EngineContext, Manifest, Refused
+from hasteward import EngineContext, Manifest, Refused, Untried
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.recovery.binlog.log_events import (
     ENCRYPTION,
@@ -32,6 +32,9 @@ from hasteward_sql.mysql.recovery.replay_settings import ReplaySettings
 _CRC_RESIDUE = 0x2144DF1C
 #: the byte of a FORMAT event that is 1 if the file has checksums
 _CHECKSUM_KIND = -5
+#: The pauses of a `SyncWait` double, until they add up to this time.
+_FIRST_PAUSE_SECONDS = 0.25
+_SYNC_SECONDS = 30
 
 
 def incomplete_logs_error(what: str) -> Refused:
@@ -148,12 +151,47 @@ class LogReader(ABC):
     def _read(self, file: str, at: int) -> Generator[LogEvent]:
         """Yield a file's `stored_events`. Raise Refused unless they reach its size."""
         reached = None
-        with contextlib.closing(self.stored_events(file, at)) as events:
-            for event in events:
-                reached = event.end
-                yield event
-        if reached != self.sizes[file]:
-            raise incomplete_logs_error(f"{file} is truncated at position {reached or at}")
+        wait = SyncWait(self, file)
+        while True:
+            begun = reached
+            with contextlib.closing(self.stored_events(file, begun or at)) as events:
+                for event in events:
+                    # The opening events are sent again after a wait.
+                    if begun is None or event.end > begun:
+                        reached = event.end
+                        yield event
+            if reached == self.sizes[file]:
+                return
+            wait.sleep(reached or at)
+
+
+class SyncWait:
+    """Waits for the rest of a log `file`. MySQL lists what it has written, but sends only what is synced."""
+
+    def __init__(self, logs: LogReader, file: str) -> None:
+        self._logs = logs
+        self._file = file
+        self._waited = 0.0
+
+    def sleep(self, reached: int) -> None:
+        """Pause before the file is read again, which has ended at the offset `reached`.
+
+        Raise Refused if it is a closed or a saved file, because that has lost its end. Raise Untried if the
+        wait is in vain: the disk may be slow, and nothing shows a loss.
+        """
+        logs, file = self._logs, self._file
+        if logs.live is None or file != next(reversed(list(logs.sizes))):
+            raise incomplete_logs_error(f"{file} is truncated at position {reached}")
+        if self._waited >= _SYNC_SECONDS:
+            raise Untried(
+                f"the server has written {logs.sizes[file]} bytes of {file}, but sends only {reached}",
+                hint="its disk may be slow or full; repeat the command, and if that does not help,"
+                " run FLUSH BINARY LOGS",
+                code="logs.unsynced",
+            )
+        pause = max(_FIRST_PAUSE_SECONDS, self._waited)
+        logs.context.clock.sleep(pause)
+        self._waited += pause
 
 
 def _check_gtid_list(event: LogEvent, last_gtids: Mapping[str, str]) -> None:
