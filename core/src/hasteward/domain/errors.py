@@ -24,6 +24,7 @@ contain a secret.
 
 from __future__ import annotations
 
+from datetime import datetime
 from enum import IntEnum
 from typing import Self
 
@@ -72,6 +73,7 @@ class HastewardError(Exception):
     is_forcible: bool = False
     forcing_flag: str = "--force"
     is_of_existing_table: bool = False
+    moments: tuple[tuple[str, datetime], ...] = ()
 
     def __init__(self, message: str, *, hint: str = "", code: str = "") -> None:
         super().__init__(message)
@@ -99,6 +101,14 @@ class HastewardError(Exception):
         the hint by the commands for ``diff --rows``, ``--as`` and ``--replace-table``.
         """
         self.is_of_existing_table = True
+        return self
+
+    def with_moment(self, what: str, time: datetime) -> Self:
+        """Offer a moment to which a recovery can go instead, and return this error.
+
+        Core adds a line to the hint: `what`, and the command with that `time`.
+        """
+        self.moments = (*self.moments, (what, time))
         return self
 
     def add_hint(self, line: str) -> None:

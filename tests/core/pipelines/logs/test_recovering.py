@@ -14,13 +14,15 @@ from logged_toy import HOUR, LoggedToy, started
 from hasteward import DumpProof, Gap, hookimpl
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
 from hasteward.domain.events import Planned
+from hasteward.domain.moment import format_moment
 from hasteward.domain.recovery.passed_over import NEWER_LOGS
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotType, entries
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.logs.reading import open_piece
-from hasteward.pipelines.recover.run import recover
+from hasteward.pipelines.recover.hints import suggesting_alternatives
+from hasteward.pipelines.recover.run import RecoveryResult, recover
 from hasteward.pipelines.recover.saved_logs import SavedRoute
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.ports.context import RestoreOptions, RestoreOutcome
@@ -107,6 +109,74 @@ def test_the_dump_of_a_recovery_from_a_read_only_repository_goes_to_a_spare_one(
     assert (site.rows, result.expires) == (rows, None)
     assert not site.stored(SnapshotType.RECOVERED)
     assert SnapshotType.RECOVERED in {snapshot.tags.type for snapshot in spare.listed}
+
+
+@dataclass(slots=True)
+class FailingRepository(FakeRepository):
+    """Takes no new snapshot, and fails with this `code`."""
+
+    code: str = ""
+
+    def save(self, *_args: Any, **_options: Any) -> Any:
+        raise RunFailed("saving failed", code=self.code)
+
+
+def recover_into_failing(site: LoggedToy, code: str, spare: FakeRepository) -> RecoveryResult:
+    site.logs.replace()
+    site.repository = FailingRepository(files=site.repository.files, listed=site.repository.listed, code=code)
+    request = RestoreParameters(options=RestoreOptions(), agreed=True)
+    return recover(site.history(), request, RecoveryOptions(RecoveryTarget(latest=True)), lambda: spare)
+
+
+def test_the_dump_of_a_recovery_from_a_full_repository_goes_to_a_spare_one() -> None:
+    site = started()
+    rows = site.rows
+
+    result = recover_into_failing(site, "restic.full", FakeRepository())
+
+    assert (site.rows, result.expires) == (rows, None)
+    assert "recovery.not_saved" in site.warnings
+
+
+def test_a_dump_that_fails_by_itself_is_not_made_again() -> None:
+    spare = FakeRepository()
+    with pytest.raises(RunFailed):
+        recover_into_failing(started(), "dump.failed", spare)
+    assert not spare.listed
+
+
+def test_a_named_backup_is_the_first_start_if_it_precedes_the_moment() -> None:
+    site = started()
+    oldest = site.stored(SnapshotType.BACKUP)[0].id
+    middle = site.back_up()
+    site.save()
+    between = site.moment()
+    site.logs.write()
+    newest = site.back_up()
+    site.save()
+
+    def starts(target: RecoveryTarget, snapshot: str) -> list[str]:
+        (chain,) = SavedRoute(site.history(), target, snapshot=snapshot).saved_chains
+        return [backup.snapshot_id for backup in chain.backups()]
+
+    assert starts(RecoveryTarget(latest=True), oldest) == [oldest, newest, middle]
+    assert starts(RecoveryTarget(between), newest) == [middle, oldest, newest]
+
+
+def test_a_moment_that_the_engine_offers_gets_its_command() -> None:
+    site = started()
+    moment = site.moment()
+    options = RecoveryOptions(RecoveryTarget(before="7"))
+
+    with (
+        pytest.raises(Refused) as raised,
+        suggesting_alternatives(site.history(), options, "hasteward restore", " --snapshot abc"),
+    ):
+        raise Refused("no", code="recovery.replay").with_moment("up to there", moment)
+
+    assert (
+        f"up to there: hasteward restore --at '{format_moment(moment)}' --snapshot abc" in raised.value.hint
+    )
 
 
 def test_the_plan_of_a_restore_says_that_it_will_be_in_the_saved_logs() -> None:

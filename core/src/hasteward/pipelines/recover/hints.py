@@ -18,7 +18,7 @@ from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.restore.existing_table import existing_table_hint
 from hasteward.pipelines.snapshots.catalog import find_point
 from hasteward.pipelines.snapshots.manifests import manifest_of
-from hasteward.ports.recovery import RecoveryOptions
+from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
 
 #: The codes of gates about the live server. The restore of a backup has to pass the same gates.
 _RESTORE_GATES = ("restore.", "lock.", "snapshot.")
@@ -39,6 +39,9 @@ def suggesting_alternatives(
     try:
         yield
     except HastewardError as error:
+        for what, time in error.moments:
+            flags = target_flags(replace(options, target=RecoveryTarget(time)))
+            error.add_hint(f"{what}: {command} {flags}{named}")
         if error.is_of_existing_table and options.restore:
             moment = target_flags(replace(options, keep=False)) + named
             error.hint = existing_table_hint(history.engine, options.restore, command, moment=moment)

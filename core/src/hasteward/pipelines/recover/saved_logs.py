@@ -137,6 +137,7 @@ class SavedRoute:
         is_own = chain.is_of(history.live.identifiers if history.live else {})
         may_go_on = is_own and not chain.own_break and not self.only_saved
         intact_bases = chain.bases(history.listing)
+        named = None if self.snapshot == LATEST else self.point.entry
         stall = history.context.tuning.stall_seconds
         for part in self._wanted_parts(chain):
             bases = [entry for base, entry in intact_bases if part.offset_of(base.position) is not None]
@@ -150,17 +151,20 @@ class SavedRoute:
                 since=bases[-1].snapshot.time if bases else part.until,
                 until=part.until,
                 ranges=ranges,
-                backups=partial(history.sources, _nearest_first(bases, self.target.time)),
+                backups=partial(history.sources, _nearest_first(bases, self.target.time, named)),
                 may_go_on=may_go_on and is_last,
                 is_outdated=is_last and self._is_outdated(chain),
             )
 
 
-def _nearest_first(bases: Sequence[SnapshotEntry], time: datetime | None) -> list[SnapshotEntry]:
-    """Order backups, given newest first, so that those up to `time` come first.
+def _nearest_first(
+    bases: Sequence[SnapshotEntry], time: datetime | None, named: SnapshotEntry | None
+) -> list[SnapshotEntry]:
+    """Order backups, given newest first, so that those up to `time` come first, led by the `named` one.
 
     The next backup follows them, because the clock that has dated it may be ahead of the server's.
     """
     earlier = [entry for entry in bases if time is None or entry.snapshot.time <= time]
     later = [entry for entry in bases if entry not in earlier]
+    earlier.sort(key=lambda entry: entry is not named)
     return earlier + later[-1:]

@@ -65,6 +65,7 @@ from hasteward_sql.mysql.recovery.initial_doubts import read_start
 from hasteward_sql.mysql.recovery.log_choice import LogChoice, log_choices
 from hasteward_sql.mysql.recovery.memory_tables import empty_after_restart
 from hasteward_sql.mysql.recovery.monitoring import newest_window
+from hasteward_sql.mysql.recovery.repeated_ids import require_unique
 from hasteward_sql.mysql.recovery.replay import replay, store_events
 from hasteward_sql.mysql.recovery.route import ReplayRoute, format_utc, no_such_change
 from hasteward_sql.mysql.recovery.saved_logs import SavedLogs
@@ -75,6 +76,7 @@ from hasteward_sql.mysql.recovery.scratch_server import (
     start_scratch_like,
 )
 from hasteward_sql.mysql.recovery.scratch_site import ScratchSite, host_site
+from hasteward_sql.mysql.recovery.starts import Starts
 from hasteward_sql.mysql.recovery.visibility import Visibility
 from hasteward_sql.mysql.restore.preflight.plan import preview
 from hasteward_sql.mysql.scratch import MYSQL
@@ -172,6 +174,8 @@ def recover(
         # A recovery whose result is neither restored nor compared only warns of an unsafe log format.
         force = options.force or not options.saves
     (logs, options), base, route = _first_route(choices, force=force)
+    if target.before:
+        require_unique(logs, base, target.before)
     route.doubts += check_left_out(route, force=restore.explicit_force if restore else force)
     plan = Plan("", ())
     if options.saves:
@@ -209,7 +213,8 @@ def recover(
     plan = replace(
         plan, title=f"recover {cluster} from its binary logs", steps=steps, notes=(*notes, *plan.notes)
     )
-    start = partial(_run_recovery, cluster, logs, base, route, options, site=site, version=version)
+    run = partial(_run_recovery, cluster, logs, options=options, site=site, version=version)
+    start = partial(Starts(logs, options, base, route).first_that_works, run)
     saved_until = logs.saved.until if isinstance(logs, SavedLogs) else None
     return PlannedRecovery(
         plan,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import Container, Generator, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -59,10 +59,18 @@ class _Candidate:
     first_doubts: set[ObjectName]
 
 
-def choose_base(logs: LogReader, options: RecoveryOptions) -> tuple[RestoreSource, ReplayRoute]:
-    """Return the newest backup with the fewest flaws, and the part of the logs to replay onto it."""
-    bases = usable_dumps(logs, options)
-    best = _assess_base(logs, next(bases), options)
+def choose_base(
+    logs: LogReader, options: RecoveryOptions, tried: Container[str] = ()
+) -> tuple[RestoreSource, ReplayRoute]:
+    """Return the first backup with the fewest flaws, and the part of the logs to replay onto it.
+
+    That is the newest, unless the user has named one. `tried` are the ids of the backups to leave out.
+    """
+    bases = (base for base in usable_dumps(logs, options) if base.snapshot_id not in tried)
+    first = next(bases, None)
+    if first is None:
+        raise Refused("no other backup can serve as a base for the binary logs", code="recovery.no_base")
+    best = _assess_base(logs, first, options)
     with suppress(Refused):  # older logs need not be whole
         while any(best.flaws):
             base = next(bases, None)
@@ -112,6 +120,11 @@ def _assess_base(logs: LogReader, base: RestoreSource, options: RecoveryOptions)
     return _Candidate(base, route, flaws, first_doubts)
 
 
+def route_without_temporary(logs: LogReader, base: RestoreSource, options: RecoveryOptions) -> ReplayRoute:
+    """Plan a replay without the statements that use a temporary table from before the backup."""
+    return _read_route(logs, base, options, read_start(logs, base, with_programs=True), skips_temporary=True)
+
+
 def revised_route(
     logs: LogReader,
     base: RestoreSource,
@@ -135,7 +148,7 @@ def revised_route(
         start.tracker.relatives.update(relatives)
         for table, doubt in relatives.items():
             start.tracker.add(table, doubt)
-        return _read_route(logs, base, options, start)
+        return _read_route(logs, base, options, start, skips_temporary=route.temporary_tables is not None)
 
     if skipped or (route.tracker.has_statements and route.tracker.ever_doubted):
         route = route_with({})
@@ -174,7 +187,12 @@ def selected_doubts(
 
 
 def _read_route(
-    logs: LogReader, base: RestoreSource, options: RecoveryOptions, start: ReplayStart
+    logs: LogReader,
+    base: RestoreSource,
+    options: RecoveryOptions,
+    start: ReplayStart,
+    *,
+    skips_temporary: bool = False,
 ) -> ReplayRoute:
     """Read the events after the backup, and return the part of them that leads to the target."""
     with closing(events_after(logs, base)) as events:
@@ -186,6 +204,7 @@ def _read_route(
             start.tracker,
             scope=_first_scope(logs, base),
             exact=logs.flavour is Flavour.MYSQL,
+            skips_temporary=skips_temporary,
         )
     route.visibility = Visibility.of(logs.context, options, lower_case=start.tracker.lower_case)
     return route

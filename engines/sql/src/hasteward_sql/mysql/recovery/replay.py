@@ -29,7 +29,7 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
 from hasteward_sql.mysql.recovery.binlog.logs import log_program
 from hasteward_sql.mysql.recovery.binlog.mysql_replay import replayable
 from hasteward_sql.mysql.recovery.binlog.reader import incomplete_logs_error
-from hasteward_sql.mysql.recovery.route import ReplayRoute, format_utc
+from hasteward_sql.mysql.recovery.route import ReplayRoute
 from hasteward_sql.mysql.recovery.scope import within_scope
 from hasteward_sql.mysql.recovery.tolerance import ReplayTolerance
 
@@ -86,6 +86,22 @@ _ERRORS_WITHOUT_DATA = {
 }
 #: a full disk, too little memory, a server that has died
 _ENVIRONMENT_ERRORS = {3, 5, 1021, 1037, 1041, 1114, 2002, 2006, 2013}
+
+
+class ReplayFailure(Refused):
+    """The scratch server has rejected a logged change of that `time`, with the error `number`."""
+
+    def __init__(self, number: int, text: str, time: datetime | None) -> None:
+        super().__init__(
+            f"the replay failed with error {number} ({text}): the binary log needs something that the backup"
+            " lacks, such as excluded rows, a pre-restore copy, a temporary table, a plugin,"
+            " or a change under sql_log_bin=0",
+            hint="recover to a moment before that change, or after the next backup\n"
+            "for a plugin, or the keys of encrypted tables: --scratch-setting NAME=VALUE",
+            code="recovery.replay",
+        )
+        self.number = number
+        self.time = time
 
 
 def store_events(
@@ -222,7 +238,7 @@ def _time_of_line(context: EngineContext, scratch: Server, line: str) -> datetim
 
 
 def _failure(context: EngineContext, scratch: Server, stderr: str, route: ReplayRoute) -> HastewardError:
-    """Return the error for a failed replay: Untried if the environment is at fault, otherwise Refused.
+    """Return the error for a failed replay: Untried if the environment is at fault, otherwise ReplayFailure.
 
     The server's message is included only if it cannot contain row data, or another tenant's names.
     """
@@ -239,14 +255,4 @@ def _failure(context: EngineContext, scratch: Server, stderr: str, route: Replay
     text = message if number in _ERRORS_WITHOUT_DATA else "its text may quote a row, and is not shown"
     if not route.visibility.is_whole:
         text = "its text may be about another schema, and is not shown"
-    # If the server is lost, nothing else tells up to when its logs can be recovered.
-    time = _time_of_line(context, scratch, line) if line else None
-    earlier = f" (--at '{format_utc(time.timestamp())}')" if time else ""
-    return Refused(
-        f"the replay failed with error {number} ({text}): the binary log needs something that the backup"
-        " lacks, such as excluded rows, a pre-restore copy, a temporary table, a plugin,"
-        " or a change under sql_log_bin=0",
-        hint=f"recover to a moment before that change{earlier}, or after the next backup\n"
-        "for a plugin, or the keys of encrypted tables: --scratch-setting NAME=VALUE",
-        code="recovery.replay",
-    )
+    return ReplayFailure(number, text, _time_of_line(context, scratch, line) if line else None)

@@ -37,6 +37,7 @@ from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
 from hasteward_sql.mysql.recovery.parsing.table_changes import is_write
 from hasteward_sql.mysql.recovery.schema_drops import SchemaDrops
 from hasteward_sql.mysql.recovery.scope import ACCOUNT_TABLES, TIME_ZONE_TABLES, ReplayScope
+from hasteward_sql.mysql.recovery.temporary_tables import TemporaryTables
 from hasteward_sql.mysql.recovery.visibility import Visibility
 
 #: events after the stop that are searched for earlier times
@@ -141,6 +142,8 @@ class ReplayRoute:
     #: the schemas that messages may name
     visibility: Visibility = field(default_factory=Visibility)
     drops: SchemaDrops = field(default_factory=SchemaDrops)
+    #: if set, the statements that use a temporary table from before the backup are left out
+    temporary_tables: TemporaryTables | None = None
 
     def dropped_schemas(self, selection: Selection) -> dict[str, str]:
         """Return the visible schemas of `selection` that the replay drops for good, with that transaction."""
@@ -191,14 +194,17 @@ def find_route(
     *,
     scope: ReplayScope,
     exact: bool = False,
+    skips_temporary: bool = False,
 ) -> ReplayRoute:
     """Read `events` up to the last commit before `target`, and return that part as the route to replay.
 
     `schemas` are those of the backup. Unless the log's times are `exact`, the whole second of the target is
     left out. Raise Refused if the events do not lead to the target. `now` is the server's time, and `tracker`
-    collects the tables that the replay may get wrong. Changes outside of `scope` do not count.
+    collects the tables that the replay may get wrong. Changes outside of `scope` do not count. For
+    `skips_temporary` see `ReplayRoute.temporary_tables`.
     """
     route = ReplayRoute(set(schemas), copy.deepcopy(scope), tracker=tracker, tables=tracker.doubts)
+    route.temporary_tables = TemporaryTables() if skips_temporary else None
     cursor = LogCursor(now, exact=exact)
     limit = target.time.timestamp() if target.time else 2**32
     length = checksum = 0
@@ -283,6 +289,9 @@ def _track_event(event: LogEvent, cursor: LogCursor, route: ReplayRoute, scope: 
     _, selected, text = event.statement()
     if scope.leaves_out(selected, text):
         _track_left_out(selected, text, cursor.gtid, route, scope)
+        return
+    if route.temporary_tables and route.temporary_tables.leaves_out(event, cursor.gtid, route.tracker):
+        route.scope.skipped.add((event.file, event.end))
         return
     if event.error:
         text = _track_failure(event, cursor.gtid, route.tracker)

@@ -100,6 +100,8 @@ class ReplayScope:
     unread: set[ObjectName] = field(default_factory=set)
     #: that of the backup
     selection: Selection = field(default_factory=Selection)
+    #: file and end of further statements that are left out
+    skipped: set[tuple[str, int]] = field(default_factory=set)
     #: the routines that the log has created in a system schema
     _routines: set[tuple[bytes, ObjectName]] = field(default_factory=set)
 
@@ -216,7 +218,7 @@ def within_scope(events: Iterable[LogEvent], scope: ReplayScope) -> Iterator[Log
             insert_ids.append(event)
         elif event.kind in STATEMENTS:
             _, selected, text = event.statement()
-            if scope.leaves_out(selected, text):
+            if scope.leaves_out(selected, text) or (event.file, event.end) in scope.skipped:
                 yield event.no_op(standalone=standalone)
             else:
                 yield from insert_ids

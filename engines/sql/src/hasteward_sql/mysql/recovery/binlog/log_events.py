@@ -35,6 +35,8 @@ _ONE_BYTE_MAX = 250
 TABLE_ID_SIZE = 6
 #: the flag of a statement's last row event
 STATEMENT_END = 1
+#: a flag in the header of a statement
+_THREAD_SPECIFIC = 4
 #: thread, seconds that it ran, length of the schema, error number, length of the session's variables
 _STATEMENT = struct.Struct("<IiBHH")
 _COUNTED = b"(?:%b)" % b"|".join(b"\\x%02x.{%d}" % (length, length) for length in range(256))
@@ -119,6 +121,17 @@ class LogEvent(NamedTuple):
     def seconds(self) -> int:
         """How long the statement of this event ran."""
         return int(_STATEMENT.unpack_from(self.body)[1])
+
+    @property
+    def session(self) -> int:
+        """The id of the connection that ran the statement of this event."""
+        return int(_STATEMENT.unpack_from(self.body)[0])
+
+    @property
+    def depends_on_session(self) -> bool:
+        """Whether the statement of this event has used a temporary table, or CONNECTION_ID()."""
+        *_, flags = HEADER.unpack_from(self.data)
+        return bool(flags & _THREAD_SPECIFIC)
 
     @property
     def error(self) -> int:

@@ -75,6 +75,10 @@ class StoredPrograms:
         """Forget the triggers of a table."""
         self._triggers.pop(table, None)
 
+    def is_view(self, name: ObjectName) -> bool:
+        """Return whether a view has had this name."""
+        return name in self._views
+
     def reach(self, access: TableAccess) -> TableAccess:
         """Return all that a statement uses, directly or through triggers, views, routines and cascades."""
         total = TableAccess()
