@@ -92,14 +92,18 @@ class Ending:
 
     def _has_hidden_fork(self) -> bool:
         """After a reset, a promoted MariaDB still reports the position of the primary that has returned."""
+        is_reset = self._has_played(Move.FAILOVER, Move.RESET, Move.RETURN)
+        # The replica of a new server with the old server id passes for a lagging member of the lost cluster.
+        is_installed = self._has_played(Move.INSTALLED, Move.FAILOVER, Move.RETURN)
+        return (is_reset or is_installed) and not self._site.variant.is_mysql
+
+    def _has_played(self, *in_order: Move) -> bool:
         moves = iter(self._life.moves)
-        is_in_order = all(move in moves for move in (Move.FAILOVER, Move.RESET, Move.RETURN))
-        return is_in_order and not self._site.variant.is_mysql
+        return all(move in moves for move in in_order)
 
     def _has_given_up_standby(self) -> bool:
         """A standby that has missed a restore has only commits that a person has discarded since."""
-        moves = iter(self._life.moves)
-        return all(move in moves for move in (Move.FAILBACK, Move.RESTORE, Move.RETURN))
+        return self._has_played(Move.FAILBACK, Move.RESTORE, Move.RETURN)
 
     def _has_unknown_stand_in(self) -> bool:
         """Without GTIDs, nothing tells the stand-in of a failover from a namesake.

@@ -275,7 +275,9 @@ class Life:
         if last_piece is None:
             return
         is_pausing = self._pause_ends is not None and self.site.now() < self._pause_ends
-        has_evidence = self._is_recovered or (self.is_calm and not self._evidence.is_missing)
+        # Without GTIDs, the stand-in's backups may have commits that the recovered logs lack.
+        is_recovered = self._is_recovered and (self.site.variant.has_gtids or Move.FAILBACK not in self.moves)
+        has_evidence = is_recovered or (self.is_calm and not self._evidence.is_missing)
         if has_evidence and not is_pausing and not answer.is_saved:
             self.faults.append(
                 "the log job stops, although there is evidence that the server has all commits"

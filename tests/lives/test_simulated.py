@@ -57,6 +57,7 @@ KNOWN_FAULTS = [
     "partial restart backup logs reset blog logs failover logs",
     "backup logs partial copy empty recover-from-copy partial",
     "backup blog logs partial installed partial",
+    "backup reset failover partial failback partial",
     "backup logs blog partial empty-tables logs recover logs",
 ]
 each_variant = pytest.mark.parametrize("variant", Variant)

@@ -55,6 +55,8 @@ class Saved:
     data: Data
     gtids: Mapping[str, int]
     server: int
+    #: the GTIDs when it was saved; `gtids` follow a reset
+    first_gtids: Mapping[str, int]
     is_missed: bool = False
     is_excused: bool = False
 
@@ -73,7 +75,7 @@ class Truth:
         if kind is Kind.PARTIAL_BACKUP:
             data = Data(_of_blog(data.commits), _of_blog(data.discarded))
         if data.commits:
-            self.saved.append(Saved(kind, time, data, gtids, self.server))
+            self.saved.append(Saved(kind, time, data, gtids, self.server, gtids))
 
     def note_look(self, data: Data, gtids: Mapping[str, int], by: Kind | None) -> None:
         """Note that a job has looked at a server, and has saved a state of the kind `by`, or a break."""
@@ -81,6 +83,8 @@ class Truth:
             return  # The backup of an empty server hides nothing yet.
         for saved in self.saved:
             if saved.is_missed:
+                # Once a restore has brought the commits back, a later loss is judged anew.
+                saved.is_missed = not saved.data.commits <= data.commits
                 continue
             if data.lacks(saved.data.commits):
                 saved.is_missed = True
@@ -94,9 +98,11 @@ class Truth:
         if by is Kind.LOGS and saved.kind is Kind.PARTIAL_BACKUP:
             # The log job compares the log with its bases, and a partial backup cannot be one.
             return True
-        if saved.gtids:
+        if any(numbers and _has_reached(gtids, numbers) for numbers in (saved.gtids, saved.first_gtids)):
             # The server has given the same GTIDs to other commits before anything looked.
-            return _has_reached(gtids, saved.gtids)
+            return True
+        if saved.gtids:
+            return False
         if saved.kind is not Kind.LOGS or self._was_backed_up_elsewhere(saved):
             # A backup without GTIDs has nothing to compare.
             return True

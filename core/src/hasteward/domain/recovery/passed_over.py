@@ -252,6 +252,10 @@ class PassedBackups:
             and relation is not Relation.FORK
         ):
             return False  # A break of the same server is named as such.
+        if relation is Relation.UNKNOWN and self.timeline.is_namesake(
+            data.state.identifiers, self.taken.state
+        ):
+            relation = Relation.NAMESAKE  # Only the server's later data shows that.
         owner = self.target.owner
         is_for_any = self.target.live is not None and not (owner and owner.is_own(self.taken.entry.snapshot))
         if relation is Relation.NAMESAKE and not is_for_any:
