@@ -64,6 +64,7 @@ WRITTEN = {
     "last-native-verify": "The last time that the database's own archive was recovered and read.",
     "native-verify-failure": "JSON: why `verify --method native` has failed. That command writes it, and"
     " removes it when it succeeds.",
+    "last-log-replay": "When `verify` last replayed the saved logs. That command writes it.",
     "last-triage": "The last triage.",
     "last-triage-result": "`healthy`, `changing`, `unhealthy`, `split-brain` or `unknown`.",
     "last-triage-reason": "Why the cluster is not healthy.",

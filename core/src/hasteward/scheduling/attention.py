@@ -7,7 +7,7 @@ that this module derives from them, so they all agree.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from hasteward.domain.moment import format_moment
@@ -25,6 +25,7 @@ from hasteward.scheduling.evidence import (
     Obstacle,
     PointInTime,
     Promised,
+    ReplayTest,
     SavedLogs,
     Scheduled,
     Triaged,
@@ -38,6 +39,13 @@ from hasteward.scheduling.point_in_time import (
 )
 from hasteward.scheduling.promise import GRACE, Breach, Deadline, TaskKind, find_breach, utc_minute
 from hasteward.scheduling.renamed_fields import keep_old_field_names
+from hasteward.scheduling.replay_tests import (
+    REPLAY_FAILED,
+    failed_replay,
+    has_break,
+    is_cured,
+    what_is_at_stake,
+)
 from hasteward.scheduling.saved_logs import (
     LOGS_BROKEN,
     LOGS_CRASHED,
@@ -75,6 +83,7 @@ _SUMMARIES = {
     LOGS_CRASHED: "saved logs may lack changes",
     LOGS_NEED_BACKUP: "saved logs need a backup",
     LOGS_LATE: "log backup is late",
+    REPLAY_FAILED: "logs do not replay",
 }
 #: the tasks that messages do not call by their kind
 _TASK_NAMES: dict[str, str] = {TaskKind.NATIVE: "native backup", TaskKind.LOGS: "log backup"}
@@ -119,11 +128,13 @@ def attention_reasons(facts: Iterable[Fact], now: datetime) -> list[Reason]:
         if (
             _is_superseded_by_gaps(reason, facts)
             or _is_consequence(fact, candidates)
-            or _repeats_job(fact, facts)
+            or _repeats_job(fact, reason, candidates)
             or _is_needless_about_logs(fact, reason, facts)
+            or _is_needless_about_replay(reason, facts)
         ):
             continue
-        unique.setdefault((reason.about, reason.repository, reason.code, reason.item), reason)
+        key = (reason.about, reason.repository, reason.code, reason.item)
+        unique.setdefault(key, _with_cure(reason, facts))
     return sorted(unique.values(), key=rank)
 
 
@@ -162,16 +173,41 @@ def _is_superseded_by_gaps(reason: Reason, facts: Sequence[Fact]) -> bool:
     return any(isinstance(fact, Gaps) and fact.repository == reason.repository for fact in facts)
 
 
-def _repeats_job(fact: Fact, facts: Sequence[Fact]) -> bool:
+def _repeats_job(fact: Fact, reason: Reason, candidates: Sequence[tuple[Fact, Reason]]) -> bool:
     """Return whether the fact is a duplicate of a failed native verify, and is to be left out.
 
     A native verify is a test recovery from the database's own archive. Its failure is remembered twice: for
     the cluster (without a repository), and for the job that ran it. Only the job's is reported.
     """
-    if not isinstance(fact, FailedRun) or fact.command != TaskKind.NATIVE_VERIFY or fact.repository:
+    is_of_cluster = isinstance(fact, FailedRun | ReplayTest) and not reason.repository
+    if not is_of_cluster or reason.about != TaskKind.NATIVE_VERIFY:
         return False
-    job_failures = [other for other in facts if isinstance(other, FailedRun) and other.repository]
-    return any((other.command, other.code) == (fact.command, fact.code) for other in job_failures)
+    tests = {TaskKind.VERIFY, TaskKind.NATIVE_VERIFY}
+    return any(
+        other.repository and other.about in tests and other.code == reason.code for _, other in candidates
+    )
+
+
+def _is_needless_about_replay(reason: Reason, facts: Sequence[Fact]) -> bool:
+    """Return whether the reason is a failed replay that a backup has cured, or that a break has followed.
+
+    After a break, the advice to back up could be wrong: the server may have lost data.
+    """
+    return reason.code == REPLAY_FAILED and (has_break(facts) or is_cured(facts, reason.since))
+
+
+def _with_cure(reason: Reason, facts: Sequence[Fact]) -> Reason:
+    """Let a failed replay suggest the backup that cures it, because the same test would only fail again."""
+    test = failed_replay(facts)
+    if reason.code != REPLAY_FAILED or test is None:
+        return reason
+    # The backup has to go where the logs are.
+    saved = (
+        fact for fact in facts if isinstance(fact, SavedLogs) and reason.repository in {"", fact.repository}
+    )
+    flags = next((fact.flags for fact in saved), test.flags)
+    hint = f"to test the logs after that backup: {_command_line('verify --method native', flags)}"
+    return replace(reason, next=_command_line("backup", flags), hint=hint)
 
 
 def _is_needless_about_logs(fact: Fact, reason: Reason, facts: Sequence[Fact]) -> bool:
@@ -232,7 +268,9 @@ def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:  # noqa: C901, PLR0
             yield _recovery_reason(fact, now)
         case SavedLogs():
             yield from _log_reasons(fact, now)
-        case Triaged() | Uncovered():
+        case ReplayTest() if fact.failure:
+            yield _replay_reason(fact)
+        case Triaged() | Uncovered() | ReplayTest():
             pass
 
 
@@ -262,6 +300,18 @@ def _failed_run_reason(fact: FailedRun) -> Reason:
         next=fact.next,
         hint=fact.hint,
         last_good=fact.succeeded,
+    )
+
+
+def _replay_reason(fact: ReplayTest) -> Reason:
+    return Reason(
+        about=TaskKind.NATIVE_VERIFY.value,
+        repository="",
+        since=fact.time,
+        code=REPLAY_FAILED,
+        text=what_is_at_stake(fact.failure),
+        summary=_SUMMARIES[REPLAY_FAILED],
+        next=_command_line("backup", fact.flags),
     )
 
 

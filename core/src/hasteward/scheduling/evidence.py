@@ -175,6 +175,9 @@ class SavedLogs:
 
     After a break, ``--at latest`` with the backup `base` restores the newest saved data, which is of
     `base_time`. `has_data` is whether the server is known to have that data, or to lack it; None if unknown.
+
+    `backed_up` is when the newest backup was begun that the logs continue, or that has followed their end.
+    `was_replayed` means that the repository records a restore test that has replayed the cluster's logs.
     """
 
     repository: str
@@ -189,6 +192,22 @@ class SavedLogs:
     base_time: datetime | None = None
     has_data: bool | None = None
     has_swap: bool = False
+    backed_up: datetime | None = None
+    was_replayed: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ReplayTest:
+    """The last restore test that has replayed a cluster's logs onto a backup. It has ended at `time`.
+
+    `failure` is why the logs did not replay; "" if they did. `is_superseded` means that the test itself has
+    found a backup from after those logs.
+    """
+
+    time: datetime
+    flags: str
+    failure: str = ""
+    is_superseded: bool = False
 
 
 Fact = (
@@ -205,6 +224,7 @@ Fact = (
     | Uncovered
     | PointInTime
     | SavedLogs
+    | ReplayTest
 )
 
 

@@ -39,3 +39,10 @@ def test_an_option_for_the_logs_goes_into_the_table_of_its_cluster() -> None:
 
     assert [table.get("binlog_lock") for table in file["clusters"].values()] == [True, None]
     assert "clusters" not in file["jobs"]["logs"]
+
+
+@pytest.mark.parametrize(("problem", "verify"), [("", {"replay_logs": True}), ("it writes no log", {})])
+def test_the_restore_test_replays_the_logs_only_if_a_job_saves_some(problem: str, verify: Any) -> None:
+    file = tomllib.loads(text_of({}, "", [], logs=[LogOffer("shop", problem)]))
+
+    assert file["jobs"]["verify"] == verify

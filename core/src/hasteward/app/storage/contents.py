@@ -21,6 +21,7 @@ from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.listing import LOG_TYPES, Snapshot, SnapshotEntry, SnapshotType, entries
 from hasteward.domain.snapshots.log_chains import LogChain, log_chains
+from hasteward.domain.snapshots.verdict import LOGS_REPLAYED
 from hasteward.domain.text import without_passwords
 from hasteward.domain.units import counted
 from hasteward.scheduling.evidence import Damaged, Fact, NearlyFull, Obstacle
@@ -39,7 +40,8 @@ class RepositoryContents:
 
     `flags` select the repository on a command line. `unread` is the error message if it could not be read.
     `backups` are keyed by ``ENGINE/NAMESPACE/NAME``, newest first. `retired` comes from `retirements`.
-    `chains` of saved logs have the same keys and order.
+    `chains` of saved logs have the same keys and order. `replayed` are the clusters whose saved logs a
+    restore test has replayed onto one of these backups.
     """
 
     name: str
@@ -52,6 +54,7 @@ class RepositoryContents:
     backups: Mapping[str, Sequence[SnapshotEntry]] = field(default_factory=dict)
     retired: Mapping[str, Mapping[str, datetime]] = field(default_factory=dict)
     chains: Mapping[str, Sequence[LogChain]] = field(default_factory=dict)
+    replayed: frozenset[str] = frozenset()
 
     @property
     def checked(self) -> datetime | None:
@@ -137,6 +140,7 @@ def contents_of(run: Execution, name: str, request: RepositoryRequest | Hastewar
         backups=by_cluster(all_entries),
         retired=retired,
         chains=_ChainsByCluster(listed.snapshots),
+        replayed=frozenset(name_of(each) for each in listed.snapshots if each.tags.verdict == LOGS_REPLAYED),
     )
 
 

@@ -10,6 +10,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 
+#: The `verdict` tag which records that saved logs have replayed onto a backup. It is no `VerdictResult`, so
+#: no release takes it for a comparison of the dump, but all of them copy and prune it with the backup.
+LOGS_REPLAYED = "logs-replayed"
+
 
 class VerdictResult(StrEnum):
     """The result of a restore test.

@@ -45,11 +45,12 @@ class VerdictWriter:
         self._stack = stack
         self._stream: SaveStream | None = None
 
-    def begin(self, result: VerifyResult) -> VerifyResult:
+    def begin(self, result: VerifyResult, *, tag: str = "") -> VerifyResult:
         """Start to write `result` as a small verdict snapshot, and return `result` unchanged.
 
         The snapshot exists only after `commit`; restic can open the repository in the meantime. It has the
-        tags of the tested backup, except for those that describe how that backup was made.
+        tags of the tested backup, except for those that describe how that backup was made. `tag` replaces
+        the result in the tag `verdict`.
         """
         context = self._context
         snapshot = self._entry.snapshot
@@ -68,7 +69,7 @@ class VerdictWriter:
             schedule_name="",
             incomplete="",
             subject=verdict_subject(snapshot.tree, self._entry.manifest_tree),
-            verdict=str(result.result),
+            verdict=tag or str(result.result),
             seconds=f"{result.restore_seconds:.3f}",
         )
         document = {**asdict(result), "tool_version": __version__, "time": context.run.started.isoformat()}

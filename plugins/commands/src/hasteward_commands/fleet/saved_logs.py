@@ -33,7 +33,8 @@ def stored_logs(contents: RepositoryContents, cluster: str, naming: Naming) -> t
     assessments = assess_logs(
         contents.chains.get(cluster, ()), backups, contents.retired.get(cluster, {}), naming
     )
-    return tuple(assessment.fact for assessment in assessments)
+    was_replayed = cluster in contents.replayed
+    return tuple(replace(assessment.fact, was_replayed=was_replayed) for assessment in assessments)
 
 
 def assess_logs(
@@ -92,6 +93,16 @@ def _is_followed(chain: LogChain, last_trace: Snapshot, backups: Sequence[Snapsh
     return False
 
 
+def _last_backup(chain: LogChain, base: Snapshot, backups: Sequence[SnapshotEntry]) -> datetime:
+    """Return when the chain's newest `base` was begun, or a backup of the same data that no run has seen."""
+    for entry in backups:
+        backup = entry.snapshot
+        is_alike = backup.tags.selection == base.tags.selection and chain.is_of(backup.identifiers)
+        if entry.proven and not entry.damaged and is_alike and chain.precedes(backup):
+            return made_at(backup)
+    return made_at(base)
+
+
 def _describe(chain: LogChain, backups: Sequence[SnapshotEntry], naming: Naming) -> SavedLogs:
     """Return up to when the chain can be recovered, and what is wrong with it."""
     last = chain.last_snapshot
@@ -106,6 +117,8 @@ def _describe(chain: LogChain, backups: Sequence[SnapshotEntry], naming: Naming)
                 fact = replace(fact, until=part.until, base=usable[0].snapshot.short_id)
     holes = [(end, start) for (start, _), (_, end) in pairwise(periods) if end < start]
     fact = replace(fact, hole=next(iter(holes), None))
+    if bases:
+        fact = replace(fact, backed_up=_last_backup(chain, bases[0][1].snapshot, backups))
     # What has happened to the server is reported for the repository that its job writes to.
     if chain.open_break and not last.copied:
         return replace(fact, broken=chain.open_break.record.reason)

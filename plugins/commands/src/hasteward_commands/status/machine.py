@@ -26,7 +26,7 @@ from hasteward_commands.repositories.command import configured_repositories
 from hasteward_commands.status.point_in_time import recovery_of_named
 from hasteward_commands.status.reasons import NoteData
 from hasteward_commands.status.results import ClusterStatusData
-from hasteward_commands.verify.archive_failures import failure_on_machine
+from hasteward_commands.verify.archive_failures import verdict_on_machine
 
 
 class LocalMachine:
@@ -38,7 +38,7 @@ class LocalMachine:
     """
 
     def __init__(self, inputs: Inputs, *, unasked: Collection[str] = (), only: str = "") -> None:
-        """Read the configured clusters, and gather the plugins' evidence and the failed native verifies.
+        """Read the configured clusters, and gather the plugins' evidence and the tests of their archives.
 
         The plugins named in `unasked` are left out. A configuration error becomes evidence too, so that ``get
         status`` can still report everything else.
@@ -63,8 +63,8 @@ class LocalMachine:
                 self._evidence += plugin.call("evidence", inputs=inputs, listings=self._listings) or ()
         for name, request in self.named.items():
             flags = shlex.join(["-c", name]) if name else request.cluster.flags
-            if failure := failure_on_machine(request.cluster, flags):
-                self._evidence.append(Evidence(request.cluster, failure))
+            if verdict := verdict_on_machine(request.cluster, flags):
+                self._evidence.append(Evidence(request.cluster, verdict))
         #: the names of the repositories that plugins have read for their evidence
         self._used_by_plugins = {contents.name for contents in self._listings}
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -14,6 +14,9 @@ from hasteward.domain.moment import format_moment
 from hasteward.scheduling.attention import GAP, Reason, attention_reasons, rank
 from hasteward.scheduling.evidence import Evidence, Fact, SavedLogs
 from hasteward.scheduling.point_in_time import recovery_notes
+from hasteward.scheduling.promise import utc_minute
+from hasteward.scheduling.replay_tests import REPLAY_FAILED, are_logs_untested, failed_replay, is_cured
+from hasteward.scheduling.saved_logs import logs_until
 
 UNLISTED = "status.unlisted"
 
@@ -66,6 +69,7 @@ def notes_of(evidence: Iterable[Evidence]) -> tuple[NoteData, ...]:
     """Return a note for each cluster that has no point-in-time recovery, and is not expected to.
 
     A hole in the saved logs is a note too if the time after it can be recovered, because nothing closes it.
+    So are saved logs that no test has replayed, or none since a backup has cured a failure.
     """
     notes = []
     for subject, facts in facts_by_subject(evidence).items():
@@ -74,6 +78,7 @@ def notes_of(evidence: Iterable[Evidence]) -> tuple[NoteData, ...]:
             for fact in recovery_notes(facts)[:1]:
                 notes.append(NoteData(cluster, fact.code, "no point-in-time recovery", fact.text, fact.hint))
             notes += _hole_notes(cluster, facts)
+            notes += _replay_notes(subject, facts)
     return tuple(notes)
 
 
@@ -83,6 +88,24 @@ def _hole_notes(cluster: ClusterData, facts: Iterable[Fact]) -> Iterator[NoteDat
             start, end = map(format_moment, fact.hole)
             text = f"{fact.repository} has lost pieces, so the time from {start} to {end} cannot be recovered"
             yield NoteData(cluster, "logs.hole", "hole in the saved logs", text, hint="")
+
+
+def _replay_notes(subject: ClusterRef, facts: Sequence[Fact]) -> Iterator[NoteData]:
+    cluster = ClusterData.of(subject)
+    flags = next((fact.flags for fact in facts if isinstance(fact, SavedLogs)), subject.flags)
+    command = f"hasteward verify --method native {flags}"
+    failed = failed_replay(facts)
+    if failed and is_cured(facts, failed.time) and logs_until(facts):
+        text = f"a newer backup has followed them, but at {utc_minute(failed.time)} {failed.failure}"
+        hint = f"to test the logs after that backup: {command}"
+        yield NoteData(cluster, REPLAY_FAILED, "earlier logs did not replay", text, hint)
+    elif are_logs_untested(facts):
+        text = "there is no record that a restore test has replayed them"
+        hint = (
+            f"to test them now: {command}\n"
+            "a verify job tests them with replay_logs = true, and a BackupPolicy with nativeVerifySchedule"
+        )
+        yield NoteData(cluster, "logs.untested", "saved logs never tested", text, hint)
 
 
 def facts_by_subject(evidence: Iterable[Evidence]) -> dict[ClusterRef | str, list[Fact]]:

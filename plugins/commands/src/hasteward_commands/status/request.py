@@ -37,7 +37,7 @@ from hasteward_commands.status.promises import read_promises, timetables
 from hasteward_commands.status.reasons import UNLISTED, UncoveredData, facts_by_subject, notes_of, reasons_of
 from hasteward_commands.status.results import ClusterStatusData, StatusData, UnlistedData
 from hasteward_commands.triage.state import TriageState
-from hasteward_commands.verify.archive_failures import failure_on_object
+from hasteward_commands.verify.archive_failures import verdict_on_object
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -167,7 +167,7 @@ class StatusRequest:
         evidence = [_coverage_evidence(cluster, policy) for _, cluster, policy in listed]
         evidence += promises.evidence
         evidence += map_in_threads(listed, partial(self._recovery_evidence, run, search), self.at_once)
-        evidence += [Evidence(cluster.cluster, failure_on_object(cluster)) for cluster in clusters]
+        evidence += [Evidence(cluster.cluster, verdict_on_object(cluster)) for cluster in clusters]
         for cluster, row in zip(clusters, rows, strict=True):
             # Looking for the leftovers of dead runs costs API calls, so it needs a suspicion.
             if has_traces(cluster) or (row.state in _SUSPECT_STATES and not self.published):

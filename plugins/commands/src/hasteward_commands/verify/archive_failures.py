@@ -1,7 +1,7 @@
 """Remember that a database's own archive was found broken, until a later test of it succeeds.
 
-Such a test has no snapshot to store its verdict with. In Kubernetes the verdict is in an annotation of the
-cluster's object, so that everybody sees it; otherwise it is in this machine's state.
+In Kubernetes the verdict is in an annotation of the cluster's object, so that everybody sees it; otherwise it
+is in this machine's state. For saved logs, a success is remembered too.
 """
 
 from __future__ import annotations
@@ -14,13 +14,14 @@ from hasteward.app.clusters import Search
 from hasteward.app.output.document import stamp
 from hasteward.app.state import StateFile
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import DependencyError, HastewardError
+from hasteward.domain.errors import DependencyError, HastewardError, Refused
 from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward.domain.reading import Known, Unread
 from hasteward.domain.snapshots.gaps import truncate_text
 from hasteward.ports.discovery import ClusterObject, FoundCluster, annotated_time
-from hasteward.scheduling.evidence import FailedRun
+from hasteward.scheduling.evidence import FailedRun, ReplayTest
 from hasteward.scheduling.promise import TaskKind
+from hasteward.scheduling.replay_tests import REPLAY_FAILED
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -29,54 +30,82 @@ if TYPE_CHECKING:
 
 #: the annotation with the failure, as JSON
 FAILURE = "native-verify-failure"
+#: the annotation with the time at which the saved logs have last replayed
+REPLAYED = "last-log-replay"
 _MAX_MESSAGE = 600
 
 
-def store_verdict(run: Execution, request: ClusterRequest, error: HastewardError | None) -> None:
+def store_verdict(
+    run: Execution,
+    request: ClusterRequest,
+    error: HastewardError | None,
+    *,
+    has_replayed: bool = False,
+    is_superseded: bool = False,
+) -> None:
     """Store the failure of an archive's restore test, or clear it if `error` is None.
 
-    It goes into an annotation of the cluster's object, or else into this machine's state. If it cannot be
-    stored, that is only a warning.
+    `has_replayed` means that the test has passed with saved logs, and `is_superseded` that a backup has
+    already followed the logs that failed. If the verdict cannot be stored, that is only a warning.
     """
-    failure = {}
+    now = stamp(run.clock.now())
+    failure: dict[str, str | bool] = {}
     if error:
-        message = truncate_text(run.recorder.clean(error.message), _MAX_MESSAGE)
-        failure = {"time": stamp(run.clock.now()), "code": error.code, "message": message}
+        message = truncate_text(run.recorder.clean(cause_of(error)), _MAX_MESSAGE)
+        failure = {"time": now, "code": error.code, "message": message}
+        if is_superseded:
+            failure["superseded"] = True
     try:
         if declared := _cluster_object(run, request):
+            annotations: dict[str, str | None] = {LABEL_PREFIX + REPLAYED: now} if has_replayed else {}
             if failure or LABEL_PREFIX + FAILURE in declared.annotations:
-                annotations = {LABEL_PREFIX + FAILURE: json.dumps(failure) if failure else None}
+                annotations[LABEL_PREFIX + FAILURE] = json.dumps(failure) if failure else None
+            if annotations:
                 change = {"metadata": {"annotations": annotations}}
                 run.kubernetes(request.access).patch(
                     declared.resource, declared.namespace, declared.name, change
                 )
-        elif failure or _state_file(request.cluster).read():
-            _state_file(request.cluster).write(failure)
+        elif failure or has_replayed or _state_file(request.cluster).read():
+            _state_file(request.cluster).write({"replayed": now} if has_replayed else failure)
     except HastewardError as unstored:
         run.warn("verify.not_stored", f"`get status` will not know of this result: {unstored.message}")
 
 
-def failure_on_object(discovered: FoundCluster) -> tuple[FailedRun, ...]:
-    """Return the failed ``verify --method native`` that the cluster's annotation records.
+def cause_of(error: HastewardError) -> str:
+    """Return the engine's own words for a failed test. What is at stake changes with the next backup."""
+    cause = error.__cause__
+    return cause.message if error.code == REPLAY_FAILED and isinstance(cause, Refused) else error.message
 
-    The tuple is empty if there is none, or if the operator's own test has succeeded since.
+
+def verdict_on_object(discovered: FoundCluster) -> tuple[FailedRun | ReplayTest, ...]:
+    """Return what the cluster's annotations record about the last test of its archive.
+
+    A failure is left out if the operator's own test has succeeded since.
     """
+    flags = discovered.cluster.flags
     try:
         document = json.loads(discovered.annotation(FAILURE))
     except (ValueError, RecursionError):
-        return ()
-    return _parse_failure(
-        document, discovered.cluster.flags, annotated_time(discovered, "last-native-verify")
-    )
+        document = None
+    if failure := _parse_failure(document, flags, annotated_time(discovered, "last-native-verify")):
+        return failure
+    replayed = annotated_time(discovered, REPLAYED)
+    return (ReplayTest(replayed, flags),) if replayed else ()
 
 
-def failure_on_machine(cluster: ClusterRef, flags: str) -> tuple[FailedRun, ...]:
-    """Return the failed archive test that this machine has stored. `flags` name the cluster in a command."""
-    return _parse_failure(_state_file(cluster).read(), flags, None)
+def verdict_on_machine(cluster: ClusterRef, flags: str) -> tuple[FailedRun | ReplayTest, ...]:
+    """Return the archive test that this machine has stored. `flags` name the cluster in a command."""
+    document = _state_file(cluster).read()
+    try:
+        return (ReplayTest(datetime.fromisoformat(document["replayed"]), flags),)
+    except (KeyError, TypeError, ValueError):
+        return _parse_failure(document, flags, None)
 
 
-def _parse_failure(document: Any, flags: str, succeeded: datetime | None) -> tuple[FailedRun, ...]:
-    """Convert a stored failure, ``{"time": ..., "code": ..., "message": ...}``, to a `FailedRun`.
+def _parse_failure(
+    document: Any, flags: str, succeeded: datetime | None
+) -> tuple[FailedRun | ReplayTest, ...]:
+    """Convert a stored failure, ``{"time": ..., "code": ..., "message": ...}``, to a fact.
 
     Returns an empty tuple if the document is invalid, or older than the last success at `succeeded`.
     """
@@ -88,6 +117,8 @@ def _parse_failure(document: Any, flags: str, succeeded: datetime | None) -> tup
         return ()
     if time.tzinfo is None or (succeeded and succeeded > time):
         return ()
+    if code == REPLAY_FAILED:
+        return (ReplayTest(time, flags, message, is_superseded=bool(document.get("superseded"))),)
     failure = FailedRun(
         command=TaskKind.NATIVE_VERIFY.value,
         repository="",

@@ -15,7 +15,7 @@ from hasteward_commands.restore.scratch import SCRATCH, scratch_options
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.paint import Paint
-    from hasteward_commands.verify.request import VerifyData
+    from hasteward_commands.verify.request import LogReplayData, VerifyData
 
 #: this setting has no variable, because that would also change what the Jobs of a policy verify
 VERIFY_METHOD = Setting(
@@ -26,6 +26,12 @@ VERIFY_METHOD = Setting(
     default="dump",
     choices=("dump", "native"),
     spelled="--method",
+)
+REPLAY_LOGS = Setting(
+    "replay_logs",
+    Kind.BOOLEAN,
+    "After the test of the dump, replay the saved logs in a scratch server, if the cluster has any.",
+    default=False,
 )
 
 
@@ -56,10 +62,33 @@ def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
             yield f"{about} {paint.bad('differs')} from what was dumped:"
             yield from (f"  {text}" for text in data.differences)
     yield from (f"Of {other}" for other in data.others)
+    if data.logs:
+        yield from _log_lines(data.logs, paint)
+
+
+def _log_lines(logs: LogReplayData, paint: Paint) -> Iterable[str]:
+    """Yield the result of ``--replay-logs``."""
+    from hasteward.cli.common_text import dry_run
+    from hasteward.cli.render.hints import indented_hint
+    from hasteward.domain.moment import format_moment
+    from hasteward.domain.units import duration
+
+    if logs.verdict == "verified" and logs.saved_until:
+        until = format_moment(logs.saved_until.astimezone())
+        took = duration(logs.seconds)
+        yield f"The saved logs are {paint.good('verified')}: replayed up to {until} in {took}"
+    elif logs.verdict == "superseded":
+        yield f"The saved logs from before the newest backup {paint.warn('do not replay')}"
+    elif logs.error:
+        heading = f"The saved logs {paint.bad('do not replay')}" if logs.verdict else paint.bad("error")
+        yield f"{heading}: {logs.error.message}"
+        yield from indented_hint(logs.error.hint)
+    else:
+        yield from dry_run(logs.plan, paint)
 
 
 def _has_passed(data: VerifyData) -> bool:
-    return data.verdict in {"verified", "loads"}
+    return data.verdict in {"verified", "loads"} and not (data.logs and data.logs.error)
 
 
 def _work(inputs: Inputs) -> Work:
@@ -85,6 +114,11 @@ def _work(inputs: Inputs) -> Work:
     request = VerifyRequest(
         inputs.cluster(), inputs.repository(), snapshot, instance, options, inputs.selection()
     )
+    if settings.flag(REPLAY_LOGS.name):
+        from hasteward_commands.verify.saved_logs import LogReplayRequest, VerifyWithLogs
+
+        both = VerifyWithLogs(request, LogReplayRequest(request.cluster, request.repository, options))
+        return Work(both, _text, verbosity=Verbosity.BRIEF, is_all_well=_has_passed)
     return Work(request, _text, verbosity=Verbosity.BRIEF, is_all_well=_has_passed)
 
 
@@ -95,6 +129,7 @@ COMMAND = Command(
     settings=(
         SNAPSHOT,
         VERIFY_METHOD,
+        REPLAY_LOGS,
         *SCRATCH,
         AS_SUPERUSER,
         PARALLEL,
@@ -105,7 +140,7 @@ COMMAND = Command(
     exit_codes={
         **WORK_CODES,
         ExitCode.DEPENDENCY: "the restore test could not run, and the error says what is missing",
-        ExitCode.UNPROVEN: "the backup does not load, or the restored data differs from what was dumped",
+        ExitCode.UNPROVEN: "the backup does not load, the restored data differs, or the logs do not replay",
     },
     notes={
         "instance": "Verify the diverged dump of this member.",

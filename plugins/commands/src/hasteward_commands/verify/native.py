@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, ClassVar
 
@@ -9,21 +10,26 @@ from hasteward.app import permissions
 from hasteward.app.output.results import ClusterData
 from hasteward.app.recovery import untargeted_options
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import Refused, Unproven, Untried
+from hasteward.domain.errors import HastewardError, Refused, Unproven, Untried
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.plan import Step
-from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.domain.snapshots.listing import entries
+from hasteward.domain.snapshots.verdict import LOGS_REPLAYED, VerdictResult
+from hasteward.pipelines.verify.verdict import VerdictWriter, VerifyResult
 from hasteward.ports.context import DumpOptions
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward.scheduling.replay_tests import REPLAY_FAILED, what_is_at_stake
 from hasteward_commands.verify.archive_failures import store_verdict
 from hasteward_commands.verify.request import VerifyData
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.ports.recovery import RecoveryOptions
 
-#: These errors come from limits of the scratch server, so the archive itself may be intact.
-_NO_VERDICT = {"recovery.space", "recovery.tablespace"}
+#: These errors come from limits of the scratch server, or from the moment of the test, so the archive itself
+#: may be intact.
+_NO_VERDICT = {"recovery.space", "recovery.tablespace", "recovery.during_restore"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,41 +47,53 @@ class NativeVerifyRequest:
         Raises Unproven if the archive cannot be recovered up to the present.
         """
         try:
-            data = self._verify(run)
+            data = self.test(run, untargeted_options(run, self.cluster, self.repository, only_saved=True))
         except Unproven as error:
             if not run.dry_run:
                 store_verdict(run, self.cluster, error)
             raise
         if data.verdict:
-            store_verdict(run, self.cluster, None)
+            store_verdict(run, self.cluster, None, has_replayed=bool(data.saved_until))
         return data
 
-    def _verify(self, run: Execution) -> VerifyData:
+    def test(self, run: Execution, options: RecoveryOptions) -> VerifyData:
         """Run the restore test. If the recovery is refused, raise an error that says what is at fault.
 
         Unproven blames the archive, and Untried a limit of the scratch server. If archiving is off, the
         refusal is raised unchanged, and a stored failure is cleared because no later test could clear it.
         """
         try:
-            return self._recover_and_read(run)
+            return self._recover_and_read(run, replace(options, scratch=self.options))
         except Refused as refusal:
             if refusal.code == "recovery.off" and not run.dry_run:
                 store_verdict(run, self.cluster, None)
             if refusal.code == "recovery.off" or not refusal.code.startswith("recovery."):
                 raise
-            error_class = Untried if refusal.code in _NO_VERDICT else Unproven
-            raise error_class(refusal.message, hint=refusal.hint, code=refusal.code) from refusal
+            raise self._blame(refusal) from refusal
 
-    def _recover_and_read(self, run: Execution) -> VerifyData:
+    def _blame(self, refusal: Refused) -> HastewardError:
+        """Convert the refusal of a recovery to the error of its test."""
+        if refusal.code == REPLAY_FAILED:
+            # The refusal's own hint is for somebody who has lost the server already.
+            backup = f"hasteward backup {self.cluster.cluster.flags}"
+            return Unproven(
+                what_is_at_stake(refusal.message),
+                hint=f"the logs replay again from a new backup: {backup}",
+                code=refusal.code,
+            )
+        if refusal.code == "recovery.plugin":
+            hint = "load the plugin or keyring into the scratch server: --scratch-setting NAME=VALUE"
+            return Untried(refusal.message, hint=hint, code=refusal.code)
+        error_class = Untried if refusal.code in _NO_VERDICT else Unproven
+        return error_class(refusal.message, hint=refusal.hint, code=refusal.code)
+
+    def _recover_and_read(self, run: Execution, options: RecoveryOptions) -> VerifyData:
         """Recover the archive in a scratch server, and dump all data to prove that it can be read."""
         engine = run.engine(self.cluster, Capability.RECOVER)
         cluster = self.cluster.cluster
         permissions.require(run, self.cluster, engine, Capability.RECOVER)
         context = run.context(self.cluster)
         started_at = run.clock.monotonic()
-        options = replace(
-            untargeted_options(run, self.cluster, self.repository, only_saved=True), scratch=self.options
-        )
         planned = engine.hooks.recover(context=context, cluster=cluster, options=options)
         steps = (*planned.plan.steps, Step("read all of its data"), Step("remove the scratch server"))
         last_commit = None
@@ -86,6 +104,8 @@ class NativeVerifyRequest:
                 recovered_at = run.clock.monotonic()
                 context.reporter.emit(PhaseStarted("verify", "reading the recovered data", routine=True))
                 server.dump(_DiscardingSink(), DumpOptions())
+            if planned.saved_until:
+                self._record_replay(run, planned.base)
         return VerifyData(
             cluster=ClusterData.of(cluster),
             snapshot="",
@@ -98,6 +118,18 @@ class NativeVerifyRequest:
             last_commit=last_commit,
             saved_until=planned.saved_until,
         )
+
+    def _record_replay(self, run: Execution, base: str) -> None:
+        """Store with the backup `base` that saved logs have replayed onto it, for all machines to see."""
+        if self.repository is None:
+            return
+        repository = run.repository(self.repository)
+        for entry in entries(repository.snapshots()):
+            if entry.snapshot.id == base:
+                with ExitStack() as stack:
+                    writer = VerdictWriter(run.context(self.cluster), repository, entry, stack)
+                    writer.begin(VerifyResult(base, VerdictResult.VERIFIED), tag=LOGS_REPLAYED)
+                    writer.commit()
 
 
 class _DiscardingSink:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from enum import StrEnum
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import permissions
@@ -56,6 +57,41 @@ class SeriesDrillData(Result):
         return f"another retention group ({name}): {self.failure.message if self.failure else ending}"
 
 
+class ReplayVerdict(StrEnum):
+    """The result of a test of the saved logs."""
+
+    VERIFIED = "verified"
+    FAILED = "failed"
+    SUPERSEDED = "superseded"
+
+
+@dataclass(frozen=True, slots=True)
+class LogReplayData(Result):
+    """The test of the saved logs. `verdict` is ``verified``, ``failed``, or ``superseded`` if only logs from
+    before the newest backup have failed; `error` then says why. `verdict` is null in a dry run, and with an
+    `error` if the test could not run.
+    """
+
+    verdict: str | None
+    error: ErrorData | None = None
+    last_commit: datetime | None = None
+    saved_until: datetime | None = None
+    seconds: float = 0.0
+    plan: PlanData | None = None
+
+    @property
+    def failure(self) -> ErrorData | None:
+        """The error, unless a backup has cured it."""
+        return None if self.verdict == ReplayVerdict.SUPERSEDED else self.error
+
+    def __str__(self) -> str:
+        if self.verdict == ReplayVerdict.SUPERSEDED:
+            return "the saved logs from before the newest backup do not replay"
+        if self.verdict == ReplayVerdict.FAILED and self.error:
+            return f"the saved logs do not replay: {self.error.message}"
+        return self.error.message if self.error else f"the saved logs are {self.verdict or 'to be tried'}"
+
+
 @dataclass(frozen=True, slots=True)
 class VerifyData(Result):
     """`verdict` is ``verified``, ``sealed``, ``loads`` (not compared) or ``differs``, and null in a dry
@@ -65,6 +101,7 @@ class VerifyData(Result):
     A job tests each series of the cluster. Then this is the worst result, and `others` are the rest.
     With ``--method native`` there is no `snapshot`, and `lastCommit` is the newest that was recovered.
     `savedUntil` is where the logs end if they were read from the repository.
+    `logs` is the result of ``--replay-logs``, and null if there are no saved logs to test.
     """
 
     cluster: ClusterData
@@ -78,17 +115,21 @@ class VerifyData(Result):
     others: tuple[SeriesDrillData, ...] = ()
     last_commit: datetime | None = None
     saved_until: datetime | None = None
+    logs: LogReplayData | None = None
 
     @property
     def status(self) -> ExitCode:
-        """The exit status: UNPROVEN if the restored data differs."""
-        return ExitCode.UNPROVEN if self.verdict == VerdictResult.DIFFERS else ExitCode.OK
+        """UNPROVEN if the data differs or the logs do not replay, DEPENDENCY if those could not be tried."""
+        if self.verdict == VerdictResult.DIFFERS or (self.logs and self.logs.verdict == ReplayVerdict.FAILED):
+            return ExitCode.UNPROVEN
+        return ExitCode.DEPENDENCY if self.logs and self.logs.failure else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """The error for this snapshot's differences, if any, and the failures of the other series."""
+        """The error for this snapshot's differences, if any, and the failures of other series and logs."""
         errors = [_difference_error(self.snapshot, self.differences)]
         errors += [other.failure for other in self.others]
+        errors.append(self.logs.failure if self.logs else None)
         return tuple(error for error in errors if error)
 
     def summarize(self) -> dict[str, Any]:

@@ -43,6 +43,9 @@ schedule = "{LOGS_SCHEDULE}\""""
 _VERIFY = """
 # Restore test: loads each backup into a scratch server below TMPDIR, and compares the data.
 [jobs.verify]"""
+_REPLAY = """\
+# Then it replays the saved logs, which needs room for the data and three times the logs.
+replay_logs = true"""
 _PRUNE = """
 [jobs.prune]
 keep_daily = 14
@@ -96,7 +99,8 @@ def text_of(
         lines.append(_LOGS)
         if len(logged) < len(logs):
             lines += assignments({"clusters": logged})
-    lines += [_VERIFY, _NO_PRUNE if append_only else _PRUNE, _CHECK]
+    lines += [_VERIFY, _REPLAY] if logged else [_VERIFY]
+    lines += [_NO_PRUNE if append_only else _PRUNE, _CHECK]
     for request, comment in clusters:
         cluster = request.cluster
         via = shlex.join(request.via.prefix if request.via else ())

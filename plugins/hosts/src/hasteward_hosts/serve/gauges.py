@@ -18,12 +18,13 @@ from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.ports.optional import provides
 from hasteward.ports.request import ClusterRequest
 from hasteward.scheduling.attention import attention_reasons, breaks_promise
-from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Promised, Scheduled
+from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Promised, ReplayTest, Scheduled
 from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
 from hasteward.scheduling.saved_logs import is_log_job, logs_until
 from hasteward_commands.fleet.saved_logs import stored_logs
 from hasteward_commands.status.point_in_time import recovery_of_named
+from hasteward_commands.verify.archive_failures import verdict_on_machine
 from hasteward_hosts.jobs.reporting.configuration import reload_evidence
 from hasteward_hosts.jobs.reporting.evidence import JobRecord, job_evidence
 from hasteward_hosts.jobs.reporting.log_jobs import scheduled_logs
@@ -195,7 +196,10 @@ def _saved_logs(of_jobs: Sequence[Evidence], listings: Listings) -> list[Evidenc
     for cluster, contents in product(logged, listings):
         if isinstance(cluster, ClusterRef):
             facts = stored_logs(contents, str(cluster), contents.naming(cluster))
-            evidence.append(Evidence(cluster, facts))
+            # The time of a failed replay tells whether a backup has cured it since.
+            stored = verdict_on_machine(cluster, cluster.flags)
+            tests = [fact for fact in stored if isinstance(fact, ReplayTest)]
+            evidence.append(Evidence(cluster, (*facts, *tests)))
     return evidence
 
 

@@ -22,7 +22,7 @@ from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.schedule import Schedule
 from hasteward.scheduling.tasks import Outcome, Series, Subject, Task, TaskKind
 from hasteward.scheduling.timers import Timers
-from hasteward_commands.verify.archive_failures import failure_on_object
+from hasteward_commands.verify.archive_failures import verdict_on_object
 from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.outcomes import failure_of, hint_of
 from hasteward_operator.policies.facts import (
@@ -349,7 +349,7 @@ class Ledger:
         yield from self._announcer.recovery_facts(managed)
         yield from policy_facts(managed.policy, self._repositories.names, now)
         yield from cluster_facts(managed.found, managed.policy, records)
-        yield from failure_on_object(managed.found)
+        yield from verdict_on_object(managed.found)
 
     def _refresh_record(
         self,

@@ -124,3 +124,21 @@ def test_another_host_takes_the_place_of_a_lost_one_from_a_read_only_copy(site: 
     assert done.returncode == 0, done.stdout
     assert "the repository is read-only" in done.stdout
     assert (site.numbers(), site.scratch_folders) == ("1,2", [])
+
+
+def test_a_restore_test_blames_the_logs_only_for_what_a_backup_cures(site: LoggedSite) -> None:
+    site.sql("SET sql_log_bin = 0; CREATE TABLE a.hidden (n INT); SET sql_log_bin = 1")
+    site.sql("INSERT INTO a.hidden VALUES (1)")
+    site.save_logs()
+    text = site.said("verify", "--replay-logs", status=22)
+    assert re.search("nothing differs .* do not replay: .* error 1146 .* next: hasteward backup", text)
+
+    site.said("backup")
+    site.sql("SET sql_log_bin = 0; INSTALL SONAME 'ha_blackhole'; SET sql_log_bin = 1")
+    site.sql("CREATE TABLE a.sink (n INT) ENGINE=BLACKHOLE")
+    site.save_logs()
+    text = site.said("verify", "--method", "native", status=4)
+    assert ("--scratch-setting" in text, "hasteward backup" in text) == (True, False)
+    site.said("verify", "--method", "native", "--scratch-setting", "plugin_load_add=ha_blackhole")
+    # The record of the replay is not taken for a comparison of the second dump.
+    assert [backup["verdict"] for backup in site.backups()] == [None, "verified"]

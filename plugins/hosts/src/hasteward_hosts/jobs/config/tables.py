@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
-from typing import Any
+from typing import Any, cast
 
 from hasteward.adapters.restic.location import canonical
 from hasteward.app.observing.hook_programs import MARK, HookPrograms, HookStage
@@ -450,8 +450,12 @@ class Jobs:
         test only one of them. A request for a certain snapshot or member is returned unchanged.
         """
         from hasteward_commands.verify.request import VerifyRequest
+        from hasteward_commands.verify.saved_logs import VerifyWithLogs
         from hasteward_commands.verify.series import VerifyEachSeries
 
+        if isinstance(request, VerifyWithLogs):
+            dump = cast("VerifyRequest | VerifyEachSeries", self._verify_each_series(verify, request.dump))
+            return replace(request, dump=dump)
         if not isinstance(request, VerifyRequest) or (request.snapshot, request.instance) != ("latest", None):
             return request
         backups = [backup for backup in self._backup_jobs if backup.cluster == verify.cluster]
