@@ -79,8 +79,10 @@ policy:
   # `kubectl explain backuppolicy.spec` has all fields.
   spec:
     backupSchedule: H 2 * * *
-    # For MariaDB and MySQL with log_bin: also save the binlog.
+    # For MariaDB and MySQL with log_bin: also save the binlog, and test before a backup that it replays.
+    # The second schedule also tests the WAL archives of CloudNativePG, which needs recoverNamespaces.
     # logsSchedule: H/5 * * * *
+    # nativeVerifySchedule: H 0 * * 0
     triageSchedule: H/15 * * * *
     verifySchedule: H 4 * * 0
     checkSchedule: H 6 * * 6
