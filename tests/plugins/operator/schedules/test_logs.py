@@ -225,3 +225,29 @@ def test_a_native_verify_of_such_logs_gets_the_repository_and_a_scratch_namespac
     assert "kubernetes:near" in command
     assert "hasteward-drills" in command
     assert (site.events(), site.status().broken) == ([], ())
+
+
+def test_saved_logs_are_noted_as_untested_until_a_test_by_hand_has_passed() -> None:
+    site = operator()
+    site.wait(7)
+    status = site.status()
+    assert ([note.code for note in status.notes], status.reasons) == (["logs.untested"], ())
+
+    site.annotate(last_log_replay=UNTIL)
+    assert site.status().notes == ()
+
+
+def test_a_failed_replay_is_one_alert_until_the_next_backup() -> None:
+    site = operator(nativeVerifySchedule="1 * * * *", backupSchedule="30 * * * *")
+    let(site, logs=SAVED, **{"native-verify": Fate(1, ExitCode.UNPROVEN, "recovery.replay", "error 1146")})
+    site.wait(3)
+    failure = {"time": "2026-03-01T12:02:00Z", "code": "recovery.replay", "message": "error 1146"}
+    site.annotate(native_verify_failure=json.dumps(failure))
+    site.wait(15)
+    (reason,) = site.status().reasons
+    assert (reason.code, reason.next) == ("recovery.replay", "hasteward backup -e toy -c box -n db")
+
+    site.wait(15)
+    status = site.status()
+    assert (status.reasons, status.broken) == ((), ())
+    assert [note.code for note in status.notes] == ["recovery.replay"]

@@ -134,11 +134,10 @@ def test_a_restore_test_blames_the_logs_only_for_what_a_backup_cures(site: Logge
     assert re.search("nothing differs .* do not replay: .* error 1146 .* next: hasteward backup", text)
 
     site.said("backup")
-    site.sql("SET sql_log_bin = 0; INSTALL SONAME 'ha_blackhole'; SET sql_log_bin = 1")
-    site.sql("CREATE TABLE a.sink (n INT) ENGINE=BLACKHOLE")
+    site.sql("CREATE USER clerk@localhost IDENTIFIED VIA unix_socket")
     site.save_logs()
-    text = site.said("verify", "--method", "native", status=4)
-    assert ("--scratch-setting" in text, "hasteward backup" in text) == (True, False)
-    site.said("verify", "--method", "native", "--scratch-setting", "plugin_load_add=ha_blackhole")
+    text = site.said("verify", "--method", "native", "--scratch-setting", "unix_socket=OFF", status=4)
+    assert ("error 1524" in text, "hasteward backup" in text) == (True, False)
+    site.said("verify", "--method", "native")
     # The record of the replay is not taken for a comparison of the second dump.
     assert [backup["verdict"] for backup in site.backups()] == [None, "verified"]
