@@ -162,7 +162,7 @@ def test_an_accident_before_a_break_is_found_after_a_new_chain_has_started(cli: 
 def test_a_native_restore_test_reads_the_saved_logs(cli: Cli, saving: ToyLogs) -> None:
     done = cli("verify", *THERE, "--method", "native")
     assert (done.code, "the saved logs end at" in done.out) == (0, True)
-    piece = cli.repository.listed[-1]
+    piece = log_chains(cli.repository.listed)[0].last_snapshot
     cli.repository.files[piece.id] = cli.repository.files[piece.id].replace(b"add", b"set")
     saving.write()
     assert "does not match its digest" in cli("verify", *THERE, "--method", "native").err

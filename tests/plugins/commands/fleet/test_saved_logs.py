@@ -167,7 +167,7 @@ def test_a_hole_that_a_backup_has_passed_is_a_note() -> None:
     facts = stored(piece(1), piece(4, 30, base=3), backups=[backup(3), backup(0)])
 
     assert codes(facts, 4) == []
-    (note,) = notes_of([Evidence(ClusterRef("toy", "db", "box"), tuple(facts))])
+    note, _untested = notes_of([Evidence(ClusterRef("toy", "db", "box"), tuple(facts))])
     assert "from 2026-03-01 01:00:00 UTC to 2026-03-01 03:00:00 UTC cannot be recovered" in note.message
 
 

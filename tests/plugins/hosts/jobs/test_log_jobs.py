@@ -182,7 +182,7 @@ def test_status_shows_how_old_the_logs_are_and_a_removed_job_until_it_is_retired
     for _ in range(2):
         host.tick(*LOG_TIMER)
     host.clock.sleep(120)
-    header, row = host("get", "status").out.splitlines()
+    header, row, *_notes = host("get", "status").out.splitlines()
     assert row[header.index("LOGS") :].strip() == "2m"
     assert row[header.index("NEXT RUN") :].startswith("backup in")
     header, row, _totals = host("get", "status", "--fleet").out.splitlines()

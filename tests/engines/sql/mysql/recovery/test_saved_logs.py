@@ -126,7 +126,7 @@ def test_another_host_takes_the_place_of_a_lost_one_from_a_read_only_copy(site: 
     assert (site.numbers(), site.scratch_folders) == ("1,2", [])
 
 
-def test_a_restore_test_blames_the_logs_only_for_what_a_backup_cures(site: LoggedSite) -> None:
+def test_logs_that_do_not_replay_are_cured_by_a_backup(site: LoggedSite) -> None:
     site.sql("SET sql_log_bin = 0; CREATE TABLE a.hidden (n INT); SET sql_log_bin = 1")
     site.sql("INSERT INTO a.hidden VALUES (1)")
     site.save_logs()
@@ -134,10 +134,20 @@ def test_a_restore_test_blames_the_logs_only_for_what_a_backup_cures(site: Logge
     assert re.search("nothing differs .* do not replay: .* error 1146 .* next: hasteward backup", text)
 
     site.said("backup")
-    site.sql("CREATE USER clerk@localhost IDENTIFIED VIA unix_socket")
+    insert(site, 2)
     site.save_logs()
-    text = site.said("verify", "--method", "native", "--scratch-setting", "unix_socket=OFF", status=4)
-    assert ("error 1524" in text, "hasteward backup" in text) == (True, False)
     site.said("verify", "--method", "native")
     # The record of the replay is not taken for a comparison of the second dump.
     assert [backup["verdict"] for backup in site.backups()] == [None, "verified"]
+
+
+@needs_mysql
+def test_a_missing_plugin_is_no_verdict_on_the_logs() -> None:
+    with logged_site(mysql=True) as site:
+        site.said("backup")
+        site.sql("CREATE TABLE a.sink (n INT) ENGINE=BLACKHOLE")
+        site.save_logs()
+
+        text = site.said("verify", "--method", "native", "--scratch-setting", "blackhole=OFF", status=4)
+
+        assert ("error 1286" in text, "hasteward backup" in text) == (True, False)
