@@ -41,8 +41,10 @@ Replay = Callable[[RestoreSource, ReplayRoute], AbstractContextManager[Recovered
 #: how many other backups are tried; each costs a whole load
 _OTHER_BASES = 2
 _NO_SUCH_TABLE = 1146
-#: errors that every start would meet: the scratch server lacks a syntax, an option, a plugin or a collation
-_OF_PROGRAMS = frozenset({1064, 1115, 1126, 1128, 1193, 1235, 1273, 1286, 1290, 1524, 3185, 4161})
+#: the scratch server lacks a library, a storage engine, a plugin, a data type or a keyring
+_OF_PLUGINS = frozenset({1126, 1128, 1286, 1524, 3185, 4161})
+#: errors that every start would meet: it lacks one of those, a syntax, a collation or an option
+_OF_PROGRAMS = _OF_PLUGINS | {1064, 1115, 1193, 1235, 1273, 1290}
 
 
 @dataclass(slots=True)
@@ -93,7 +95,7 @@ class Starts:
                 self._warn(text, code="recovery.earlier_base")
                 yield base, route
         # A test has to fail here, so that somebody makes a backup while the server is still there.
-        if first_failure.number == _NO_SUCH_TABLE and (self.options.saves or self.options.keep):
+        if first_failure.number == _NO_SUCH_TABLE and not self._is_test:
             route = route_without_temporary(self.logs, self.base, self.options)
             if route.scope.skipped and self._is_admitted(route):
                 text = (
@@ -139,9 +141,16 @@ class Starts:
         cause = f"the replay onto backup {base.snapshot_id[:8]} has failed with error {failure.number}"
         self.logs.context.reporter.emit(Warned(code, f"{cause}; {text}"))
 
-    def _error(self) -> ReplayFailure:
+    @property
+    def _is_test(self) -> bool:
+        return not (self.options.saves or self.options.keep)
+
+    def _error(self) -> Refused:
         """Return the failure of the planned start, with what the other starts have shown."""
         _, error = self._failures[0]
+        if self._is_test and error.number in _OF_PLUGINS:
+            # That is no verdict on the logs, and no backup cures it.
+            return Refused(error.message, hint=error.hint, code="recovery.plugin")
         others = dict.fromkeys(base.snapshot_id[:8] for base, _ in self._failures if base is not self.base)
         if others:
             error.message += f"; it also fails from backup {' and '.join(others)}"
