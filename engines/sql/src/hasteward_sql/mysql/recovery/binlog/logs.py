@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import os
+import threading
+import weakref
 from collections.abc import Callable, Generator, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future
 from functools import cached_property
-from typing import BinaryIO
+from typing import BinaryIO, NamedTuple
 
 from hasteward import EngineContext, Manifest, Refused, RunFailed, Untried, capture, download
 from hasteward_sql.mysql.collect.binlog_status import (
@@ -26,8 +28,14 @@ from hasteward_sql.mysql.facts.look import MysqlLook
 from hasteward_sql.mysql.facts.manifest import catalog_of, dump_time, position_of
 from hasteward_sql.mysql.facts.quoting import option_file, quoted, text_literal
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
-from hasteward_sql.mysql.recovery.binlog.log_events import LogEvent, gtids_by_domain
-from hasteward_sql.mysql.recovery.binlog.reader import LogReader, incomplete_logs_error, parse_events
+from hasteward_sql.mysql.recovery.binlog.log_events import MAGIC, LogEvent, gtids_by_domain
+from hasteward_sql.mysql.recovery.binlog.reader import (
+    POSITION_LIMIT,
+    LogReader,
+    incomplete_logs_error,
+    parse_events,
+    skip_to,
+)
 from hasteward_sql.mysql.recovery.replay_settings import ReplaySettings, read_replay_settings
 
 #: Prints the log $1 with the program $2. With --raw that writes only to a file of that name, which is a link.
@@ -69,6 +77,15 @@ def log_program(server: Server) -> str:
     return "mariadb-binlog" if server.flavour is Flavour.MARIADB else "mysqlbinlog"
 
 
+class _PausedRead(NamedTuple):
+    """The `events` of a file from offset `at`, which the server is ready to send, and its `opening`."""
+
+    file: str
+    at: int
+    opening: bytes
+    events: Generator[LogEvent]
+
+
 class BinaryLogs(LogReader):
     """The binary logs of a live server. Unless they are `is_readable`, they can only be listed."""
 
@@ -89,6 +106,7 @@ class BinaryLogs(LogReader):
         self.sizes = sizes
         self.ahead = ahead
         self._is_readable = is_readable
+        self._paused: _PausedRead | None = None
 
     def created_at(self, file: str) -> int:
         """Return the Unix time at which the server created this file."""
@@ -114,9 +132,13 @@ class BinaryLogs(LogReader):
 
     def opening_gtids(self, file: str) -> str:
         """Return the GTIDs that the server had logged when it opened this file."""
-        events = self.server.table(self.context, f"SHOW BINLOG EVENTS IN {quoted(file)} LIMIT 3")
+        events = self._first_events(file)
         lists = (info for _, _, kind, *_, info in events if kind in {"Gtid_list", "Previous_gtids"})
         return next(lists, "").replace("\\n", "")
+
+    def _first_events(self, file: str) -> list[list[str]]:
+        """Return the rows of SHOW BINLOG EVENTS for the opening events, and for at least one more."""
+        return self.server.table(self.context, f"SHOW BINLOG EVENTS IN {quoted(file)} LIMIT 3")
 
     def why_not_continued(self, manifest: Manifest) -> str:
         """Return why this server's binary logs do not continue the backup, or "" if they do.
@@ -158,31 +180,45 @@ class BinaryLogs(LogReader):
     def has_position(self, file: str, offset: int, gtids: str) -> bool:
         """Return whether a dump's position, `offset` in `file` with these `gtids`, still exists in the log.
 
-        MariaDB can tell the GTIDs at an offset, and they must match. For MySQL only the file's size is
-        checked.
+        MariaDB can tell the GTIDs at an offset below 4 GiB, and they must match. Otherwise only the file's
+        size is checked.
         """
-        if self.server.flavour is Flavour.MYSQL:
+        if self.server.flavour is Flavour.MYSQL or offset >= POSITION_LIMIT:
             return offset <= self.sizes[file]
         logged = self.server.plain(self.context, f"SELECT BINLOG_GTID_POS({text_literal(file)}, {offset})")
         return gtids_by_domain(logged.strip()) == gtids_by_domain(gtids)
 
     def stored_events(self, file: str, at: int) -> Generator[LogEvent]:
         """Yield a file's events from offset `at`, as the server sends them."""
-        with self._open(file, at) as stream:
-            yield from parse_events(stream, file, at, self.sizes[file])
+        # No request can name a later offset. From offset 4, the opening events would count as content.
+        start = at if at < POSITION_LIMIT else int(self._first_events(file)[-1][1])
+        with self._open(file, start) as stream:
+            events = parse_events(stream, file, start, self.sizes[file])
+            yield from events if start == at else skip_to(events, at)
 
     @contextlib.contextmanager
     def _open(self, file: str, at: int) -> Iterator[BinaryIO]:
         """Yield a stream of the log file from offset `at`, which a thread fetches from the server."""
         reading, writing = os.pipe()
+        fetched: Future[None] = Future()
 
         def fetch() -> None:
-            with contextlib.suppress(BrokenPipeError), os.fdopen(writing, "wb") as pipe:
-                self.fetch(file, at, pipe.write)
+            try:
+                with contextlib.suppress(BrokenPipeError), os.fdopen(writing, "wb") as pipe:
+                    self.fetch(file, at, pipe.write)
+            except BaseException as error:  # noqa: BLE001  the reader raises it
+                fetched.set_exception(error)
+            else:
+                fetched.set_result(None)
 
-        with ThreadPoolExecutor(1) as pool, os.fdopen(reading, "rb", 1 << 18) as stream:
-            fetched = pool.submit(fetch)
-            yield stream
+        # Python would wait for any other thread before it closes a paused read at its exit.
+        thread = threading.Thread(target=fetch, daemon=True)
+        thread.start()
+        try:
+            with os.fdopen(reading, "rb", 1 << 18) as stream:
+                yield stream
+        finally:
+            thread.join()
         fetched.result()
 
     def fetch(
@@ -190,9 +226,12 @@ class BinaryLogs(LogReader):
     ) -> None:
         """Pass the file's opening events and its events from offset `at` to `write`, as a proven stream.
 
-        With a `limit`, the stream ends after so many bytes. Raise Refused if the server cannot send
-        the file, and Untried for any other failure.
+        With a `limit`, the stream ends after so many bytes, or beyond 4 GiB with the event that reaches them.
+        Raise Refused if the server cannot send the file, and Untried for any other failure.
         """
+        if at >= POSITION_LIMIT:
+            self._fetch_beyond_4_gib(file, at, write, limit)
+            return
         server = self.server
         options = [*server.connection(), "--read-from-remote-server", "--raw", f"--start-position={at}"]
         argv = ["sh", "-c", _FETCH, "sh", file, log_program(server), str(limit), *options]
@@ -224,6 +263,49 @@ class BinaryLogs(LogReader):
                 raise incomplete_logs_error(f"the server cannot read {file}: {server_error}") from error
             hint = f"{log_program(server)} and my_print_defaults must be installed in {server.place}"
             raise Untried(error.message, hint=hint) from error
+
+    def _fetch_beyond_4_gib(self, file: str, at: int, write: Callable[[bytes], object], limit: int) -> None:
+        """Pass on whole events, each with its position and checksum verified.
+
+        Getting to such an offset means reading the file up to it. So the read only pauses at the `limit`, and
+        the next piece goes on with it.
+        """
+        paused, self._paused = self._paused, None
+        if paused and (paused.file, paused.at) == (file, at):
+            opening, events = paused.opening, paused.events
+        else:
+            if paused:
+                paused.events.close()
+            opening, events = MAGIC, self._reconnecting_events(file, at)
+            weakref.finalize(self, events.close)
+        write(opening)
+        for event in events:
+            write(event.data)
+            if event.end == at:
+                opening += event.data
+            elif 0 < limit <= len(opening) + event.end - at and event.end < self.sizes[file]:
+                self._paused = _PausedRead(file, event.end, opening, events)
+                return
+
+    def _reconnecting_events(self, file: str, at: int) -> Generator[LogEvent]:
+        """Yield the `stored_events`, with a new connection whenever one has ended after some progress.
+
+        The server disconnects a reader that pauses for longer than ``net_write_timeout``.
+        """
+        reached = at
+        while True:
+            start = reached
+            try:
+                with contextlib.closing(self.stored_events(file, start)) as events:
+                    for event in events:
+                        if start == at or event.end > start:  # the opening events only once
+                            reached = event.end
+                            yield event
+            except Untried:
+                if reached in {start, self.sizes[file]}:
+                    raise
+            if reached in {start, self.sizes[file]}:
+                return
 
 
 def _require_mysqlbinlog(context: EngineContext, server: Server) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import zlib
 from abc import ABC, abstractmethod
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Generator, Iterable, Iterator, Mapping
 from typing import BinaryIO
 
 from hasteward import EngineContext, Manifest, Refused, Untried
@@ -28,6 +28,9 @@ from hasteward_sql.mysql.recovery.binlog.mariadb_events import BrokenFragmentsEr
 from hasteward_sql.mysql.recovery.binlog.mysql_events import as_mariadb_events, file_number
 from hasteward_sql.mysql.recovery.replay_settings import ReplaySettings
 
+#: Event headers and the requests of a replica have positions of 32 bits. A file can be larger, because the
+#: server never rotates it within a transaction.
+POSITION_LIMIT = 2**32
 #: the CRC-32 of anything that ends with its own
 _CRC_RESIDUE = 0x2144DF1C
 #: the byte of a FORMAT event that is 1 if the file has checksums
@@ -64,11 +67,26 @@ def parse_events(stream: BinaryIO, file: str, at: int, size: int) -> Iterator[Lo
         if end or kind not in {FORMAT, ENCRYPTION}:
             at += length
         # An event's header has its end position in 32 bits, or 0.
-        is_misplaced = end and end != at % 2**32
+        is_misplaced = end and end != at % POSITION_LIMIT
         if is_misplaced or (has_checksums and zlib.crc32(data) != _CRC_RESIDUE):
             raise incomplete_logs_error(f"{file} is damaged before position {at}")
         body_end = -4 if has_checksums else None
         yield LogEvent(kind, time, data, data[HEADER.size : body_end], file, at)
+
+
+def skip_to(events: Iterable[LogEvent], at: int) -> Iterator[LogEvent]:
+    """Yield the opening events and those from offset `at`, of events that were sent from an earlier offset.
+
+    Raise Refused if no event begins at that offset.
+    """
+    for event in events:
+        if event.end <= at:
+            if event.kind in {FORMAT, ENCRYPTION}:
+                yield event._replace(end=at)
+        elif event.end - len(event.data) < at:
+            raise incomplete_logs_error(f"no event of {event.file} begins at position {at}")
+        else:
+            yield event
 
 
 class LogReader(ABC):
