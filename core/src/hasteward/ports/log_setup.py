@@ -17,7 +17,11 @@ class LogAdvice(Protocol):
     """What a `LogSource` may also offer, for ``doctor`` and ``config init``."""
 
     def checks(self, keep_for: timedelta) -> Iterable[Check]:
-        """Check the settings on which saved logs depend. The server must keep its log for `keep_for`."""
+        """Check the settings on which saved logs depend. The server must keep its log for `keep_for`.
+
+        That is zero if nothing saves the log. Then only check what matters anyway, such as a log that fills
+        the disk.
+        """
 
     def wanted_options(self) -> Mapping[str, str]:
         """Return the engine's boolean options that backups need to start a chain, each with its cost."""

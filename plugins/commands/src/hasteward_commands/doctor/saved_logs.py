@@ -79,6 +79,8 @@ def _checks(
         if chains is not None or request.via is not None:
             text = "the server writes logs, but no job saves them: its loss costs all writes since a backup"
             yield Check("logs", text, remedy=_ADD_A_JOB)
+        if provides(source, LogAdvice):
+            yield from source.checks(timedelta())
         return
     if chains == []:
         yield Check("logs", f"no logs are saved yet; job {jobs[0].name} starts with the next backup or run")

@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from hasteward.app.output.document import Result
-from hasteward.domain.check import CheckStatus
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.host import HostRef
@@ -54,10 +53,10 @@ def offer_for(run: Execution, request: ClusterRequest, *, has_table: bool = True
             source = read_logs(
                 run, replace(request, options={**request.options, **dict.fromkeys(wanted, True)})
             )
-        warnings = [check for check in check_settings(source) if check.verdict is not CheckStatus.OK]
+        checks = check_settings(source)
     except HastewardError as error:
         return LogOffer(name, error.message, error.hint)
-    notes = tuple(f"{check.what}; {check.remedy}" for check in warnings)
+    notes = tuple(f"{check.what}; {check.remedy}" for check in checks if check.remedy)
     return LogOffer(name, options=tuple(wanted.items()), notes=notes)
 
 

@@ -3,15 +3,21 @@
 from __future__ import annotations
 
 import json
+import re
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from datetime import timedelta
+from pathlib import Path
 from typing import Any
 
 import pytest
+from local_servers import mariadb_11_8
 from office import until
 
-from hasteward_sql.mysql.recovery.log_checks import expiry_of
+from hasteward_sql.mysql.collect.log_settings import expiry_of, own_domain_line
+from hasteward_sql.mysql.recovery.log_checks import expiry_checks
 
 from tests.engines.sql.mysql.support.binlog_kit import LoggedSite, logged_site
 from tests.engines.sql.mysql.support.mysql_kit import MySQL, needs_mysql
@@ -64,6 +70,99 @@ def test_the_expiry_is_read_from_either_variable(variables: dict[str, str], expi
     assert expiry_of(variables) == expiry
 
 
+SECONDS, NEEDED = "binlog_expire_logs_seconds", "slave_connections_needed_for_purge"
+
+
+@pytest.mark.parametrize(
+    ("variables", "advice"),
+    [
+        ({SECONDS: "864000"}, []),
+        ({SECONDS: "0"}, [f"{SECONDS}=259200"]),
+        ({"expire_logs_days": "0"}, ["expire_logs_days=3"]),
+        ({SECONDS: "0", NEEDED: "1"}, [f"{SECONDS}=259200, loose_{NEEDED}=0"]),
+        ({SECONDS: "864000", NEEDED: "1", "Slaves_connected": "1"}, []),
+        ({SECONDS: "864000", NEEDED: "2", "Slaves_connected": "1"}, [f"loose_{NEEDED}=0"]),
+        ({SECONDS: "0", NEEDED: "0", "max_binlog_total_size": "1073741824"}, []),
+        ({SECONDS: "60", NEEDED: "1"}, [f"loose_{NEEDED}=0", f"{SECONDS}=259200"]),
+        ({SECONDS: "864000", "binlog_expire_logs_auto_purge": "OFF"}, ["binlog_expire_logs_auto_purge=ON"]),
+    ],
+)
+def test_only_the_settings_that_a_purge_lacks_are_advised(
+    variables: dict[str, str], advice: list[str]
+) -> None:
+    checks = expiry_checks(variables, timedelta(hours=1), "my.cnf")
+    assert [check.remedy for check in checks] == [f"set {lines} in my.cnf" for lines in advice]
+
+
+@pytest.mark.parametrize(
+    ("own", "shared", "line"),
+    [("0", "0", "gtid_domain_id=1"), ("1", "1", "gtid_domain_id=2"), ("0", "7", "")],
+)
+def test_local_writes_get_a_domain_that_is_not_galeras(own: str, shared: str, line: str) -> None:
+    assert own_domain_line({"gtid_domain_id": own, "wsrep_gtid_domain_id": shared}) == line
+
+
+def advised_options(text: str) -> list[str]:
+    """Return what the text advises for the option file, as options of the server."""
+    lists = re.findall(r"\bset ([\w=, ]+?) in the server's option file", text)
+    return [f"--{line}" for lines in lists for line in lines.split(", ")]
+
+
+@pytest.mark.servers
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("release", ["11.8", pytest.param("10.11", marks=pytest.mark.long)])
+def test_a_server_that_is_set_up_as_advised_purges_its_logs(release: str) -> None:
+    with ExitStack() as stack:
+        if release == "11.8":
+            stack.enter_context(mariadb_11_8())
+        site = stack.enter_context(logged_site())
+        assert "warning: the server never purges its binary logs" in log_checks(site, "[jobs.backup]\n")
+
+        site.restart()
+        options = advised_options(log_checks(site, LOG_JOB))
+        assert f"--loose_{NEEDED}=0" in options
+        site.restart(*options)
+        assert "warning" not in log_checks(site, LOG_JOB)
+
+        (first,) = site.sql("SHOW BINARY LOGS").splitlines()
+        site.sql(f"DROP DATABASE b; FLUSH LOGS; SET GLOBAL {SECONDS} = 1")
+        deadline = time.monotonic() + 60
+        while first.split()[0] in site.sql("DO SLEEP(0.5); FLUSH LOGS; SHOW BINARY LOGS"):
+            assert time.monotonic() < deadline
+
+
+#: what Amazon RDS has in the schema mysql
+RDS = """USE mysql; CREATE TABLE rds_configuration (name TEXT, value TEXT, description TEXT);
+INSERT INTO rds_configuration VALUES ('source delay', 0, ''), ('binlog retention hours', NULL, '');
+CREATE PROCEDURE rds_show_configuration() SELECT * FROM rds_configuration;
+CREATE PROCEDURE rds_set_configuration(n TEXT, v INT) UPDATE rds_configuration SET value = v WHERE name = n"""
+
+
+@pytest.mark.servers
+@pytest.mark.timeout(600)
+def test_amazon_rds_is_asked_for_its_retention_and_gets_no_advice_for_an_option_file(tmp_path: Path) -> None:
+    basedir = tmp_path / "rdsdbbin" / "mariadb-10.11.9.R1"
+    basedir.mkdir(parents=True)
+    (basedir / "share").symlink_to("/usr/share")
+    with logged_site(f"--basedir={basedir}") as site:
+        site.sql(RDS)
+        text = log_checks(site, LOG_JOB)
+        assert "warning: 'binlog retention hours' is NULL" in text
+        assert "set binlog_format=ROW in the DB parameter group" in text
+        assert not re.search("option file|expir", text)
+
+        (call,) = re.findall(r"CALL .*", text)
+        site.sql(call)
+        assert "retention" not in log_checks(site, LOG_JOB)
+
+        site.sql("REVOKE EXECUTE ON *.* FROM root@localhost")
+        site.sql("DELETE FROM mysql.procs_priv; FLUSH PRIVILEGES")
+        assert "skipped: it is unknown how long Amazon RDS keeps binary logs" in log_checks(site, LOG_JOB)
+
+        site.restart(f"--basedir={basedir}")
+        assert f"turn on automated backups, which turns on the log; run {call}" in log_checks(site, LOG_JOB)
+
+
 @pytest.mark.servers
 @pytest.mark.timeout(600)
 def test_logs_are_saved_while_a_backup_is_held_up_and_bring_a_lost_host_back() -> None:
@@ -112,8 +211,9 @@ def test_doctor_names_what_the_log_job_lacks() -> None:
         assert "logs_may_contain = ['b']" in text
         assert "warning: binary logs expire after 600 seconds" in text
         assert "ok: sync_binlog is 0" in text
+        assert "warning: binlog_format is MIXED" in text
 
-        site.sql("SET GLOBAL binlog_expire_logs_seconds = 0, sync_binlog = 1")
+        site.sql("SET GLOBAL binlog_expire_logs_seconds = 3600, sync_binlog = 1, binlog_format = ROW")
         site.tool.said("run", *configure(site, f"[jobs.backup]\n{LOG_JOB}"))
         (line,) = log_checks(site, LOG_JOB).splitlines()
         assert line.startswith("ok: the logs are saved up to 20")

@@ -5,11 +5,10 @@ from __future__ import annotations
 from hasteward import EngineContext, Gap, StepDone, Warned
 from hasteward_sql.mysql.collect.binlog_status import filter_option, status_sql
 from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.log_settings import how_to_log, with_restart
 from hasteward_sql.mysql.dump.attempts import DumpAttempts
 from hasteward_sql.mysql.facts.manifest import Catalog
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
-
-_IN_OPTION_FILE = "in the server's option file, restart it, and make a backup"
 
 
 def report_position(context: EngineContext, server: Server, attempts: DumpAttempts, catalog: Catalog) -> None:
@@ -33,14 +32,12 @@ def report_position(context: EngineContext, server: Server, attempts: DumpAttemp
 def _recovery_gap(context: EngineContext, server: Server, catalog: Catalog) -> Gap | None:
     """Return why point-in-time recovery cannot start from the dump, or None if it can."""
     if server.found.get(LOG_BIN) != "ON":
-        return Gap(
-            "dump.no_recovery", "the server writes no binary log", hint=f"set log_bin {_IN_OPTION_FILE}"
-        )
+        return Gap("dump.no_recovery", "the server writes no binary log", hint=how_to_log(server))
     if reason := catalog.get("no_position"):
         return Gap("dump.no_recovery", f"no point-in-time recovery can start from this backup: {reason}")
     if option := _read_filter(context, server):
         text = f"the binary log is filtered by {option}"
-        return Gap("dump.no_recovery", text, hint=f"remove {option} {_IN_OPTION_FILE}")
+        return Gap("dump.no_recovery", text, hint=f"remove {option} {with_restart(server)}")
     return None
 
 

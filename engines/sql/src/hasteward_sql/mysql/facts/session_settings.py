@@ -73,20 +73,34 @@ _TIMEOUTS = (
 #: With annotations, a write-set also carries the text of its statement. For a table with a default from a
 #: sequence, it even carries the text of all earlier statements of the session.
 _IN_GALERA = _Setting("binlog_annotate_row_events", "OFF", SessionPurpose.WRITING)
-# The next four variables are read, but never set.
+# The next variables are read, but never set.
+BASEDIR = "basedir"
 BINLOG_ENGINE = "binlog_storage_engine"
 CONNECTIONS = "max_user_connections"
 LOG_BIN = "log_bin"
 #: If this is on, MySQL takes % and _ in a grant literally.
 PARTIAL_REVOKES = "partial_revokes"
+AUTO_PURGE = "binlog_expire_logs_auto_purge"
+EXPIRY_DAYS = "expire_logs_days"
+EXPIRY_SECONDS = "binlog_expire_logs_seconds"
+#: From MariaDB 11.4, no log expires while fewer replicas are connected. It is 1 by default, and 0 in Galera.
+REPLICAS_FOR_PURGE = "slave_connections_needed_for_purge"
+#: the limit on the size of all logs, in MariaDB 11.4 and in Percona Server
+SIZE_LIMITS = ("max_binlog_total_size", "binlog_space_limit")
 #: All variables to read when connecting.
 NAMES = (
     *dict.fromkeys(setting.name for setting in _WANTED + _TIMEOUTS),
     _IN_GALERA.name,
+    BASEDIR,
     BINLOG_ENGINE,
     CONNECTIONS,
     LOG_BIN,
     PARTIAL_REVOKES,
+    AUTO_PURGE,
+    EXPIRY_DAYS,
+    EXPIRY_SECONDS,
+    REPLICAS_FOR_PURGE,
+    *SIZE_LIMITS,
 )
 #: in MySQL, a session can set these only with one of the privileges `ADMINS`
 RESTRICTED = ("innodb_strict_mode", "sql_require_primary_key")

@@ -264,7 +264,7 @@ def check_format(logs: LogReader, *, force: bool) -> list[str]:
         return []
     text = "binlog_format is STATEMENT: UUID(), SYSDATE(), LIMIT and the like may replay differently"
     if not force:
-        hint = "set binlog_format to MIXED or ROW, and make a backup; --force replays these logs anyway"
+        hint = "set binlog_format to ROW, and make a backup; --force replays these logs anyway"
         raise Refused(text, hint=hint, code="recovery.log_format")
     return [text]
 

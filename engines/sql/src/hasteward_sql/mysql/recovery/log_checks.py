@@ -2,14 +2,28 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from datetime import timedelta
 
-from hasteward import Check, CheckStatus, Refused
+from hasteward import Check, CheckStatus, Refused, RunFailed, counted
 from hasteward_sql.mysql.collect.binlog_status import grant_sql, status_sql
 from hasteward_sql.mysql.collect.client import Flavour
+from hasteward_sql.mysql.collect.log_settings import (
+    ADVISED_EXPIRY,
+    RDS_RETENTION,
+    expiry_line,
+    expiry_of,
+    has_limit,
+    is_rds,
+    own_domain_line,
+    purge_lines,
+    rds_retention_sql,
+    settings_place,
+)
 from hasteward_sql.mysql.dump.write_pause import PAUSE_SECONDS, missing_privileges
-from hasteward_sql.mysql.recovery.base_choice import check_format
+from hasteward_sql.mysql.facts.session_settings import AUTO_PURGE, REPLICAS_FOR_PURGE
+from hasteward_sql.mysql.recovery.base_choice import check_format, log_format
 from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs
 
 _LOCK = "binlog_lock"
@@ -17,12 +31,15 @@ _LOCK_COST = (
     f"writes pause for at most {PAUSE_SECONDS} seconds in a backup, only if they never pause by themselves;"
     " the user needs RELOAD or FLUSH_TABLES"
 )
+_REPLICAS = "Slaves_connected"
 _VARIABLES = (
     "SHOW GLOBAL VARIABLES WHERE Variable_name IN"
-    " ('sync_binlog', 'binlog_expire_logs_seconds', 'expire_logs_days', 'binlog_expire_logs_auto_purge')"
+    " ('sync_binlog', 'gtid_domain_id', 'wsrep_gtid_domain_id', 'wsrep_gtid_mode');"
+    f" SHOW GLOBAL STATUS LIKE '{_REPLICAS}'"
 )
-#: three days, which outlast a weekend's outage of the repository
-_ADVISED_EXPIRY_SECONDS = 259200
+_RDS_CONFIGURATION = "CALL mysql.rds_show_configuration"
+_MOST_RDS_HOURS = 168
+_HOUR = timedelta(hours=1)
 
 
 def wanted_options(logs: BinaryLogs) -> Mapping[str, str]:
@@ -30,33 +47,78 @@ def wanted_options(logs: BinaryLogs) -> Mapping[str, str]:
     return {_LOCK: _LOCK_COST} if logs.flavour is Flavour.MYSQL else {}
 
 
-def log_checks(logs: BinaryLogs, keep_for: timedelta) -> Iterator[Check]:
-    """Implements `hasteward.LogAdvice.checks`."""
-    try:
-        check_format(logs, force=False)
-    except Refused as refusal:
-        yield Check("logs", refusal.message, CheckStatus.WARNING, refusal.hint)
-    variables = {row[0]: row[1] for row in logs.server.table(logs.context, _VARIABLES)}
-    expiry = expiry_of(variables)
-    if expiry is not None and expiry < keep_for:
-        text = f"binary logs expire after {expiry.total_seconds():.0f} seconds, perhaps before they are saved"
-        seconds = max(_ADVISED_EXPIRY_SECONDS, round(keep_for.total_seconds()))
-        remedy = f"set binlog_expire_logs_seconds = {seconds} in the server's option file"
-        yield Check("logs", text, CheckStatus.WARNING, remedy)
+def log_checks(logs: BinaryLogs, keep_for: timedelta, settings_in: str = "") -> Iterator[Check]:
+    """Implements `hasteward.LogAdvice.checks`. `settings_in` names where variables are set, if unusual."""
+    server = logs.server
+    place = settings_in or settings_place(server)
+    variables = {**server.found, **{row[0]: row[1] for row in server.table(logs.context, _VARIABLES)}}
+    if not is_rds(server):
+        yield from expiry_checks(variables, keep_for, place)
+    if server.galera and variables.get("wsrep_gtid_mode") == "ON" and (line := own_domain_line(variables)):
+        text = (
+            "gtid_domain_id equals wsrep_gtid_domain_id, so a write to an Aria or MyISAM table takes an id"
+            " that Galera issues again, and --before cannot use that id"
+        )
+        yield Check("logs", text, CheckStatus.WARNING, f"set {line} in {place}")
+    if not keep_for:
+        return
+    if is_rds(server):
+        yield from _rds_checks(logs, keep_for)
+    yield from _format_checks(logs, place)
     if variables.get("sync_binlog") == "0":
         text = "sync_binlog is 0, so a power cut can truncate the binary log, which then needs a new backup"
-        yield Check("logs", text, remedy="set sync_binlog = 1, if slower commits are acceptable")
+        yield Check("logs", text, remedy=f"set sync_binlog=1 in {place}, if slower commits are acceptable")
     if logs.flavour is Flavour.MYSQL:
         yield from _position_checks(logs)
 
 
-def expiry_of(variables: Mapping[str, str]) -> timedelta | None:
-    """Return the age at which a server with these variables purges a log file; None if it never does."""
-    if variables.get("binlog_expire_logs_auto_purge") == "OFF":
-        return None
-    seconds = float(variables.get("binlog_expire_logs_seconds", 0))
-    days = float(variables.get("expire_logs_days", 0))
-    return timedelta(seconds=seconds) or timedelta(days=days) or None
+def expiry_checks(variables: Mapping[str, str], keep_for: timedelta, place: str) -> Iterator[Check]:
+    """Check that a server with these variables keeps its logs for `keep_for`, and not for ever."""
+    replicas = int(variables.get(_REPLICAS, 0))
+    if lines := purge_lines(variables, keep_for, replicas=replicas):
+        cause = "they have no expiry"
+        if has_limit(variables):
+            needed = variables[REPLICAS_FOR_PURGE]
+            cause = f"{REPLICAS_FOR_PURGE} is {needed}, and it has {counted(replicas, 'replica')}"
+        text = f"the server never purges its binary logs, which can fill the disk: {cause}"
+        yield Check("logs", text, CheckStatus.WARNING, f"set {', '.join(lines)} in {place}")
+    expiry = expiry_of({**variables, AUTO_PURGE: "ON"} if lines else variables)
+    if expiry is not None and expiry < keep_for:
+        text = f"binary logs expire after {expiry.total_seconds():.0f} seconds, perhaps before they are saved"
+        yield Check("logs", text, CheckStatus.WARNING, f"set {expiry_line(variables, keep_for)} in {place}")
+
+
+def _rds_checks(logs: BinaryLogs, keep_for: timedelta) -> Iterator[Check]:
+    """Check the retention of Amazon RDS, which purges the logs by itself, whatever the variables say."""
+    needed = math.ceil(keep_for / _HOUR)
+    remedy = rds_retention_sql(min(max(needed, ADVISED_EXPIRY // _HOUR), _MOST_RDS_HOURS))
+    if needed > _MOST_RDS_HOURS:
+        remedy += ", and run the log job more often"
+    try:
+        rows = logs.server.table(logs.context, _RDS_CONFIGURATION)
+    except RunFailed as error:
+        text = f"it is unknown how long Amazon RDS keeps binary logs: {error.message}"
+        remedy = f"as the master user, {_RDS_CONFIGURATION}; if '{RDS_RETENTION}' is NULL, {remedy}"
+        yield Check("logs", text, CheckStatus.SKIPPED, remedy)
+        return
+    hours = next((row[1] for row in rows if row[0] == RDS_RETENTION), "NULL")
+    if not hours.isdigit() or int(hours) < needed:
+        text = f"'{RDS_RETENTION}' is {hours}, so Amazon RDS may purge binary logs before they are saved"
+        yield Check("logs", text, CheckStatus.WARNING, remedy)
+
+
+def _format_checks(logs: BinaryLogs, place: str) -> Iterator[Check]:
+    remedy = f"set binlog_format=ROW in {place}, which makes the logs larger, and then make a backup"
+    try:
+        check_format(logs, force=False)
+    except Refused as refusal:
+        yield Check("logs", refusal.message, CheckStatus.WARNING, remedy)
+    if log_format(logs) == "MIXED":
+        text = (
+            "binlog_format is MIXED, which logs most changes as statements: their replay can give other"
+            " values, or fail on a temporary table that was in use during the backup"
+        )
+        yield Check("logs", text, CheckStatus.WARNING, remedy)
 
 
 def _position_checks(logs: BinaryLogs) -> Iterator[Check]:

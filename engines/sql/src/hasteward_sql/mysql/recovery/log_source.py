@@ -105,6 +105,8 @@ class BinlogSource:
     logs: BinaryLogs
     identifiers: Mapping[str, str]
     member: str
+    #: where the user sets the server's variables, if an operator manages its option file
+    settings_in: str = ""
 
     @property
     def sizes(self) -> Mapping[str, int]:
@@ -205,7 +207,7 @@ class BinlogSource:
         """Check the log's format, expiry and durability, and that a backup can get its position."""
         from hasteward_sql.mysql.recovery.log_checks import log_checks
 
-        return log_checks(self.logs, keep_for)
+        return log_checks(self.logs, keep_for, self.settings_in)
 
     def wanted_options(self) -> Mapping[str, str]:
         """Return ``binlog_lock`` for MySQL."""

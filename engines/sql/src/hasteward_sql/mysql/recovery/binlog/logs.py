@@ -23,6 +23,7 @@ from hasteward_sql.mysql.collect.binlog_status import (
 )
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.identity import read_identifiers
+from hasteward_sql.mysql.collect.log_settings import how_to_log, with_restart
 from hasteward_sql.mysql.collect.look import read_look
 from hasteward_sql.mysql.facts.look import MysqlLook
 from hasteward_sql.mysql.facts.manifest import catalog_of, dump_time, position_of
@@ -69,7 +70,6 @@ exit "$s"
 _ENCRYPTION_HEADER = 512
 #: A Galera member logs the commits of the others a little later. This waits for those made so far.
 _CATCH_UP = "SET SESSION wsrep_sync_wait = 1; SELECT 1 INTO @applied;"
-_SWITCH_ON = "in the server's option file, restart it, and make a backup"
 
 
 def log_program(server: Server) -> str:
@@ -356,11 +356,11 @@ def _require_logs(server: Server, *more_privileges: str) -> None:
             code="recovery.off",
         )
     if server.found.get(LOG_BIN) != "ON":
-        raise Refused(
-            "the server writes no binary log", hint=f"set log_bin {_SWITCH_ON}", code="recovery.off"
-        )
+        raise Refused("the server writes no binary log", hint=how_to_log(server), code="recovery.off")
     if is_in_innodb(server):
-        raise Refused(IN_INNODB, hint=f"remove binlog_storage_engine {_SWITCH_ON}", code="recovery.off")
+        raise Refused(
+            IN_INNODB, hint=f"remove binlog_storage_engine {with_restart(server)}", code="recovery.off"
+        )
     monitor = "REPLICATION CLIENT" if server.flavour is Flavour.MYSQL else "BINLOG MONITOR"
     if missing := server.privileges.lacks([monitor, *more_privileges]):
         raise Untried(f"{server.user} may not read the binary logs", hint=grant_sql(server, missing))
@@ -377,14 +377,14 @@ def list_logs(context: EngineContext, server: Server, *, is_readable: bool = Fal
     if option := filter_option(status):
         raise Refused(
             f"the binary log is filtered by {option}, so it may lack changes to any schema",
-            hint=f"remove {option} {_SWITCH_ON}",
+            hint=f"remove {option} {with_restart(server)}",
             code="recovery.log_filtered",
         )
     if _omits_replicated(context, server):
         option = "log_replica_updates" if is_mysql else "log_slave_updates"
         raise Refused(
             "the server replicates or has replicated, and its binary log lacks those changes",
-            hint=f"set {option} {_SWITCH_ON}",
+            hint=f"set {option} {with_restart(server)}",
             code="recovery.log_filtered",
         )
     ahead = int(now) - int(context.clock.now().timestamp())
