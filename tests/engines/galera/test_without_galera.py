@@ -193,7 +193,8 @@ def test_the_log_of_the_primary_is_saved_and_a_switchover_is_a_break(pair: Lab, 
     pair.mariadb("db-0", "STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only = 0")
     name_primary(pair, "db-0")
     broken = hasteward.answer(*logs, status=5)["data"]["logs"]["broken"]
-    assert "add log_slave_updates=ON, sync_binlog=1 to spec.myCnf" in broken["obstacle"]
+    lines = "log_slave_updates=ON, sync_binlog=1, binlog_expire_logs_seconds=259200"
+    assert f"add {lines} to spec.myCnf" in broken["obstacle"]
     assert "log_slave_updates=ON" in hasteward.answer("triage", *where, status=20)["data"]["recoveryHint"]
 
 

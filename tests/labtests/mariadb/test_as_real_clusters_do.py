@@ -196,7 +196,7 @@ def test_a_dead_cluster_is_begun_again_by_hand_while_the_operator_is_suspended(l
 @pytest.mark.timeout(600)
 def test_after_all_pods_are_deleted_the_rows_and_gtids_go_on_under_a_new_uuid() -> None:
     """The seqno counts from 0, and the members that follow by a full transfer lose their binary logs."""
-    settings = "log_bin\nlog_slave_updates=ON\nwsrep_gtid_mode=ON\n"
+    settings = "log_bin\nlog_slave_updates=ON\nwsrep_gtid_mode=ON\ngtid_domain_id=1\n"
     with hand.well(spec={"myCnf": config.MY_CNF + settings}) as lab:
         lab.mariadb("db-1", "CREATE DATABASE d; CREATE TABLE d.t (n SERIAL);" + "INSERT d.t VALUE ();" * 50)
         before = hand.wsrep(lab, "db-1")

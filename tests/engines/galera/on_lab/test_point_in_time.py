@@ -20,6 +20,7 @@ from hasteward_lab.mariadb import config, files, hand
 from tests.engines.galera.support.galera_logs import (
     ADVISED,
     LEDGER,
+    ONE_DOMAIN,
     REQUIRED,
     SCRATCH,
     LoggedSite,
@@ -31,7 +32,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.timeout(1200)]
 LATEST = ("--at", "latest")
 STREAMING = "SET wsrep_trx_fragment_unit = 'rows', wsrep_trx_fragment_size = 3"
 #: whether it is MariaDB 11.8, and the lines of spec.myCnf
-SETUPS = {"11.8": (True, ADVISED), "own-gtids": (False, REQUIRED)}
+SETUPS = {"11.8": (True, ADVISED), "own-gtids": (False, REQUIRED), "one-domain": (False, ONE_DOMAIN)}
 
 
 @pytest.fixture
@@ -241,7 +242,7 @@ def test_an_installer_on_new_volumes_is_not_taken_for_the_saved_data(site: Logge
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("site", SETUPS, indirect=True)
+@pytest.mark.parametrize("site", ["11.8", "own-gtids"], indirect=True)
 def test_an_incremental_transfer_continues_the_chain_and_a_full_one_breaks_it(site: LoggedSite) -> None:
     site.lab.shut_down("db-2")
     site.write("db-0", "db-1")
@@ -366,10 +367,15 @@ def test_live_logs_serve_without_saved_ones_also_from_the_member_of_an_earlier_b
         site.back_up("db-2")
         site.write(*MEMBERS)
         site.sql("db-0", "DELETE FROM ledger.l")
+        local_write = "CREATE TABLE ledger.notes (n INT) ENGINE=Aria; INSERT INTO ledger.notes VALUES (1)"
+        site.sql("db-2", local_write)
         site.lead("db-2")
         site.back_up("db-1")
         (accident,) = site.hasteward("get", "changes", "--min-rows", "1")["data"]["changes"]
         assert site.recovered_number("--before", accident["id"]) == site.count
+        # Only db-2 has this id, and on the listed member it would be another transaction.
+        refusal = site.recover("--before", "1-1-1", "--dry-run", status=21)["errors"][0]
+        assert refusal["code"] == "recovery.no_such_change"
 
 
 @pytest.mark.long
@@ -391,6 +397,40 @@ def test_triage_names_what_an_incomplete_log_lacks_and_a_rolling_update_adds_it(
         assert site.recovered_number(*LATEST) == site.count
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("site", ["one-domain"], indirect=True)
+def test_a_domain_for_local_writes_is_added_without_a_break_and_keeps_the_ids_apart(site: LoggedSite) -> None:
+    site.sql("db-0", "CREATE TABLE ledger.notes (n INT) ENGINE=Aria")
+    local_writes = "SET wsrep_sync_wait = 15;" + "INSERT INTO ledger.notes VALUES (1);" * 3
+    site.sql("db-2", local_writes)
+    site.save_logs()
+    assert "should also have gtid_domain_id=1" in str(recovery_check(site))
+
+    old_pods = set(site.pods().values())
+    site.lab.client.call("PATCH", site.lab.cluster_path, {"spec": {"myCnf": config.MY_CNF + ADVISED}})
+    site.lab.wait(lambda: old_pods.isdisjoint(site.pods().values()), 600)
+    site.settle()
+    site.save_logs()
+    assert "should also have" not in str(recovery_check(site))
+    assert complaints(site) == []
+
+    site.write(*MEMBERS)
+    site.sql("db-2", f"{local_writes} DELETE FROM ledger.notes LIMIT 5")
+    before_local = site.count
+    site.write("db-0")
+    site.sql("db-0", "DELETE FROM ledger.l")
+    site.save_logs()
+    local, replicated = site.hasteward("get", "changes", "--min-rows", "1")["data"]["changes"]
+    assert (local["id"], replicated["id"][:4]) == ("1-1-4", "0-1-")
+    site.sql("db-0", "DROP TABLE ledger.notes")
+    site.save_logs()
+    for change, count in ((local, before_local), (replicated, site.count)):
+        site.recover("--before", change["id"], "--database", "ledger", "--table", "l", "--replace-table")
+        assert site.last_number() == count
+    site.save_logs()
+    assert site.recovered_number(*LATEST) == site.count
+
+
 def test_a_cluster_without_a_log_stays_green_and_only_doctor_names_the_settings(
     galera_lab: Site, tmp_path: Path
 ) -> None:
@@ -400,6 +440,7 @@ def test_a_cluster_without_a_log_stays_green_and_only_doctor_names_the_settings(
     assert plain.hasteward("triage")["data"]["recovery"] == ""
     check = recovery_check(plain)
     assert (check["state"], "add log_bin, log_slave_updates=ON" in str(check)) == ("ok", True)
+    assert "gtid_domain_id=1, binlog_expire_logs_seconds=259200" in str(check)
 
 
 def recovery_check(site: Site) -> dict[str, str]:

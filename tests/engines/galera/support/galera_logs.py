@@ -21,7 +21,9 @@ from tests.engines.galera.support.galera_site import Site
 DRILLS = "hasteward-drills"
 SCRATCH = ("--scratch-namespace", DRILLS)
 REQUIRED = "log_bin\nlog_slave_updates=ON\n"
-ADVISED = REQUIRED + "wsrep_gtid_mode=ON\nsync_binlog=1\n"
+#: what the manual advised up to release 0.2.2
+ONE_DOMAIN = REQUIRED + "wsrep_gtid_mode=ON\nsync_binlog=1\nbinlog_expire_logs_seconds=259200\n"
+ADVISED = ONE_DOMAIN + "gtid_domain_id=1\nloose_slave_connections_needed_for_purge=0\n"
 LEDGER = (
     "CREATE DATABASE ledger; CREATE SEQUENCE ledger.tickets INCREMENT BY 0 CACHE 50;"
     "CREATE SEQUENCE ledger.serials INCREMENT BY 0 CACHE 50;"

@@ -58,7 +58,9 @@ class GaleraTenant(Tenant):
 def tenant() -> Iterator[GaleraTenant]:
     """The backup has row 1, and the saved logs have row 2 and its deletion."""
     with hand.well(
-        spec={"myCnf": config.MY_CNF + "log_bin\nlog_slave_updates=ON\nwsrep_gtid_mode=ON\n"}
+        spec={
+            "myCnf": config.MY_CNF + "log_bin\nlog_slave_updates=ON\nwsrep_gtid_mode=ON\ngtid_domain_id=1\n"
+        }
     ) as lab:
         tenant = GaleraTenant(lab)
         here = ("-n", lab.namespace)

@@ -19,7 +19,7 @@ from hasteward_galera.collect.identity import HISTORY, object_identifiers, volum
 from hasteward_galera.facts.galera import began_before
 from hasteward_galera.recover.members import LogMembers
 from hasteward_galera.recover.saved_commits import Finding, find_saved_commits, read_shared_gtid
-from hasteward_galera.recover.settings import naming_settings
+from hasteward_galera.recover.settings import MY_CNF, naming_settings
 from hasteward_sql.mysql.recovery.binlog.logs import find_logs
 from hasteward_sql.mysql.recovery.log_source import BinlogSource
 
@@ -42,10 +42,17 @@ def logs(context: EngineContext, cluster: ClusterRef, wanted: str) -> LogSource:
     identifiers = object_identifiers(context, cluster)
     if state is None:
         identifiers |= volume_identifiers(context, facts, member.server)
-        return BinlogSource(listed, identifiers, member.name)
+        return BinlogSource(listed, identifiers, member.name, MY_CNF)
     identifiers[HISTORY] = state.uuid
     return _GaleraLogs(
-        listed, identifiers, member.name, members=members, seqno=state.seqno, gtid=gtid, is_stand_in=is_gone
+        listed,
+        identifiers,
+        member.name,
+        MY_CNF,
+        members=members,
+        seqno=state.seqno,
+        gtid=gtid,
+        is_stand_in=is_gone,
     )
 
 

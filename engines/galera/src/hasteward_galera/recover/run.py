@@ -21,7 +21,7 @@ from hasteward_galera.collect.scratch_pod import describe_scratch_pod
 from hasteward_galera.recover.member_order import members_with_bases
 from hasteward_galera.recover.members import LogMember, LogMembers
 from hasteward_galera.recover.preview import restore_preview
-from hasteward_galera.recover.settings import SAME_IDS, missing_settings, naming_settings
+from hasteward_galera.recover.settings import SAME_IDS, is_shared_id, missing_settings, naming_settings
 from hasteward_sql.mysql import recovery
 from hasteward_sql.mysql.recovery.scratch_site import choose_site
 
@@ -68,7 +68,8 @@ def _alternatives(members: LogMembers, names: Iterable[str], options: RecoveryOp
             member = members.connect(name)
         except HastewardError:
             continue
-        if member.state and not (options.target.before and _has_own_ids(members.context, member)):
+        before = options.target.before
+        if member.state and (not before or is_shared_id(members.context, member.server, before)):
             yield member
 
 
