@@ -148,7 +148,7 @@ def test_amazon_rds_is_asked_for_its_retention_and_gets_no_advice_for_an_option_
         site.sql(RDS)
         text = log_checks(site, LOG_JOB)
         assert "warning: 'binlog retention hours' is NULL" in text
-        assert "set binlog_format=ROW in the DB parameter group" in text
+        assert "set binlog_format=ROW in the parameter group" in text
         assert not re.search("option file|expir", text)
 
         (call,) = re.findall(r"CALL .*", text)
@@ -160,7 +160,8 @@ def test_amazon_rds_is_asked_for_its_retention_and_gets_no_advice_for_an_option_
         assert "skipped: it is unknown how long Amazon RDS keeps binary logs" in log_checks(site, LOG_JOB)
 
         site.restart(f"--basedir={basedir}")
-        assert f"turn on automated backups, which turns on the log; run {call}" in log_checks(site, LOG_JOB)
+        text = log_checks(site, LOG_JOB)
+        assert ("turn on the automated backups of RDS" in text, call in text) == (True, True)
 
 
 @pytest.mark.servers

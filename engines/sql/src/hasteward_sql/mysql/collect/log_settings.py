@@ -17,27 +17,23 @@ from hasteward_sql.mysql.facts.session_settings import (
 
 #: it outlasts a weekend's outage of the repository
 ADVISED_EXPIRY = timedelta(days=3)
-OPTION_FILE = "the server's option file"
 RDS_RETENTION = "binlog retention hours"
 #: With the prefix, a release before MariaDB 11.4 ignores the line, and does not refuse to start.
 PURGE_WITHOUT_REPLICAS = f"loose_{REPLICAS_FOR_PURGE}=0"
 _DAY = timedelta(days=1)
+#: what the `BASEDIR` of Amazon's servers contains
+_RDS = "/rdsdbbin/"
+_AURORA = "/rdsdbbin/oscar"
 
 
 def is_rds(server: Server) -> bool:
     """Return whether this is Amazon RDS or Aurora. Its procedures cannot tell: a login may not see them."""
-    return "/rdsdbbin/" in server.found.get(BASEDIR, "")
-
-
-def _is_aurora(server: Server) -> bool:
-    return "/rdsdbbin/oscar" in server.found.get(BASEDIR, "")
+    return _RDS in server.found.get(BASEDIR, "")
 
 
 def settings_place(server: Server) -> str:
     """Return where the user sets this server's variables."""
-    if _is_aurora(server):
-        return "the DB cluster parameter group"
-    return "the DB parameter group" if is_rds(server) else OPTION_FILE
+    return "the parameter group" if is_rds(server) else "the server's option file"
 
 
 def with_restart(server: Server) -> str:
@@ -47,19 +43,25 @@ def with_restart(server: Server) -> str:
 
 def how_to_log(server: Server) -> str:
     """Return the hint for a server that writes no binary log."""
-    if is_rds(server):
-        retention = rds_retention_sql(ADVISED_EXPIRY // timedelta(hours=1))
-        # Aurora logs as soon as it has a format.
-        backups = "" if _is_aurora(server) else "turn on automated backups, which turns on the log; "
-        return f"{backups}run {retention}; set binlog_format=ROW {with_restart(server)}"
-    lines = ["log_bin", *purge_lines(server.found)]
+    if not is_rds(server):
+        more_settings = "".join(f", {line}" for line in _logging_lines(server))
+        return f"set log_bin{more_settings} in the server's option file, restart it, and make a backup"
+    retention = rds_retention_sql(ADVISED_EXPIRY // timedelta(hours=1))
+    if _AURORA in server.found[BASEDIR]:
+        first = "set binlog_format=ROW in Aurora's cluster parameter group, reboot the writer"
+    else:
+        first = "turn on the automated backups of RDS, set binlog_format=ROW in the parameter group"
+    return f"{first}, {retention}, and make a backup"
+
+
+def _logging_lines(server: Server) -> list[str]:
+    """Return the options that a server needs beside ``log_bin``."""
+    lines = purge_lines(server.found)
     if server.galera:
-        lines.append("log_slave_updates=ON")
-    elif server.flavour is Flavour.MARIADB:
-        if REPLICAS_FOR_PURGE not in server.found:
-            lines.append(PURGE_WITHOUT_REPLICAS)  # or an upgrade would end the purges
-        lines.append("binlog_format=ROW")
-    return f"set {', '.join(lines)} {with_restart(server)}"
+        return ["log_slave_updates=ON", *lines]
+    if server.flavour is Flavour.MARIADB and REPLICAS_FOR_PURGE not in server.found:
+        lines.append(PURGE_WITHOUT_REPLICAS)  # or an upgrade would end the purges
+    return ["binlog_format=ROW", *lines] if server.flavour is Flavour.MARIADB else lines
 
 
 def rds_retention_sql(hours: int) -> str:
