@@ -178,3 +178,6 @@ def test_the_log_job_covers_the_servers_whose_log_is_on(tmp_path: Path) -> None:
     }
     assert f"The logs of {logged} are saved every five minutes" in done.stdout
     assert "are not saved: the server writes no binary log" in done.stdout
+    for advice in ("log_bin, binlog_format=ROW", "binlog_expire_logs_seconds=259200 in", "sync_binlog=1"):
+        assert f"set {advice}" in done.stdout
+    assert "binlog_format is MIXED" in done.stdout
