@@ -304,7 +304,9 @@ class Life:
         self.are_notes_given_up |= not answer.has_notes
         last_piece = self.truth.newest(Kind.LOGS)
         has_last_piece = last_piece is not None and last_piece.data.commits <= answer.commits
-        is_current = not restore.from_copy or last_piece in self.truth.copied
+        is_current = (
+            not restore.from_copy or self.truth.newest(Kind.WHOLE_BACKUP, Kind.LOGS) in self.truth.copied
+        )
         # A server that lacks nothing is recovered from its own log, which proves nothing about the saved one.
         was_lacking = last_piece is not None and not last_piece.data.commits <= before.commits
         self._is_recovered = restore.at_latest and has_last_piece and is_current and was_lacking

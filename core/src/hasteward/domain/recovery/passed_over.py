@@ -252,7 +252,7 @@ class PassedBackups:
             and relation is not Relation.FORK
         ):
             return False  # A break of the same server is named as such.
-        if relation is Relation.UNKNOWN and self.timeline.is_namesake(
+        if relation is not Relation.FORK and self.timeline.is_namesake(
             data.state.identifiers, self.taken.state
         ):
             relation = Relation.NAMESAKE  # Only the server's later data shows that.

@@ -36,7 +36,7 @@ from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, Snapshot
 from hasteward.domain.snapshots.log_chains import LogChain, furthest_chain
 from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW
 from hasteward.domain.snapshots.origins import DataOrigin
-from hasteward.domain.snapshots.relation import Relation, is_same_server, relate
+from hasteward.domain.snapshots.relation import Relation, is_ahead, is_same_server, relate
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.verdict import VerdictResult
 
@@ -159,7 +159,8 @@ class _Search:
         if not taken.has_databases_of(end):
             return replace(point, end=end)
         is_in_doubt = any(doubt.data is end for doubt in self._timeline.doubts(taken.state))
-        has_end = point.outdated.precedes(taken.entry.snapshot) and not is_in_doubt
+        may_lack_end = is_in_doubt or is_ahead(end.state, taken.state)
+        has_end = point.outdated.precedes(taken.entry.snapshot) and not may_lack_end
         return replace(
             point, end=end, states=(end.state.name if has_end else name_of_passed_end(point.outdated),)
         )

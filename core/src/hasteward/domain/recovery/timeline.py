@@ -319,16 +319,14 @@ class Timeline:
         breaks = end.chain.ending_breaks if end.chain else []
         verdicts = [found.record.is_continued for found in breaks if found.record.is_continued is not None]
         later = [data for data in self.after(end.time) if not self._is_rival_server(end, data)]
+        # A break's verdict is about the chain, and not about the backups that have followed it.
+        yield from (doubt for doubt in self._before_move(end, later) if not breaks or doubt.data is not end)
         if verdicts and verdicts[-1]:
-            # The next server has the chain, but perhaps from a copy that lacks the backups after it.
-            yield from (doubt for doubt in self._before_move(end, later) if doubt.data is not end)
             return
         suspects = [end]
         if breaks:
             found_at = made_at(breaks[0].snapshot)
             suspects += [data for data in later if data.chain is None and data.time < found_at]
-        else:
-            yield from self._before_move(end, later)
         for suspect in suspects:
             following = [data for data in later if data.time > suspect.time]
             following = [data for data in following if data.selects_all_of(suspect)] or following
