@@ -41,7 +41,7 @@ from hasteward import (
 )
 from hasteward_sql.mysql.collect.binlog_status import OLDEST
 from hasteward_sql.mysql.collect.catalog import is_ours
-from hasteward_sql.mysql.collect.client import Flavour, Server, release
+from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.facts.doubtful_tables import check_doubts, describe_doubt, skipped_objects
 from hasteward_sql.mysql.facts.manifest import catalog_of, dump_time, position_of
 from hasteward_sql.mysql.recovery.accidents import changes
@@ -65,6 +65,7 @@ from hasteward_sql.mysql.recovery.initial_doubts import read_start
 from hasteward_sql.mysql.recovery.log_choice import LogChoice, log_choices
 from hasteward_sql.mysql.recovery.memory_tables import empty_after_restart
 from hasteward_sql.mysql.recovery.monitoring import newest_window
+from hasteward_sql.mysql.recovery.release_settings import first_settings, with_settings
 from hasteward_sql.mysql.recovery.repeated_ids import require_unique
 from hasteward_sql.mysql.recovery.replay import replay, store_events
 from hasteward_sql.mysql.recovery.route import ReplayRoute, format_utc, no_such_change
@@ -136,7 +137,7 @@ def window(
         )
     try:
         site = site or host_site(context, options)
-        site.require_programs(logs.flavour, _scratch_version(logs, server))
+        site.require_programs(logs.flavour, logs.scratch_version)
     except Untried as error:
         notes.append(f"a recovery cannot start without --programs DIR: {error.message}")
     return RecoveryWindow(
@@ -187,7 +188,7 @@ def recover(
         check_doubts(selected_doubts(route, options), restore)
         plan = preview_restore(base, restore, schemas=names)
     needed_bytes = _scratch_bytes(base, route)
-    version = _scratch_version(logs, server)
+    version = logs.scratch_version
     site.require_programs(logs.flavour, version)
     site.require_space(needed_bytes)
     last = f", up to {route.gtid} of {format_utc(route.time)}" if route.gtid else ""
@@ -260,13 +261,6 @@ def _end(logs: LogReader) -> int:
     return int(logs.saved.until.timestamp()) if isinstance(logs, SavedLogs) else logs.now
 
 
-def _scratch_version(logs: LogReader, server: Server | None) -> str:
-    """Return the version of the scratch server. After an upgrade, only the newer programs are installed."""
-    version = logs.replay_settings().version
-    is_newer = server is not None and server.flavour is logs.flavour and server.release >= release(version)
-    return server.version if server and is_newer else version
-
-
 def _user_schemas(base: RestoreSource, route: ReplayRoute) -> list[str]:
     """Return the user's schemas at the end of the route, in order."""
     names = [name for name in route.schemas if not is_ours(name)]
@@ -333,7 +327,8 @@ def _store_logs(logs: LogReader, base: RestoreSource, route: ReplayRoute, scratc
     """
     if route.gtid:
         with closing(events_after(logs, base)) as events:
-            store_events(logs.context, scratch, events, route)
+            adapt = partial(with_settings, logs=logs, base=base.manifest)
+            store_events(logs.context, scratch, events, route, adapt)
 
 
 @contextmanager
@@ -352,7 +347,7 @@ def _run_recovery(
     catalog = catalog_of(base.manifest)
     # the server may have been upgraded since the dump, and its programs with it
     manifest = replace(base.manifest, server_version=version)
-    settings = logs.replay_settings()
+    settings = first_settings(logs, base.manifest)
     with site.open(_scratch_bytes(base, route), settings.host_zone) as location:
         try:
             scratch = start_scratch_like(

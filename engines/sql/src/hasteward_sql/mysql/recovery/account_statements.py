@@ -38,6 +38,8 @@ BEGIN
 END//
 DELIMITER ;
 """  # noqa: S608 - only constants
+#: The change of any routine makes the server parse all routines again.
+FORGET_ROUTINES = f"ALTER PROCEDURE {_PROCEDURE} SQL SECURITY INVOKER"
 _FINISH = f"""SELECT id FROM {_FAILURES} ORDER BY n;
 DROP TABLE {_FAILURES}; DROP PROCEDURE {_PROCEDURE}"""  # noqa: S608 - only constants
 

@@ -33,7 +33,9 @@ from hasteward_sql.mysql.recovery.initial_doubts import ReplayStart, read_cascad
 from hasteward_sql.mysql.recovery.missing_keys import doubt_owners
 from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
 from hasteward_sql.mysql.recovery.relatives import doubted_relatives
+from hasteward_sql.mysql.recovery.release_changes import as_written
 from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route
+from hasteward_sql.mysql.recovery.row_ends import with_new_row_ends
 from hasteward_sql.mysql.recovery.scope import TIME_ZONE_TABLES, ReplayScope
 from hasteward_sql.mysql.recovery.visibility import Visibility
 
@@ -270,6 +272,8 @@ def check_format(logs: LogReader, *, force: bool) -> list[str]:
 
 
 def events_after(logs: LogReader, base: RestoreSource) -> Generator[LogEvent]:
-    """Yield all events that were logged after the position of the backup."""
-    position = position_of(catalog_of(base.manifest))
-    return logs.chain(position["file"], int(position["offset"]), position["gtid"])
+    """Yield all events that were logged after the position of the backup, worded for the scratch server."""
+    catalog, version = catalog_of(base.manifest), logs.scratch_version
+    position = position_of(catalog)
+    with closing(logs.chain(position["file"], int(position["offset"]), position["gtid"])) as events:
+        yield from with_new_row_ends(as_written(events, logs.flavour, version), catalog, version)

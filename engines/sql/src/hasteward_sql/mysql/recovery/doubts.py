@@ -165,6 +165,13 @@ class DoubtTracker:
             self.add(table, TableDoubt(f"{reason}, and is left out"))
         return True
 
+    def take_difference(self, selected: bytes, text: bytes, reason: str) -> None:
+        """Put in doubt the tables of the statement just taken, which a newer release runs differently."""
+        change = self.parse(selected, text)
+        new_names = dict(change.renames)
+        for table in self.programs.reach(change.access).written.union(change.tables):
+            self.add(new_names.get(table, table), TableDoubt(reason, outlasts_rows=table in change.tables))
+
     def take_left_out(self, access: TableAccess, transaction: str, scope: ReplayScope) -> None:
         """Put in doubt the held tables that a statement outside of `scope` writes through functions."""
         for table in filter(scope.holds, self.programs.reach(access).written):

@@ -7,11 +7,13 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from hasteward import EngineContext, RecoveryOptions, Refused, SavedChain, Untried
-from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.client import Server, release
 from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs, find_logs
 from hasteward_sql.mysql.recovery.binlog.reader import LogReader
 from hasteward_sql.mysql.recovery.log_source import find_break
 from hasteward_sql.mysql.recovery.saved_logs import ContinuedLogs, SavedLogs
+from hasteward_sql.mysql.recovery.scratch_site import host_site
+from hasteward_sql.mysql.scratch_programs import short_release
 
 
 class LogChoice(NamedTuple):
@@ -35,6 +37,8 @@ def log_choices(
         LogChoice(SavedLogs(context, chain), replace(options, backups=chain.backups, later_backups=tuple))
         for chain in chains
     ]
+    for logs, _ in saved:
+        logs.successor = _successor(logs, server, options)
     if server is None or (chains and options.only_saved):
         return saved
     try:
@@ -49,6 +53,20 @@ def log_choices(
     if chains and not chains[0].is_outdated:
         return [*saved, LogChoice(live, options)]
     return [LogChoice(live, options), *saved]
+
+
+def _successor(logs: LogReader, server: Server | None, options: RecoveryOptions) -> str:
+    """Return the version of `server` if its programs are to replay the saved logs, and otherwise "".
+
+    After an upgrade, only the newer programs are installed. The user may name those that wrote the logs.
+    """
+    version = logs.replay_settings().version
+    if server is None or server.flavour is not logs.flavour or server.release < release(version):
+        return ""
+    is_upgraded = short_release(server.version) != short_release(version)
+    if is_upgraded and host_site(logs.context, options).has_named_programs(logs.flavour, version):
+        return ""
+    return server.version
 
 
 def with_saved(live: BinaryLogs, chains: Sequence[SavedChain], member: str) -> BinaryLogs:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import copy
 import re
 import zlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from itertools import chain
 
@@ -105,15 +105,20 @@ class ReplayFailure(Refused):
 
 
 def store_events(
-    context: EngineContext, scratch: Server, events: Iterable[LogEvent], route: ReplayRoute
+    context: EngineContext,
+    scratch: Server,
+    events: Iterable[LogEvent],
+    route: ReplayRoute,
+    with_settings: Callable[[Iterable[LogEvent]], Iterable[LogEvent]] = iter,
 ) -> None:
     """Write the route's events, adapted for the replay, to a file in the scratch folder.
 
-    Raise Refused unless they are the same events that the plan has read.
+    Raise Refused unless they are the same events that the plan has read. `with_settings` adds
+    statements that set variables.
     """
     tolerance = ReplayTolerance(route.tracker, scratch.flavour)
     held = within_scope(_planned_events(events, route), copy.deepcopy(route.scope))
-    tolerated: Iterable[LogEvent] = chain.from_iterable(map(tolerance.take, held))
+    tolerated: Iterable[LogEvent] = with_settings(chain.from_iterable(map(tolerance.take, held)))
     if scratch.flavour is Flavour.MYSQL:
         # Its session cannot tell which transaction it has replayed last, so a further event says that.
         reached = text_literal(f"reached {route.gtid}")

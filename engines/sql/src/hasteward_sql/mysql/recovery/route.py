@@ -284,6 +284,9 @@ def _track_event(event: LogEvent, cursor: LogCursor, route: ReplayRoute, scope: 
         raise incomplete_logs_error(f"the server notes in {event.file} that it could not log a change")
     if event.kind == TABLE_MAP:
         _track_rows(ObjectName(*mapped_table(event.body).names), route, scope)
+    if event.difference and event.difference.table:
+        doubt = TableDoubt(f"{cursor.gtid} {event.difference.reason}")
+        route.tracker.add(route.tracker.name(*event.difference.table), doubt)
     if event.kind not in STATEMENTS:
         return
     _, selected, text = event.statement()
@@ -296,6 +299,8 @@ def _track_event(event: LogEvent, cursor: LogCursor, route: ReplayRoute, scope: 
     if event.error:
         text = _track_failure(event, cursor.gtid, route.tracker)
     route.tracker.take_statement(selected, text, cursor.gtid)
+    if event.difference:
+        route.tracker.take_difference(selected, text, f"{cursor.gtid} {event.difference.reason}")
     # Note the use of schemas that a restore had kept. No dump has them, so an older backup may be needed.
     route.kept.update(name.decode(errors="replace") for name in _KEPT_TABLE.findall(text))
     if not is_write(text) and text not in {b"BEGIN", b"COMMIT"}:

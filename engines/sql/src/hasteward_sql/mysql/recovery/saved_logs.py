@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Generator, Iterable
 from contextlib import closing
 from datetime import datetime
+from functools import cached_property
 
 from hasteward import EngineContext, Manifest, Refused, SavedChain, SavedRange
 from hasteward_sql.mysql.collect.client import Flavour
@@ -72,6 +73,14 @@ class SavedLogs(LogReader):
         """Return the settings that the server had when the last piece was saved."""
         return self._settings
 
+    def known_settings(self) -> list[ReplaySettings]:
+        """Return the settings that the server had when each piece was saved."""
+        return self._history
+
+    @cached_property
+    def _history(self) -> list[ReplaySettings]:
+        return [ReplaySettings.of(saved.range.details) for saved in self.saved.ranges]
+
     def stored_events(self, file: str, at: int) -> Generator[LogEvent]:
         """Yield the file's opening events, and its events from offset `at`.
 
@@ -120,6 +129,10 @@ class ContinuedLogs(BinaryLogs):
     def first_offset(self, file: str) -> int:
         """Return the offset of the first event that can be read of this file."""
         return self._saved.first_offset(file) if file in self._purged else super().first_offset(file)
+
+    def known_settings(self) -> list[ReplaySettings]:
+        """Return the settings of the saved pieces, and those that the server has now."""
+        return [*self._saved.known_settings(), self.replay_settings()]
 
     def has_position(self, file: str, offset: int, gtids: str) -> bool:
         """Return whether a dump's position lies in the server's file, or in what was saved of it."""

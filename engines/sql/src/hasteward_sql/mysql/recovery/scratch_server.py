@@ -53,6 +53,8 @@ _LENIENT = {
         "enforce_gtid_consistency": "OFF",
     },
 }
+#: the release of MySQL that has moved MD5() and SHA1() into a component
+_WITHOUT_MD5 = (9, 6)
 
 
 def start_scratch_like(
@@ -79,6 +81,9 @@ def start_scratch_like(
             hint="install tzdata and mariadb-tzinfo-to-sql (mysql_tzinfo_to_sql) there,"
             " and set TZ as the live server has it",
         )
+    if server.flavour is Flavour.MYSQL and server.release >= _WITHOUT_MD5:
+        # If the component is not installed, only logs that use these functions fail.
+        server.attempt(context, "INSTALL COMPONENT 'file://component_classic_hashing'")
     drop_accounts = drop_accounts_sql([account_name(*pair) for pair in read_account_names(context, server)])
     server.run(
         context,

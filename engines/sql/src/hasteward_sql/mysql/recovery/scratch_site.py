@@ -70,11 +70,20 @@ class HostSite:
     def require_programs(self, flavour: Flavour, version: str) -> None:
         """See `ScratchSite`."""
         try:
-            find_server(
-                self.context, like_scratch(self.context, self.host, "", self.programs), flavour, version
-            )
+            self._find_server(flavour, version)
         except DependencyError as error:
             raise Untried(error.message, hint="--programs DIR") from error
+
+    def has_named_programs(self, flavour: Flavour, version: str) -> bool:
+        """Return whether the folder `programs` has a server of this product and version."""
+        try:
+            return bool(self.programs) and self._find_server(flavour, version).startswith(self.programs)
+        except DependencyError:
+            return False
+
+    def _find_server(self, flavour: Flavour, version: str) -> str:
+        place = like_scratch(self.context, self.host, "", self.programs)
+        return find_server(self.context, place, flavour, version, preferred=self.programs)
 
     def require_space(self, needed_bytes: int) -> None:
         """See `ScratchSite`."""

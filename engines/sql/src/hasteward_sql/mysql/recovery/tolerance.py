@@ -28,14 +28,13 @@ from hasteward_sql.mysql.recovery.failures import restated
 from hasteward_sql.mysql.recovery.parsing.table_changes import is_write
 
 _MODE = {Flavour.MARIADB: b"SET GLOBAL slave_exec_mode = ", Flavour.MYSQL: b"SET SESSION rbr_exec_mode = "}
-#: what precedes the text of a statement that has no schema and no variables of a session
-_BARE_HEAD = bytes(14)
 #: a flag of a row event
 _NO_FOREIGN_KEY_CHECKS = 2
 _WITHOUT_IGNORE = re.compile(
     rb"(?is)(?>(?:\s|/\*.*?\*/|(?:--\s|#)[^\n]*)*(?:INSERT|UPDATE)\b(?:\s+(?:LOW|HIGH)_PRIORITY\b)?)"
     rb"(?!\s+(?:IGNORE|DELAYED)\b)"
 )
+_DROP_FOREIGN_KEY = re.compile(rb"(?i)\bDROP\s+FOREIGN\s+KEY\b(?!\s+IF\b)")
 
 
 @dataclass(slots=True)
@@ -86,7 +85,7 @@ class ReplayTolerance:
         if is_doubted != self._is_tolerant:
             self._is_tolerant = is_doubted
             mode = b"IDEMPOTENT" if is_doubted else b"STRICT"
-            events.insert(0, table_map.changed(_BARE_HEAD + _MODE[self.flavour] + mode, QUERY))
+            events.insert(0, table_map.as_query(_MODE[self.flavour] + mode))
         return events
 
     def _statement(self, event: LogEvent) -> list[LogEvent]:
@@ -116,6 +115,9 @@ class ReplayTolerance:
             event = event.changed(head + verb[0] + b" IGNORE " + text[verb.end() :], QUERY)
         elif change.verb == "ALTER" and self._transaction in self.tracker.shortened_alters:
             event = event.changed(head + self.tracker.shortened_alters[self._transaction], QUERY)
+        elif change.verb == "ALTER" and change.tables[0] in doubted and self.flavour is Flavour.MARIADB:
+            # A newer release may have given the key another name.
+            event = event.changed(head + _DROP_FOREIGN_KEY.sub(rb"\g<0> IF EXISTS", text), QUERY)
 
         adds_key = change.verb == "ALTER" and any(parent in doubted for parent, _ in change.references)
         inserted = {table for action, table in change.access.writes if action == "INSERT"}

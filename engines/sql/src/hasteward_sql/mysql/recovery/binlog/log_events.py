@@ -7,6 +7,8 @@ import struct
 import zlib
 from typing import NamedTuple
 
+from hasteward_sql.mysql.facts.scanner import Dialect
+
 MAGIC = b"\xfebin"
 #: time, type, server id, length, end position, flags
 HEADER = struct.Struct("<IBIIIH")
@@ -51,6 +53,16 @@ _INVOKER = rb"""(?sx)(?:
     | \x83%b            # character_set_collations
     )* \x0b(%b)(%b)     # user and host
 """ % (_COUNTED, _COLLATIONS, _COUNTED, _COUNTED)
+#: the first variables of the session: flags, sql_mode, catalog, auto_increment, the client's character set
+_SESSION = rb"(?s)(?:\0.{4})?(?:\x01(.{8}))?(?:\x06%b)?(?:\x03.{4})?(?:\x04(..))?" % _COUNTED
+_ANSI_QUOTES = 1 << 2
+_NO_BACKSLASH_ESCAPES = 1 << 20
+#: by the ids of their collations, the character sets in which a byte of a letter may look like a backslash
+_WIDE_CHARSETS = {
+    **dict.fromkeys((1, 84, 1025, 1108), "big5"),
+    **dict.fromkeys((13, 88, 95, 96, 1037, 1112, 1119, 1120), "sjis"),
+    **dict.fromkeys((28, 87, 248, 249, 250, 1052, 1111), "gbk"),
+}
 
 
 class MysqlTransaction(NamedTuple):
@@ -59,6 +71,13 @@ class MysqlTransaction(NamedTuple):
     id: str
     committed: float
     standalone: bool
+
+
+class Difference(NamedTuple):
+    """What the scratch server's release does differently with an event. Only a row event has `table`."""
+
+    reason: str
+    table: tuple[str, str] | None = None
 
 
 class LogEvent(NamedTuple):
@@ -75,6 +94,7 @@ class LogEvent(NamedTuple):
     file: str
     end: int
     transaction: MysqlTransaction | None = None
+    difference: Difference | None = None
 
     def with_body(self, body: bytes, kind: int = 0) -> bytes:
         """Return this event's bytes with another body, length and checksum. A `kind` of 0 keeps its type."""
@@ -87,6 +107,10 @@ class LogEvent(NamedTuple):
     def changed(self, body: bytes, kind: int) -> LogEvent:
         """Return a copy of this event with another body and type, at the same position in the log."""
         return self._replace(kind=kind, body=body, data=self.with_body(body, kind))
+
+    def as_query(self, text: bytes) -> LogEvent:
+        """Return a statement without a schema and variables of a session, at this event's position."""
+        return self.changed(bytes(_STATEMENT.size + 1) + text, QUERY)
 
     def with_flags(self, flags: int) -> LogEvent:
         """Return this row event with more flags set."""
@@ -116,6 +140,11 @@ class LogEvent(NamedTuple):
         """Whether this `FORMAT` event opens the first log file after a start of the server."""
         (created,) = struct.unpack_from("<52xI", self.body)
         return bool(created)
+
+    @property
+    def server_version(self) -> str:
+        """The version of the server that wrote the file of this `FORMAT` event."""
+        return self.body[2:52].partition(b"\0")[0].decode(errors="replace")
 
     @property
     def seconds(self) -> int:
@@ -161,6 +190,20 @@ class LogEvent(NamedTuple):
         variables_length = _STATEMENT.unpack_from(self.body)[4]
         end = len(head) - len(schema) - 1
         return head[end - variables_length : end]
+
+    @property
+    def sql_mode(self) -> int:
+        """The bits of the sql_mode in which this statement ran."""
+        mode, _ = re.findall(_SESSION, self.variables)[0]
+        return int.from_bytes(mode, "little")
+
+    @property
+    def dialect(self) -> Dialect:
+        """How the server has read the quotes of this statement."""
+        _, collation = re.findall(_SESSION, self.variables)[0]
+        charset = _WIDE_CHARSETS.get(int.from_bytes(collation, "little"), "")
+        mode = self.sql_mode
+        return Dialect(charset, escapes=not mode & _NO_BACKSLASH_ESCAPES, ansi=bool(mode & _ANSI_QUOTES))
 
     def query_head(self, variables: bytes, schema: bytes, error: int = 0) -> bytes:
         """Return what precedes the SQL of a QUERY that ran when this statement did."""

@@ -94,6 +94,7 @@ class LogReader(ABC):
 
     `sizes` lists them oldest first. Up to these sizes, they hold all commits before the server's time `now`.
     `ahead` is how many seconds the server's clock is ahead of ours. `live` is the server, if it answers.
+    `successor` is the version of a newer server whose programs must replay them, or "".
     """
 
     context: EngineContext
@@ -102,6 +103,7 @@ class LogReader(ABC):
     now: int
     ahead: int = 0
     live: Server | None = None
+    successor: str = ""
 
     @abstractmethod
     def created_at(self, file: str) -> int:
@@ -118,6 +120,15 @@ class LogReader(ABC):
     @abstractmethod
     def stored_events(self, file: str, at: int) -> Generator[LogEvent]:
         """Yield a file's opening events and its events from offset `at`, as `parse_events` does."""
+
+    def known_settings(self) -> list[ReplaySettings]:
+        """Return all settings that the server is known to have had, the oldest first."""
+        return [self.replay_settings()]
+
+    @property
+    def scratch_version(self) -> str:
+        """The version of the scratch server that replays these logs."""
+        return self.successor or self.replay_settings().version
 
     def begins_at(self, file: str) -> int:
         """Return the Unix time from which the events of this file can be read."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -20,6 +20,8 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
 #: bytes by type of column: integers, and dates and times without a fraction
 _FIXED = {1: 1, 2: 2, 3: 4, 6: 0, 7: 4, 8: 8, 9: 3, 10: 3, 11: 3, 12: 8, 13: 1, 14: 3}
 _WITH_FRACTION = {17: 4, 18: 5, 19: 3}
+_TIMESTAMP = 17
+_TIMESTAMP_6_WIDTH = 7
 _FLOATS = (4, 5)
 _JSON = 245
 _BLOBS = (140, 242, _JSON, 252, 255)
@@ -37,6 +39,19 @@ class MappedTable(NamedTuple):
     names: tuple[str, str]
     #: the `_width` of each column
     widths: Sequence[int]
+    #: the type of each column
+    kinds: bytes
+
+
+class RowImages(NamedTuple):
+    """A row event's body, as the bytes before its rows and the uncompressed rows."""
+
+    head: bytes
+    data: bytes
+    #: None if the values do not end with the event, as with the time formats of MariaDB 5.3
+    number: int | None
+    #: the column, and the offset in `data`, of each value that was asked for
+    offsets: list[tuple[int, int]]
 
 
 def _width(kind: int, metadata: Iterator[int]) -> int:
@@ -74,23 +89,33 @@ def mapped_table(body: bytes) -> MappedTable:
     metadata = iter(rest[metadata_start:])
     # Each name begins with a byte of length.
     names = schema[1:].decode(errors="replace"), name[1:].decode(errors="replace")
-    return MappedTable(names, [_width(kind, metadata) for kind in rest[types_start:types_end]])
+    kinds = rest[types_start:types_end]
+    return MappedTable(names, [_width(kind, metadata) for kind in kinds], kinds)
+
+
+def exact_timestamps(table_map: bytes) -> list[int]:
+    """Return the positions of the TIMESTAMP(6) columns in the body of a TABLE_MAP event."""
+    _, widths, kinds = mapped_table(table_map)
+    columns = enumerate(zip(kinds, widths, strict=True))
+    return [column for column, shape in columns if shape == (_TIMESTAMP, _TIMESTAMP_6_WIDTH)]
 
 
 def _json_columns(table_map: bytes) -> int:
     """Count the JSON columns in the body of a TABLE_MAP event."""
-    _schema, _name, rest = table_map[_AFTER_FLAGS:].split(b"\0", 2)
-    columns, at = packed_number(rest, 0)
-    return rest[at : at + columns].count(_JSON)
+    return mapped_table(table_map).kinds.count(_JSON)
 
 
 def count_rows(event: LogEvent, table_map: bytes) -> int | None:
-    """Count the rows of a row event by stepping over their values.
+    """Count the rows of a row event. Return None if they cannot be told apart."""
+    return read_rows(event, table_map).number
 
-    Each row image is a bitmap of NULLs followed by the other values. Return None if the values do not end
-    with the event, as with the time formats of MariaDB 5.3.
+
+def read_rows(event: LogEvent, table_map: bytes, wanted: Container[int] = ()) -> RowImages:
+    """Step over the values of a row event, and note where those of the `wanted` columns are.
+
+    Each row image is a bitmap of NULLs followed by the other values.
     """
-    _, widths = mapped_table(table_map)
+    widths = mapped_table(table_map).widths
     at = _AFTER_FLAGS
     if event.kind in ROWS_V2:
         at += int.from_bytes(event.body[at : at + 2], "little")
@@ -101,9 +126,11 @@ def count_rows(event: LogEvent, table_map: bytes) -> int | None:
         bitmap_end = at + (columns + 7) // 8
         present = int.from_bytes(event.body[at:bitmap_end], "little")
         at = bitmap_end
-        images.append([width for column, width in enumerate(widths) if present >> column & 1])
+        images.append([(column, width) for column, width in enumerate(widths) if present >> column & 1])
+    head = event.body[:at]
     data = inflated(event.body[at:]) if event.kind > COMPRESSED else event.body[at:]
     at = rows = 0
+    offsets = []
     while at < len(data) and any(images):
         for image in images:
             if event.kind == PARTIAL_UPDATE and image is images[1]:
@@ -113,10 +140,12 @@ def count_rows(event: LogEvent, table_map: bytes) -> int | None:
             bitmap_end = at + (len(image) + 7) // 8
             nulls = int.from_bytes(data[at:bitmap_end], "little")
             at = bitmap_end
-            for width in image:
+            for column, width in image:
                 if not nulls & 1:
+                    if column in wanted:
+                        offsets.append((column, at))
                     # A width of -N means that N bytes with the value's length come first.
                     at += width if width >= 0 else int.from_bytes(data[at : at - width], "little") - width
                 nulls >>= 1
         rows += 1
-    return rows if at == len(data) else None
+    return RowImages(head, data, rows if at == len(data) else None, offsets)
