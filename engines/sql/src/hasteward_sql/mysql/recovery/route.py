@@ -287,8 +287,12 @@ def _track_event(event: LogEvent, cursor: LogCursor, route: ReplayRoute, scope: 
     if event.difference and event.difference.table:
         doubt = TableDoubt(f"{cursor.gtid} {event.difference.reason}")
         route.tracker.add(route.tracker.name(*event.difference.table), doubt)
-    if event.kind not in STATEMENTS:
-        return
+    if event.kind in STATEMENTS:
+        _track_statement(event, cursor, route, scope)
+
+
+def _track_statement(event: LogEvent, cursor: LogCursor, route: ReplayRoute, scope: ReplayScope) -> None:
+    """Update the route for a logged statement."""
     _, selected, text = event.statement()
     if scope.leaves_out(selected, text):
         _track_left_out(selected, text, cursor.gtid, route, scope)
