@@ -189,7 +189,11 @@ def as_written(events: Iterable[LogEvent], flavour: Flavour, version: str) -> It
     for event in events:
         if event.kind == FORMAT:
             writing = release(event.server_version)
-            changes = [one for one in _CHANGES if one.flavour is flavour and writing < one.since <= replaying]
+            changes = [
+                change
+                for change in _CHANGES
+                if change.flavour is flavour and writing < change.since <= replaying
+            ]
         # The server words a logged LOAD DATA itself, with quoted names.
         yield _adapted(event, changes) if changes and event.kind in {QUERY, COMPRESSED} else event
 

@@ -101,6 +101,7 @@ class ReplayFailure(Refused):
             code="recovery.replay",
         )
         self.number = number
+        self.cause = f"error {number} ({text})"
         self.time = time
 
 

@@ -150,7 +150,11 @@ class Starts:
         _, error = self._failures[0]
         if self._is_test and error.number in _OF_PLUGINS:
             # That is no verdict on the logs, and no backup cures it.
-            return Refused(error.message, hint=error.hint, code="recovery.plugin")
+            return Refused(
+                f"the scratch server lacks a plugin or a key that the logs need: {error.cause}",
+                hint="--scratch-setting NAME=VALUE",
+                code="recovery.plugin",
+            )
         others = dict.fromkeys(base.snapshot_id[:8] for base, _ in self._failures if base is not self.base)
         if others:
             error.message += f"; it also fails from backup {' and '.join(others)}"

@@ -179,7 +179,7 @@ class LogReader(ABC):
 
     def _read(self, file: str, at: int) -> Generator[LogEvent]:
         """Yield a file's `stored_events`. Raise Refused unless they reach its size."""
-        reached = None
+        reached: int | None = None
         wait = SyncWait(self, file)
         while True:
             begun = reached
