@@ -37,13 +37,14 @@ INSERT INTO docs (j, d) WITH RECURSIVE s (n) AS (SELECT 1 UNION SELECT n + 1 FRO
 SET binlog_row_value_options = PARTIAL_JSON; UPDATE docs SET j = JSON_SET(j, '$.n', 0) WHERE d <= 700;
 FLUSH BINARY LOGS; SET binlog_transaction_compression = ON; DELETE FROM docs WHERE d > 100;
 SET sql_generate_invisible_primary_key = OFF; CREATE TABLE copy SELECT d FROM docs;
+CREATE TABLE latin (d INT COMMENT ' START TRANSACTION') CHARSET latin1 SELECT n AS d FROM t;
 CREATE USER app IDENTIFIED BY 'x'; GRANT SELECT ON a.* TO app; DROP USER app;
 CREATE TRIGGER twice BEFORE INSERT ON copy FOR EACH ROW SET NEW.d = NEW.d * 2; INSERT INTO copy VALUES (1);
 XA START 'x'; INSERT INTO t VALUES (2, UUID()); XA END 'x'; XA PREPARE 'x'; XA COMMIT 'x';
 CREATE TABLE child (n INT, FOREIGN KEY (n) REFERENCES t (n) ON DELETE CASCADE);
 INSERT INTO child VALUES (1), (2); DELETE FROM t WHERE n = 1;
 XA START 'y', 'z'; INSERT INTO t VALUES (3, ''); XA END 'y', 'z'; XA PREPARE 'y', 'z'"""
-ROWS = "SELECT my_row_id, CRC32(j), d, at FROM a.docs; TABLE a.copy; TABLE a.t; TABLE a.child"
+ROWS = "SELECT my_row_id, CRC32(j), d, at FROM a.docs; TABLE a.copy; TABLE a.t; TABLE a.child; TABLE a.latin"
 
 
 @pytest.fixture(scope="module")

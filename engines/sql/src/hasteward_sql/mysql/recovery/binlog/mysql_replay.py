@@ -6,13 +6,14 @@ import struct
 from collections.abc import Iterable, Iterator
 
 from hasteward_sql.mysql.facts.quoting import encoded
+from hasteward_sql.mysql.facts.scanner import tokens
 from hasteward_sql.mysql.recovery.binlog.log_events import GTID, QUERY, LogEvent
 from hasteward_sql.mysql.recovery.binlog.mysql_events import ANONYMOUS_GTID
 
 #: no flags and no GTID, the type of its order, no order, time or length, and the server's version
 _ANONYMOUS_BODY = struct.Struct("<25xB24xI")
 _LOGICAL_ORDER = 2
-_ATOMIC_COPY = b" START TRANSACTION"
+_ATOMIC_COPY = tokens(b" START TRANSACTION")
 
 
 def replayable(events: Iterable[LogEvent], release: tuple[int, ...], last_sql: str) -> Iterator[LogEvent]:
@@ -41,11 +42,13 @@ def replayable(events: Iterable[LogEvent], release: tuple[int, ...], last_sql: s
 def _without_atomic_copy(query: LogEvent) -> list[LogEvent]:
     """Split ``CREATE TABLE ... START TRANSACTION`` into CREATE TABLE and BEGIN; pass other queries on.
 
-    That is how CREATE TABLE ... SELECT is logged. Inside it, the server refuses even the comments of
-    ``mysqlbinlog``.
+    That is how CREATE TABLE ... SELECT is logged, with the words among the table's options. Inside it, the
+    server refuses even the comments of ``mysqlbinlog``.
     """
     head, _, text = query.statement()
-    if not (text.startswith(b"CREATE TABLE ") and text.endswith(_ATOMIC_COPY)):
-        return [query]
-    create = query.changed(head + text.removesuffix(_ATOMIC_COPY), QUERY)
-    return [create, query.changed(head + b"BEGIN", QUERY)]
+    words = tokens(text) if text.startswith(b"CREATE TABLE ") else []
+    for at in range(len(words)):
+        if words[at : at + len(_ATOMIC_COPY)] == _ATOMIC_COPY:
+            del words[at : at + len(_ATOMIC_COPY)]
+            return [query.changed(head + sql, QUERY) for sql in (b"".join(words), b"BEGIN")]
+    return [query]
