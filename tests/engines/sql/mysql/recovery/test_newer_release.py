@@ -111,7 +111,7 @@ def test_what_a_newer_release_cannot_repeat_is_in_doubt_and_the_older_programs_r
 def test_each_part_of_an_upgraded_servers_logs_is_replayed_as_its_release_ran_it(is_lost: bool) -> None:
     with old_site("--default-storage-engine=InnoDB") as site:
         site.save_logs()
-        # The newer server saves these changes, with its own settings.
+        # The newer server saves these changes, in a piece that supersedes the last one.
         site.sql(MIGRATION)
         assert site.server.process is not None
         site.server.process.terminate()

@@ -46,6 +46,7 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
 from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs, find_logs
 from hasteward_sql.mysql.recovery.binlog.mysql_events import file_number
 from hasteward_sql.mysql.recovery.binlog.reader import SyncWait, incomplete_logs_error, parse_events
+from hasteward_sql.mysql.recovery.replay_settings import ReplaySettings
 from hasteward_sql.mysql.recovery.swaps import with_event
 
 #: the keys of `LogRange.details` beside those of `ReplaySettings`: the file's creation and the server's time
@@ -165,11 +166,17 @@ class BinlogSource:
         earlier_seam = _Seam.of_range(last) if last else None
         is_next_file = last is not None and last.file != file
         seam = scan.seam or earlier_seam
-        details = {CREATED: str(scan.created), NOW: str(self.logs.now), **self.logs.replay_settings().details}
+        details = {CREATED: str(scan.created), NOW: str(self.logs.now), **self._settings_of(file, last).details}
         # Without a seam, the previous file has ended right after a backup. A server closes it with an event.
         was_closed = earlier_seam is not None and earlier_seam.kind in {ROTATE, STOP}
         follows_crash = is_next_file and not was_closed
         return LogRange(file, offset, scan.end, str(seam or ""), details, follows_crash, swap=scan.swap)
+
+    def _settings_of(self, file: str, last: LogRange | None) -> ReplaySettings:
+        """Return the settings to save with a file. One that was begun before an upgrade keeps its own."""
+        settings = self.logs.replay_settings()
+        saved = ReplaySettings.of(last.details) if last and last.file == file else settings
+        return settings if saved.version == settings.version else saved
 
     def databases(self) -> Collection[str]:
         """Return the user's schemas. Raise Refused if the server hides some, because its log does not."""
