@@ -364,11 +364,14 @@ def test_a_backup_that_was_pinned_for_a_dropped_table_is_not_from_before_a_break
 def test_the_last_backup_of_a_logged_server_is_named_if_nothing_links_its_successor_to_it() -> None:
     lost, _ = logged()
     last = lost.dump(2)
-    lost.dump(2.5, SHOP)
+    partial = lost.dump(2.5, SHOP)
     installed = lost.other("b")
     installed.dump(3)
 
-    assert passed(installed.find()) == [("snapshot.before_break", naming(last))]
+    assert passed(installed.find()) == [
+        ("snapshot.before_break", naming(partial)),
+        ("snapshot.before_break", naming(last)),
+    ]
 
 
 def test_a_replacement_that_was_restored_from_the_last_backup_hears_of_no_break() -> None:

@@ -208,7 +208,7 @@ class _Search:
                 reason = f"{text}, which an older one has"
                 for data in filter(None, (self._timeline.backup_data(fuller), self._logs_after(fuller))):
                     line = passing_over(data, "snapshot.partial", reason)
-                    if data.state.name != taken.state.name and data is not logs:
+                    if data is not taken and data is not logs:
                         lines.setdefault(line.command(""), line)
             else:
                 warnings += (Warned("snapshot.partial", text),)

@@ -166,7 +166,11 @@ class BinlogSource:
         earlier_seam = _Seam.of_range(last) if last else None
         is_next_file = last is not None and last.file != file
         seam = scan.seam or earlier_seam
-        details = {CREATED: str(scan.created), NOW: str(self.logs.now), **self._settings_of(file, last).details}
+        details = {
+            CREATED: str(scan.created),
+            NOW: str(self.logs.now),
+            **self._settings_of(file, last).details,
+        }
         # Without a seam, the previous file has ended right after a backup. A server closes it with an event.
         was_closed = earlier_seam is not None and earlier_seam.kind in {ROTATE, STOP}
         follows_crash = is_next_file and not was_closed
