@@ -13,6 +13,7 @@ from datetime import datetime
 from hasteward.domain.moment import format_moment
 from hasteward.domain.snapshots.gaps import FORKED, SAVED_WITH_GAP, SHRUNK, BackupGap
 from hasteward.domain.snapshots.lost_data import restore_command
+from hasteward.domain.snapshots.selection import WHOLE
 from hasteward.scheduling.census import VANISHED
 from hasteward.scheduling.evidence import (
     AbandonedScratch,
@@ -41,6 +42,7 @@ from hasteward.scheduling.promise import GRACE, Breach, Deadline, TaskKind, find
 from hasteward.scheduling.renamed_fields import keep_old_field_names
 from hasteward.scheduling.replay_tests import (
     REPLAY_FAILED,
+    TEST_AFTER_BACKUP,
     failed_replay,
     has_break,
     is_cured,
@@ -205,9 +207,9 @@ def _with_cure(reason: Reason, facts: Sequence[Fact]) -> Reason:
     saved = (
         fact for fact in facts if isinstance(fact, SavedLogs) and reason.repository in {"", fact.repository}
     )
-    flags = next((fact.flags for fact in saved), test.flags)
-    hint = f"to test the logs after that backup: {_command_line('verify --method native', flags)}"
-    return replace(reason, next=_command_line("backup", flags), hint=hint)
+    flags, selection = next(((fact.flags, fact.selection) for fact in saved), (test.flags, WHOLE))
+    hint = f"{TEST_AFTER_BACKUP}: {_command_line('verify --method native', flags)}"
+    return replace(reason, next=selection.backup_command(flags), hint=hint)
 
 
 def _is_needless_about_logs(fact: Fact, reason: Reason, facts: Sequence[Fact]) -> bool:
@@ -390,7 +392,7 @@ def _recovery_reason(fact: PointInTime, now: datetime) -> Reason:
 
 def _log_reasons(fact: SavedLogs, now: datetime) -> Iterator[Reason]:
     """Yield the worst that a repository shows about a chain: a break, a stopped job, a crash or an undo."""
-    command = _command_line("backup", fact.flags)
+    command = fact.selection.backup_command(fact.flags)
     hint = f"only if its logs are no longer saved on purpose: hasteward retire {fact.flags} --late"
     end = f"end at {format_moment(fact.until)}" if fact.until else "cannot be recovered"
     since = fact.saved

@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.scheduling.promise import PATIENCE, Promise, PromiseRecord
 
 
@@ -177,6 +178,7 @@ class SavedLogs:
     `base_time`. `has_data` is whether the server is known to have that data, or to lack it; None if unknown.
 
     `backed_up` is when the newest backup was begun that the logs continue, or that has followed their end.
+    `selection` is that of their backup, which the next one has to repeat.
     `was_replayed` means that the repository records a restore test that has replayed the cluster's logs.
     """
 
@@ -194,6 +196,7 @@ class SavedLogs:
     has_swap: bool = False
     backed_up: datetime | None = None
     was_replayed: bool = False
+    selection: Selection = WHOLE
 
 
 @dataclass(frozen=True, slots=True)

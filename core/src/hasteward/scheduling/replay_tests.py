@@ -16,6 +16,8 @@ from hasteward.scheduling.saved_logs import LOGS_BROKEN, log_failure
 
 #: the code of the error, and of the reason, if logs do not replay onto a backup
 REPLAY_FAILED = "recovery.replay"
+#: what precedes the command of that test in a hint
+TEST_AFTER_BACKUP = "to test the logs after that backup, once the log job has run"
 
 
 def what_is_at_stake(cause: str) -> str:

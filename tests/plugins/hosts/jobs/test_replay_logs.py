@@ -157,6 +157,44 @@ def test_a_failure_before_the_newest_backup_is_only_a_note(
     assert (host.status(), mailbox.received) == (([], [REPLAY]), [])
 
 
+def test_logs_that_are_saved_by_hand_are_replayed_after_a_backup_too(host: Host) -> None:
+    first = host.back_up()
+    host.logs.write()
+    assert host("backup", "-c", "box", "--method", "logs").code == 0
+    host.clock.sleep(60)
+    host.back_up()
+
+    assert (host.answer("verify")["data"]["logs"]["verdict"], host.bases) == ("verified", [first])
+
+
+def test_a_test_between_the_cure_and_the_next_log_run_raises_no_new_alert(host: Host) -> None:
+    host.failing[host.back_up()] = FAILURE
+    host.work(hours=0.1)
+    host("run", "verify")
+    host.clock.sleep(60)
+    host.back_up()
+
+    result = host("verify", "-c", "box", "--method", "native")
+
+    assert (result.code, "the saved logs end before the newest backup" in result.err) == (22, True)
+    assert host.status() == ([], [REPLAY])
+
+
+def test_the_cure_repeats_the_selection_of_the_backups(host: Host) -> None:
+    excluding = ("--exclude-table-data", "a b*")
+    backup = host("backup", "-c", "box", *excluding, "--output", "json").data["snapshot"]
+    host.failing[backup] = FAILURE
+    host.logs.write()
+    assert host("backup", "-c", "box", "--method", "logs", "--logs-may-contain", "a b*").code == 0
+
+    result = host("verify", "-c", "box", "--method", "native")
+
+    reasons = host("get", "status", "--output", "json").data["reasons"]
+    (command,) = (reason["next"] for reason in reasons if reason["code"] == REPLAY)
+    assert command.endswith(shlex.join(excluding))
+    assert shlex.join(excluding) in result.err
+
+
 def test_without_room_for_the_earlier_logs_the_newest_are_still_tested(host: Host) -> None:
     host.failing[host.back_up()] = Refused("the disk is too small", code="recovery.space")
     host.work(hours=2)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection
 from dataclasses import dataclass
 
@@ -55,6 +56,18 @@ class Selection:
         if self.databases:
             return "--database"
         return "--exclude-database" if self.exclude_databases else "--exclude-table-data"
+
+    def backup_command(self, flags: str) -> str:
+        """Return the command that backs up this selection of the cluster that `flags` name."""
+        values = {
+            "--database": self.databases,
+            "--exclude-database": self.exclude_databases,
+            "--exclude-table-data": self.exclude_table_data,
+        }
+        selecting = shlex.join(
+            word for flag, names in values.items() for name in names for word in (flag, name)
+        )
+        return " ".join(filter(None, ["hasteward backup", flags, selecting]))
 
     def only(self, databases: tuple[str, ...]) -> Selection:
         """Return the selection of just `databases`, with the same rows excluded; unchanged if none is

@@ -96,7 +96,8 @@ class LogsResult:
 
     `broken` is set by the run that finds a break, and until a new chain starts. `has_crashed` means that no
     backup has followed a crash, and `has_swap` that none has followed a restore or an undo which may not
-    replay. `backup` is the selection of the backup that the caller is to make now.
+    replay; either needs a backup of `selection`. `backup` is the selection of the backup that the caller is
+    to make now.
     """
 
     member: str = ""
@@ -111,6 +112,7 @@ class LogsResult:
     backup: Selection | None = None
     dry_run: bool = False
     has_swap: bool = False
+    selection: Selection = WHOLE
 
 
 def save_logs(
@@ -262,9 +264,11 @@ class _LogRun:
 
     def _finish(self, source: LogSource, last: LogPiece, earlier_snapshot: str = "") -> LogsResult:
         """Return the result for a chain that ends with `last`, and ask for a backup if it needs one."""
-        backup = None
-        if self._is_backup_due(last):
-            backup = follow_up.base_selection([last.base], self._backups, self.options.selection)
+        is_due = self._is_backup_due(last)
+        selection = self.options.selection
+        if last.crash or last.swap:
+            selection = follow_up.base_selection([last.base], self._backups, selection)
+        if is_due:
             # A failed backup leaves no trace of its own.
             last = self.writer.renew(source, replace(last, tried=self.context.clock.now()))
         snapshot = self.writer.saved[-1][1].snapshot_id if self.writer.saved else earlier_snapshot
@@ -274,7 +278,8 @@ class _LogRun:
             snapshot,
             has_crashed=bool(last.crash),
             has_swap=last.swap is not None,
-            backup=backup,
+            selection=selection,
+            backup=selection if is_due else None,
         )
 
     def _needs_renewal(self, chain: LogChain, source: LogSource, seen: str) -> bool:

@@ -56,16 +56,17 @@ class LogsRequest:
         if backup:
             result = _in_sum(result, self._save(run, replace(options, may_back_up=False)))
         cluster = self.cluster.cluster
+        command = result.selection.backup_command(cluster.flags)
         if result.has_crashed:
             text = (
                 "the server has crashed, which can truncate its log; the logs are saved, but may lack changes"
-                f" until the next backup: hasteward backup {cluster.flags}"
+                f" until the next backup: {command}"
             )
             run.warn("logs.crashed", text)
         elif result.has_swap:
             text = (
                 "an undo or a restore has moved data that the last backup lacks; the logs are saved, but may"
-                f" not replay until the next backup: hasteward backup {cluster.flags}"
+                f" not replay until the next backup: {command}"
             )
             run.warn("logs.need_backup", text)
         broken = _broken_data(result.broken) if result.broken else None

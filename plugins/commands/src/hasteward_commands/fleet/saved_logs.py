@@ -14,6 +14,7 @@ from hasteward.domain.recovery.break_verdict import newest_data, way_back_to
 from hasteward.domain.recovery.timeline import Timeline
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.log_chains import RENEWAL, RETIRED_LOGS, LogChain, made_at
+from hasteward.domain.snapshots.selection import Selection
 from hasteward.scheduling.evidence import SavedLogs
 from hasteward_commands.fleet.rules import RecordedSchedule
 
@@ -42,11 +43,14 @@ def assess_logs(
     backups: Sequence[SnapshotEntry],
     retired: Mapping[str, datetime],
     naming: Naming,
+    *,
+    with_unscheduled: bool = False,
 ) -> Iterator[ChainAssessment]:
     """Assess the current chain of each server under a cluster's name, unless it has ended on purpose.
 
     `chains` and `backups` are newest first, and `retired` is the cluster's entry in `retirements`. A chain
-    without a schedule ends with the next backup, because nobody has promised to continue it.
+    without a schedule ends with the next backup, because nobody has promised to continue it;
+    `with_unscheduled` assesses it anyway.
     """
     retired_at = retired.get(RETIRED_LOGS, _NEVER)
     timeline = Timeline([entry for entry in backups if entry.proven], chains)
@@ -56,7 +60,7 @@ def assess_logs(
             continue
         scheduled = next((trace for trace in traces if trace.tags.schedule and not trace.copied), None)
         is_followed = _is_followed(chain, traces[0], backups)
-        if is_followed and not scheduled:
+        if is_followed and not (scheduled or with_unscheduled):
             continue
         fact = _describe(chain, backups, naming)
         if fact.broken and fact.base:
@@ -94,11 +98,14 @@ def _is_followed(chain: LogChain, last_trace: Snapshot, backups: Sequence[Snapsh
 
 
 def _last_backup(chain: LogChain, base: Snapshot, backups: Sequence[SnapshotEntry]) -> datetime:
-    """Return when the chain's newest `base` was begun, or a backup of the same data that no run has seen."""
+    """Return when the chain's newest `base` was begun, or a backup of all its data that no run has seen."""
+    selection = Selection.of(base.selection)
     for entry in backups:
         backup = entry.snapshot
-        is_alike = backup.tags.selection == base.tags.selection and chain.is_of(backup.identifiers)
-        if entry.proven and not entry.damaged and is_alike and chain.precedes(backup):
+        is_later = (
+            entry.proven and not entry.damaged and chain.is_of(backup.identifiers) and chain.precedes(backup)
+        )
+        if is_later and not Selection.of(backup.selection).lacks(selection):
             return made_at(backup)
     return made_at(base)
 
@@ -118,7 +125,10 @@ def _describe(chain: LogChain, backups: Sequence[SnapshotEntry], naming: Naming)
     holes = [(end, start) for (start, _), (_, end) in pairwise(periods) if end < start]
     fact = replace(fact, hole=next(iter(holes), None))
     if bases:
-        fact = replace(fact, backed_up=_last_backup(chain, bases[0][1].snapshot, backups))
+        newest = bases[0][1].snapshot
+        fact = replace(
+            fact, backed_up=_last_backup(chain, newest, backups), selection=Selection.of(newest.selection)
+        )
     # What has happened to the server is reported for the repository that its job writes to.
     if chain.open_break and not last.copied:
         return replace(fact, broken=chain.open_break.record.reason)

@@ -15,7 +15,13 @@ from hasteward.scheduling.attention import GAP, Reason, attention_reasons, rank
 from hasteward.scheduling.evidence import Evidence, Fact, SavedLogs
 from hasteward.scheduling.point_in_time import recovery_notes
 from hasteward.scheduling.promise import utc_minute
-from hasteward.scheduling.replay_tests import REPLAY_FAILED, are_logs_untested, failed_replay, is_cured
+from hasteward.scheduling.replay_tests import (
+    REPLAY_FAILED,
+    TEST_AFTER_BACKUP,
+    are_logs_untested,
+    failed_replay,
+    is_cured,
+)
 from hasteward.scheduling.saved_logs import logs_until
 
 UNLISTED = "status.unlisted"
@@ -97,7 +103,7 @@ def _replay_notes(subject: ClusterRef, facts: Sequence[Fact]) -> Iterator[NoteDa
     failed = failed_replay(facts)
     if failed and is_cured(facts, failed.time) and logs_until(facts):
         text = f"a newer backup has followed them, but at {utc_minute(failed.time)} {failed.failure}"
-        hint = f"to test the logs after that backup: {command}"
+        hint = f"{TEST_AFTER_BACKUP}: {command}"
         yield NoteData(cluster, REPLAY_FAILED, "earlier logs did not replay", text, hint)
     elif are_logs_untested(facts):
         text = "there is no record that a restore test has replayed them"

@@ -14,12 +14,13 @@ from hasteward.domain.errors import HastewardError, Refused, Unproven, Untried
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.plan import Step
 from hasteward.domain.snapshots.listing import entries
+from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.verdict import LOGS_REPLAYED, VerdictResult
 from hasteward.pipelines.verify.verdict import VerdictWriter, VerifyResult
 from hasteward.ports.context import DumpOptions
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
-from hasteward.scheduling.replay_tests import REPLAY_FAILED, what_is_at_stake
+from hasteward.scheduling.replay_tests import REPLAY_FAILED, TEST_AFTER_BACKUP, what_is_at_stake
 from hasteward_commands.verify.archive_failures import store_verdict
 from hasteward_commands.verify.request import VerifyData
 
@@ -46,11 +47,12 @@ class NativeVerifyRequest:
 
         Raises Unproven if the archive cannot be recovered up to the present.
         """
+        options = untargeted_options(run, self.cluster, self.repository, only_saved=True)
         try:
-            data = self.test(run, untargeted_options(run, self.cluster, self.repository, only_saved=True))
+            data = self.test(run, options)
         except Unproven as error:
             if not run.dry_run:
-                store_verdict(run, self.cluster, error)
+                store_verdict(run, self.cluster, error, is_superseded=is_superseded(error, options))
             raise
         if data.verdict:
             store_verdict(run, self.cluster, None, has_replayed=bool(data.saved_until))
@@ -69,13 +71,20 @@ class NativeVerifyRequest:
                 store_verdict(run, self.cluster, None)
             if refusal.code == "recovery.off" or not refusal.code.startswith("recovery."):
                 raise
-            raise self._blame(refusal) from refusal
+            raise self._blame(refusal, options) from refusal
 
-    def _blame(self, refusal: Refused) -> HastewardError:
+    def _blame(self, refusal: Refused, options: RecoveryOptions) -> HastewardError:
         """Convert the refusal of a recovery to the error of its test."""
+        flags = self.cluster.cluster.flags
+        # The hint of a failed replay is for somebody who has lost the server already.
+        if is_superseded(refusal, options):
+            return Unproven(
+                f"the saved logs end before the newest backup, and do not replay: {refusal.message}",
+                hint=f"{TEST_AFTER_BACKUP}: hasteward verify --method native {flags}",
+                code=refusal.code,
+            )
         if refusal.code == REPLAY_FAILED:
-            # The refusal's own hint is for somebody who has lost the server already.
-            backup = f"hasteward backup {self.cluster.cluster.flags}"
+            backup = _selection_of_base(options).backup_command(flags)
             return Unproven(
                 what_is_at_stake(refusal.message),
                 hint=f"the logs replay again from a new backup: {backup}",
@@ -130,6 +139,20 @@ class NativeVerifyRequest:
                     writer = VerdictWriter(run.context(self.cluster), repository, entry, stack)
                     writer.begin(VerifyResult(base, VerdictResult.VERIFIED), tag=LOGS_REPLAYED)
                     writer.commit()
+
+
+def is_superseded(error: HastewardError, options: RecoveryOptions) -> bool:
+    """Return whether the error is a failed replay of saved logs that a backup has followed already."""
+    if error.code != REPLAY_FAILED:
+        return False
+    chain = next(iter(options.chains()), None)
+    return chain is not None and chain.is_outdated
+
+
+def _selection_of_base(options: RecoveryOptions) -> Selection:
+    """Return the selection of the newest backup that the saved logs continue; without them, everything."""
+    backups = (backup for chain in options.chains() for backup in chain.backups())
+    return next((backup.manifest.selected for backup in backups), WHOLE)
 
 
 class _DiscardingSink:

@@ -21,7 +21,7 @@ from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward.scheduling.replay_tests import REPLAY_FAILED, failed_replay
 from hasteward_commands.fleet.saved_logs import assess_logs
 from hasteward_commands.verify.archive_failures import cause_of, store_verdict, verdict_on_machine
-from hasteward_commands.verify.native import NativeVerifyRequest
+from hasteward_commands.verify.native import NativeVerifyRequest, is_superseded
 from hasteward_commands.verify.request import LogReplayData, ReplayVerdict, VerifyData, VerifyRequest
 
 if TYPE_CHECKING:
@@ -59,7 +59,7 @@ class LogReplayRequest:
         except Unproven as error:
             if not error.code.startswith("recovery.") and error.code != "proof.piece":
                 raise  # The backup does not load, which the test of the dump judges.
-            if error.code == REPLAY_FAILED and chain.is_outdated:
+            if is_superseded(error, options):
                 return self._superseded(run, error)
             if not run.dry_run:
                 store_verdict(run, self.cluster, error)
@@ -79,7 +79,9 @@ class LogReplayRequest:
         snapshots = repository.snapshots()
         backups = by_cluster(entries(snapshots)).get(name, [])
         retired = retirements(snapshots).get(name, {})
-        current = list(assess_logs(log_chains(snapshots, name), backups, retired, Naming()))
+        chains = log_chains(snapshots, name)
+        # The recovery itself leaves out logs that nobody saves any more.
+        current = list(assess_logs(chains, backups, retired, Naming(), with_unscheduled=True))
         return bool(current) and not any(chain.fact.broken for chain in current)
 
     def _replay(

@@ -64,11 +64,14 @@ def test_a_report_across_every_backup_costs_only_its_own_table_and_only_with_for
                 site.sql(f"INSERT INTO a.t VALUES ({number}, '')")  # noqa: S608
                 moment()
         site.sql("INSERT INTO a.t VALUES (9, '')")
+        # The server marks this DROP as it marks the use of a temporary table.
+        site.sql("CREATE DATABASE gone; CREATE TABLE gone.t (n INT); DROP DATABASE gone")
         site.save_logs()
         site.replace_server()
 
         text = site.refusal("--at", "latest")
         assert f"it also fails from backup {backups[2]} and {backups[1]};" in text
+        assert "name it with --snapshot ID" in text
         assert "table b.t may differ from what it was" in text
         assert re.search(r"to continue anyway next: hasteward restore [^:]*--at latest --force", text)
         last = re.search(r"to recover up to that time next: hasteward restore [^:]*--at '(.*?)'", text)
@@ -79,6 +82,7 @@ def test_a_report_across_every_backup_costs_only_its_own_table_and_only_with_for
         text = site.said("restore", "--at", "latest", "--force", "--yes")
         assert "table b.t may differ from what it was" in text
         assert (site.numbers(), site.numbers("b.t")) == ("1,5,6,7,8,9", "5,6,7")
+        assert "gone" not in site.sql("SHOW DATABASES")
 
 
 def test_a_newer_backup_takes_over_if_the_named_one_fails() -> None:

@@ -56,6 +56,8 @@ class Starts:
     base: RestoreSource
     route: ReplayRoute
     _failures: list[tuple[RestoreSource, ReplayFailure]] = field(default_factory=list)
+    #: kept apart, because the time of this failure can only be reached with ``--force``
+    _failure_without_temporary: ReplayFailure | None = None
     #: why starts could not be tried
     _obstacles: list[HastewardError] = field(default_factory=list)
 
@@ -70,7 +72,10 @@ class Starts:
                 try:
                     server = stack.enter_context(replay(base, route))
                 except ReplayFailure as failure:
-                    self._failures.append((base, failure))
+                    if route.temporary_tables:
+                        self._failure_without_temporary = failure
+                    else:
+                        self._failures.append((base, failure))
                 except (Refused, RunFailed, Unproven, Untried) as obstacle:
                     if not self._failures:
                         raise
@@ -158,6 +163,12 @@ class Starts:
         others = dict.fromkeys(base.snapshot_id[:8] for base, _ in self._failures if base is not self.base)
         if others:
             error.message += f"; it also fails from backup {' and '.join(others)}"
+        if len(others) == _OTHER_BASES and any(self.options.chains()):
+            error.add_hint("an earlier backup of the saved logs may work: name it with --snapshot ID")
+        if self._failure_without_temporary:
+            error.message += (
+                f"; without temporary tables it fails with {self._failure_without_temporary.cause}"
+            )
         if time := self._last_reachable():
             error.message += f"; the last time that can be reached is {format_utc(time.timestamp())}"
             error.with_moment("to recover up to that time", time)

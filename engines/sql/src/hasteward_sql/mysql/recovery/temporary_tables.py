@@ -28,7 +28,7 @@ class TemporaryTables:
         _, selected, text = event.statement()
         change = tracker.parse(selected, text)
         own = self._by_session[event.session]
-        if change.verb == "DROP":
+        if change.verb in {"DROP", "DROP SCHEMA"}:
             own.difference_update(change.tables)
             return False
         created = set(change.tables) if change.verb == "CREATE" else set()
