@@ -31,6 +31,7 @@ from hasteward_commands.keys.request import KeyAddRequest as KeyAddRequest
 from hasteward_commands.keys.request import KeyListRequest as KeyListRequest
 from hasteward_commands.keys.request import KeyRemoveRequest as KeyRemoveRequest
 from hasteward_commands.keys.request import KeyRotateRequest as KeyRotateRequest
+from hasteward_commands.verify.saved_logs import LogReplayRequest as LogReplayRequest
 from hasteward_commands.backup.logs import LogsRequest as LogsRequest
 from hasteward_commands.ls.request import LsRequest as LsRequest
 from hasteward_commands.mount.request import MountRequest as MountRequest

@@ -41,11 +41,21 @@ def backup(hour: int, server: str = "a") -> SnapshotEntry:
     return SnapshotEntry(Snapshot(f"{hour:08}", at(hour), "db/box/toy.txt", tags, "tree"), proven=True)
 
 
-def piece(hour: float, start: int = 0, *, base: int = 0, chain: int = 1, **fields: str) -> Snapshot:
+def piece(
+    hour: float,
+    start: int = 0,
+    *,
+    base: int = 0,
+    chain: int = 1,
+    swap: LogPosition | None = None,
+    **fields: str,
+) -> Snapshot:
     """A piece with 10 bytes from `start`. The backup of the hour `base` has ten times that as its offset."""
     named = ChainBase(f"run{base}", at(base), LogPosition("log", 10 * base))
     saved = LogRange("log", start, start + 10)
-    stored = LogPiece(ChainId(chain, "r"), "", saved, start, at(hour), named, "", fields.pop("crash", ""))
+    stored = LogPiece(
+        ChainId(chain, "r"), "", saved, start, at(hour), named, "", fields.pop("crash", ""), swap=swap
+    )
     return record(hour, "logs", stored.tag, **fields)
 
 
@@ -174,6 +184,13 @@ def test_a_hole_that_a_backup_has_passed_is_a_note() -> None:
 def test_a_crash_is_reported_until_a_backup_follows() -> None:
     assert codes(stored(piece(1.9, crash="log")), 2) == ["logs.crashed"]
     assert codes(stored(piece(1.9, crash="log"), backups=[backup(2), backup(0)]), 2) == []
+
+
+def test_an_undo_is_reported_until_a_backup_follows() -> None:
+    undone = piece(1.9, swap=LogPosition("log", 5))
+
+    assert codes(stored(undone), 2) == ["logs.need_backup"]
+    assert codes(stored(undone, backups=[backup(2), backup(0)]), 2) == []
 
 
 def promised(record: PromiseRecord) -> Promised:
