@@ -102,7 +102,8 @@ class RealServer:
 
     def crash(self) -> None:
         """Kill the server when all commits are on its disk."""
-        self.sql("FLUSH LOCAL ENGINE LOGS")
+        # MariaDB flushes nothing while this variable is 0.
+        self.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 1; FLUSH LOCAL ENGINE LOGS")
         self._server.stop()
         self._start()
 
