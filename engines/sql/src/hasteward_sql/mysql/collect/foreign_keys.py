@@ -83,7 +83,7 @@ def read_keys(
     """Read the definitions of these foreign keys, with one SHOW CREATE TABLE for each table."""
     keys: list[ForeignKeyDefinition] = []
     for schema, table in dict.fromkeys((crossing.schema, crossing.table) for crossing in crossings):
-        lines = _read_clauses(context, server, schema, table)
+        lines = read_clauses(context, server, schema, table)
         indexes = _index_names(lines)
         for crossing in crossings:
             prefix = f"CONSTRAINT {identifier(crossing.key)} FOREIGN KEY "
@@ -95,7 +95,7 @@ def read_keys(
     return keys
 
 
-def _read_clauses(context: EngineContext, server: Server, schema: str, table: str) -> list[str]:
+def read_clauses(context: EngineContext, server: Server, schema: str, table: str) -> list[str]:
     """Return the definitions of a table's columns, indexes and constraints, from SHOW CREATE TABLE."""
     create = server.table(context, f"SHOW CREATE TABLE {qualified(schema, table)}")[0][1]
     return [clause.decode(errors="surrogateescape") for clause in clauses(encoded(create))[1]]
@@ -150,7 +150,7 @@ def _restore_index_name(context: EngineContext, server: Server, key: ForeignKeyD
     """
     if not key.indexes or key.name in key.indexes:
         return
-    current_names = _index_names(_read_clauses(context, server, key.schema, key.table))
+    current_names = _index_names(read_clauses(context, server, key.schema, key.table))
     lost_names = [name for name in key.indexes if name not in current_names]
     if key.name in current_names and len(lost_names) == 1:
         rename = f"RENAME INDEX {identifier(key.name)} TO {identifier(lost_names[0])}"

@@ -62,6 +62,7 @@ from hasteward_sql.mysql.recovery.base_choice import (
 from hasteward_sql.mysql.recovery.binlog.mysql_events import is_transaction_id
 from hasteward_sql.mysql.recovery.binlog.reader import LogReader
 from hasteward_sql.mysql.recovery.initial_doubts import read_start
+from hasteward_sql.mysql.recovery.key_indexes import KeyIndexes
 from hasteward_sql.mysql.recovery.log_choice import LogChoice, log_choices
 from hasteward_sql.mysql.recovery.memory_tables import empty_after_restart
 from hasteward_sql.mysql.recovery.monitoring import newest_window
@@ -331,6 +332,24 @@ def _store_logs(logs: LogReader, base: RestoreSource, route: ReplayRoute, scratc
             store_events(logs.context, scratch, events, route, adapt)
 
 
+def _replay(
+    context: EngineContext, scratch: Server, route: ReplayRoute, options: RecoveryOptions
+) -> list[str]:
+    """Replay the stored events, and return the warnings about the result."""
+    with route.visibility.hiding(context, route.schemas) as discreet:
+        indexes = KeyIndexes.read(discreet, scratch, route.tracker)
+        remade = indexes.make_again() if route.remakes_indexes else set()
+    warnings = list(replay(context, scratch, route))
+    with route.visibility.hiding(context, route.schemas):
+        differing = remade | indexes.outlived()
+    if tables := [table for table in differing if options.selection.holds(table.schema)]:
+        warnings.append(
+            f"the indexes of {route.visibility.tables(tables)} may differ in name or number: the log changes"
+            " their keys, and a dump does not show which indexes the server had made for foreign keys"
+        )
+    return warnings
+
+
 @contextmanager
 def _run_recovery(
     cluster: ClusterRef,
@@ -373,7 +392,7 @@ def _run_recovery(
         # The loaded backup may put more tables in doubt, through its foreign keys and skipped objects.
         revised = revised_route(logs, base, options, route, scratch=scratch.server, skipped=skipped)
         if revised is not route:
-            route = replace(revised, doubts=route.doubts)
+            route = replace(revised, doubts=route.doubts, remakes_indexes=route.remakes_indexes)
             if options.restore:
                 check_doubts(selected_doubts(route, options), options.restore)
             # again, because the stored events tolerate errors only on the tables in doubt
@@ -381,7 +400,7 @@ def _run_recovery(
         last = LastCommit(datetime.fromtimestamp(started, UTC), position_of(catalog)["gtid"])
         if route.gtid:
             context.reporter.emit(PhaseStarted("replay", f"replaying the binary logs up to {route.gtid}"))
-            route = replace(route, doubts=[*route.doubts, *replay(context, scratch.server, route)])
+            route = replace(route, doubts=[*route.doubts, *_replay(context, scratch.server, route, options)])
             check_no_restore_in_progress(scratch, options.selection)
             last = LastCommit(max(last.time, datetime.fromtimestamp(route.time, UTC)), route.gtid)
         with route.visibility.hiding(context, route.schemas) as discreet:

@@ -28,6 +28,7 @@ _DROP = re.compile(
     rb"(?i)\bDROP\s+(?:PRIMARY\s+KEY\b|(?P<kind>INDEX|KEY|FOREIGN\s+KEY|CONSTRAINT|CHECK)\b"
     rb"\s*%b?(?P<name>%b)(?P<on_table>\s*ON\b)?)" % (IF_EXISTS, ANY_NAME)
 )
+_OF_KEYS = re.compile(rb"(?i)\b(?:INDEX|KEY|UNIQUE|REFERENCES)\b")
 #: a clause of ALTER TABLE that changes nothing
 _IDLE_CLAUSE = b"LOCK = DEFAULT "
 
@@ -86,6 +87,8 @@ class DoubtTracker:
     references: set[tuple[ObjectName, ObjectName]] = field(default_factory=set)
     #: old and new name of the tables that the log has renamed
     renames: set[tuple[ObjectName, ObjectName]] = field(default_factory=set)
+    #: the tables whose indexes or foreign keys the log may have altered
+    with_changed_keys: set[ObjectName] = field(default_factory=set)
     #: the tables of statements with `TableAccess.spares_parents`
     spared: set[ObjectName] = field(default_factory=set)
     #: the `doubted_relatives` that were in doubt all along; their inserts replay without foreign key checks
@@ -142,6 +145,8 @@ class DoubtTracker:
         if change.verb == "ALTER":
             self._drop_lacking(change.tables[0], text, transaction)
             self._track_alter(change, transaction)
+            if _OF_KEYS.search(text):
+                self.with_changed_keys.add(change.tables[0])
         elif change.verb != "WRITE":
             self._create_or_remove(change)
         if change.verb == "WRITE" or change.access.writes:

@@ -144,6 +144,8 @@ class ReplayRoute:
     drops: SchemaDrops = field(default_factory=SchemaDrops)
     #: if set, the statements that use a temporary table from before the backup are left out
     temporary_tables: TemporaryTables | None = None
+    #: whether to call `KeyIndexes.make_again` before the replay
+    remakes_indexes: bool = False
 
     def dropped_schemas(self, selection: Selection) -> dict[str, str]:
         """Return the visible schemas of `selection` that the replay drops for good, with that transaction."""

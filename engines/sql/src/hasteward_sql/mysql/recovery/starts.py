@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from hasteward import (
@@ -41,6 +41,8 @@ Replay = Callable[[RestoreSource, ReplayRoute], AbstractContextManager[Recovered
 #: how many other backups are tried; each costs a whole load
 _OTHER_BASES = 2
 _NO_SUCH_TABLE = 1146
+#: an index exists already, cannot be dropped, or does not exist
+_OF_INDEXES = frozenset({1061, 1091, 1176})
 #: the scratch server lacks a library, a storage engine, a plugin, a data type or a keyring
 _OF_PLUGINS = frozenset({1126, 1128, 1286, 1524, 3185, 4161})
 #: errors that every start would meet: it lacks one of those, a syntax, a collation or an option
@@ -99,6 +101,10 @@ class Starts:
                 )
                 self._warn(text, code="recovery.earlier_base")
                 yield base, route
+        if first_failure.number in _OF_INDEXES and self.route.tracker.with_changed_keys:
+            text = "starting again with the indexes of foreign keys made by the server"
+            self._warn(text, code="recovery.key_indexes")
+            yield self.base, replace(self.route, remakes_indexes=True)
         # A test has to fail here, so that somebody makes a backup while the server is still there.
         if first_failure.number == _NO_SUCH_TABLE and not self._is_test:
             route = route_without_temporary(self.logs, self.base, self.options)
