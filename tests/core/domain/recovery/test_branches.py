@@ -55,6 +55,13 @@ def test_a_server_that_has_gone_back_is_still_on_its_own_branch() -> None:
     assert fork.promoted.find().entry.snapshot == fork.of_promoted
 
 
+def test_a_server_that_was_emptied_while_it_ran_is_still_on_its_own_branch() -> None:
+    fork = forked(share_identifiers=True)
+    fork.promoted.is_empty = True
+
+    assert fork.promoted.find().entry.snapshot == fork.of_promoted
+
+
 def test_an_empty_server_is_refused_while_a_fork_is_open() -> None:
     fork = forked()
 

@@ -58,6 +58,9 @@ class Crossing:
                 return self._consent(row) if row.line else self._setting()
             if row.effect and isinstance(reaction, Reaction):
                 assert row.effect(self.scene, self.target), row.line
+        if self.state is ServerState.OTHER_BRANCH and row in {ROWS["one database"], ROWS["whole"]}:
+            # The target has the other branch's backup now, which ends the fork.
+            self.snapshot = self.scene.must(self.scene.topology.successor, "backup").data["snapshot"]
         return reaction
 
     def _names_state(self, text: str) -> bool:
@@ -138,6 +141,9 @@ def prepare(scene: Scene, situation: str) -> Crossing:
     snapshot = scene.must(origin, "backup").data["snapshot"]
     scene.have_accident(origin)
     scene.write_file(origin)
+    if state is ServerState.OTHER_BRANCH:  # for its further backups
+        scene.write(origin, "DROP DATABASE shop")
+        scene.open_shop(origin)
     entering = {
         ServerState.READ_ONLY: lambda: scene.set_read_only(target, is_on=True),
         ServerState.HALF_LOADED: lambda: scene.mark_half_loaded(target),

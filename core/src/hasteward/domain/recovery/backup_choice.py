@@ -97,19 +97,29 @@ def _of_target_branch(
             return on_branch(backups, own[0])
         if on_same_lines:
             return backups  # It only has the server id of one branch, and gets the newest backup.
+    elif live:
+        # A server whose rows were all deleted has no position, but it may have run since its backup.
+        own = [branch for branch in branches if relate(branch.state, live) is Relation.CONTINUES]
+        if len(own) == 1:
+            return on_branch(backups, own[0])
     if not target.refuses_forks:
         return backups
-    named = [f"{branch.position.name} ({describe_snapshot(last)})" for branch, last in newest.values()]
+    raise _either_branch_error(list(newest.values()), backups[0], target.command)
+
+
+def _either_branch_error(
+    branches: Sequence[tuple[ForkedBranch, Snapshot]], newest: SnapshotEntry, command: str
+) -> Refused:
+    """Return the refusal that offers the last backup of each branch, and the `newest` of all."""
+    named = [f"{branch.position.name} ({describe_snapshot(last)})" for branch, last in branches]
     commands = [
-        f"for {branch.position.name}: {target.command} --snapshot {last.short_id}"
-        for branch, last in newest.values()
+        f"for {branch.position.name}: {command} --snapshot {last.short_id}" for branch, last in branches
     ]
-    if backups[0].fork is None:
-        last = backups[0].snapshot
+    if newest.fork is None:
         commands.append(
-            f"for the newest backup, which is of neither: {target.command} --snapshot {last.short_id}"
+            f"for the newest backup, which is of neither: {command} --snapshot {newest.snapshot.short_id}"
         )
-    raise Refused(
+    return Refused(
         f"`latest` could be of either branch of the cluster: {' or '.join(named)}",
         hint="name a backup of the branch that you mean\n" + "\n".join(commands),
         code="snapshot.forked",
