@@ -56,7 +56,8 @@ def status_data(site: LoggedSite, *flags: str, exits: int = 0) -> Any:
 def test_status_shows_the_age_of_the_logs_and_a_break_until_they_are_retired(site: LoggedSite) -> None:
     data = status_data(site)
     until = data["clusters"][0]["logsUntil"]
-    assert (bool(until), data["reasons"], data["notes"]) == (True, [], [])
+    assert (bool(until), data["reasons"]) == (True, [])
+    assert [note["code"] for note in data["notes"]] == ["logs.untested"]
     assert "\nhasteward_logs_saved_until_timestamp{" in status(site, "--output", "prometheus")
 
     site.sql("RESET MASTER")
