@@ -205,11 +205,12 @@ class SyncWait:
     def sleep(self, reached: int) -> None:
         """Pause before the file is read again, which has ended at the offset `reached`.
 
-        Raise Refused if it is a closed or a saved file, because that has lost its end. Raise Untried if the
-        wait is in vain: the disk may be slow, and nothing shows a loss.
+        Raise Refused if it is a closed or a saved file, or one of MariaDB, which lists only what it can send:
+        those have lost their end. Raise Untried if the wait is in vain, because nothing shows a loss.
         """
         logs, file = self._logs, self._file
-        if logs.live is None or file != next(reversed(list(logs.sizes))):
+        is_active = logs.live is not None and file == next(reversed(list(logs.sizes)))
+        if not is_active or logs.flavour is Flavour.MARIADB:
             raise incomplete_logs_error(f"{file} is truncated at position {reached}")
         if self._waited >= _SYNC_SECONDS:
             raise Untried(
