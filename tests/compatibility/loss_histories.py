@@ -1,6 +1,7 @@
 """What a prune keeps after generated losses.
 
-Run with a release and its own `tests/support`, this prints that release's `kept_after_losses.json`.
+Run with a release and its own `tests/support`, this prints that release's `kept_after_losses.json`, or with
+the argument ``alerts`` its `alerts_after_losses.json`.
 """
 
 from __future__ import annotations
@@ -19,10 +20,11 @@ _ROW_BYTES = 50
 
 
 class Outcome(NamedTuple):
-    """The numbers of the backups that stay, and the size of each part in each backup."""
+    """The numbers of the backups that stay, and for each backup its sizes and what its gaps name."""
 
     kept: list[int]
     sizes: list[dict[str, int]]
+    alerts: list[list[str]]
 
 
 def play(seed: int, *, prunes_nightly: bool = True) -> Outcome:
@@ -32,7 +34,7 @@ def play(seed: int, *, prunes_nightly: bool = True) -> Outcome:
     are_files = seed % 2
     names = ["/a/x", "/a/y", "/a/z", "/b/x", "/b/y"] if are_files else ["a.x", "a.y", "a.z", "b.x", "b.y"]
     parts = {name: chance.choice([50, 3000, 20_000]) for name in names}
-    made, sizes = [], []
+    made, sizes, alerts = [], [], []
     for night in range(NIGHTS):
         for name in chance.sample(names, chance.choice([0, 1, 1, 2, 4])):
             size = parts.pop(name, 0)
@@ -42,12 +44,15 @@ def play(seed: int, *, prunes_nightly: bool = True) -> Outcome:
             site.server.files = {"/a/keep": 100, "/b/keep": 100, **parts}
         else:
             _set_tables(site, parts, night)
-        site.night()
+        gaps = site.night().gaps
+        # The gaps of 0.2.1 have no `losses`.
+        named = [loss for gap in gaps for loss in getattr(gap, "losses", ())]
+        alerts.append(sorted(f"{loss.container} {loss.name}" for loss in named))
         made.append(site.entries()[0].snapshot.time)
         sizes.append(dict(parts))
         if prunes_nightly or night == NIGHTS - 1:
             site.prune()
-    return Outcome(sorted(made.index(entry.snapshot.time) for entry in site.entries()), sizes)
+    return Outcome(sorted(made.index(entry.snapshot.time) for entry in site.entries()), sizes, alerts)
 
 
 def _set_tables(site: Site, parts: dict[str, int], night: int) -> None:
@@ -66,6 +71,6 @@ def _set_tables(site: Site, parts: dict[str, int], night: int) -> None:
 
 
 if __name__ == "__main__":
-    json.dump(
-        [play(seed, prunes_nightly=False).kept for seed in range(SEEDS)], sys.stdout, separators=(",", ":")
-    )
+    outcomes = [play(seed, prunes_nightly=False) for seed in range(SEEDS)]
+    recorded = [outcome.alerts if "alerts" in sys.argv else outcome.kept for outcome in outcomes]
+    json.dump(recorded, sys.stdout, separators=(",", ":"))

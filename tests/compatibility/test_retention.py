@@ -51,9 +51,14 @@ def test_after_losses_a_prune_keeps_all_that_the_release_keeps_unless_they_recur
 
 def test_after_losses_a_prune_keeps_all_that_9a6f843c_keeps() -> None:
     released = json.loads((Path(__file__).parent / "9a6f843c/kept_after_losses.json").read_text())
+    alerts = json.loads((Path(__file__).parent / "9a6f843c/alerts_after_losses.json").read_text())
     assert len(released) == SEEDS
     for seed, backups in enumerate(released):
-        assert set(backups) <= set(play(seed, prunes_nightly=False).kept), seed
+        today = play(seed, prunes_nightly=False)
+        assert set(backups) <= set(today.kept), seed
+        # An open gap keeps a backup for longer than a pin does, so no alert may go missing either.
+        for named, named_today in zip(alerts[seed], today.alerts, strict=True):
+            assert set(named) <= set(named_today), seed
 
 
 def test_with_saved_logs_a_prune_keeps_all_that_9a6f843c_keeps() -> None:

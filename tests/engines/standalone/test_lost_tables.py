@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.domain.snapshots.lost_data import MovedTable
 
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures
 from tests.engines.standalone.support.files_kit import texts, write
@@ -94,7 +95,7 @@ def test_postgresql_follows_a_widened_table_and_restores_a_cycle(app: Any, keepe
         CREATE TABLE log AS SELECT g, md5(g::text) FROM generate_series(1, 3000) g""",
         "app",
     )
-    keeper.backup()
+    keeper.backup(), keeper.backup(), keeper.backup()
     app.psql(
         "ALTER TABLE log RENAME TO journal; ALTER TABLE journal ADD note text; TRUNCATE users, teams", "app"
     )
@@ -122,6 +123,9 @@ def test_mariadb_names_its_lost_tables_and_restores_them(shop: Any, steward: Any
     shop.sql("ALTER TABLE journal RENAME TO diary, ADD note TEXT DEFAULT 'a, b' AFTER seq", "shop")
     widened = steward.backup()
     assert (widened.gaps, widened.losses) == ((), ())
+    shop.sql("ALTER TABLE diary RENAME TO daybook, DROP note", "shop")
+    narrowed = steward.backup()
+    assert (narrowed.gaps, narrowed.moved_tables) == ((), (MovedTable("shop", "diary", "daybook"),))
     shop.sql("DROP TABLE `all users`; DELETE FROM teams", "shop")
 
     (gap,) = steward.backup().gaps

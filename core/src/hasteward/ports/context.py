@@ -271,9 +271,10 @@ class DumpProof:
     A database's entry SHOULD have ``rows`` (for collections, ``documents``), which maps each table to the
     bytes of its rows in the dump, followed by a sample: ``"5120 3fa1 9c07"``. A sample is a few words, such
     as checksums of rows, of which some stay the same if the table is renamed or restored. A last word
-    such as ``|03f1,9c07`` MAY have the six smallest checksums of columns, of equal length. ``referenced`` are
-    the tables that others refer to, parents first, and ``cyclic`` those that refer to each other. The
-    catalog's ``samples`` are those of the `file_sizes`.
+    such as ``|03f1,9c07`` MAY have the six smallest checksums of columns, of equal length, without flags and
+    other columns that are alike in many tables. ``referenced`` are the tables that others refer to, parents
+    first, and ``cyclic`` those that refer to each other. The catalog's ``samples`` are those of the
+    `file_sizes`.
     """
 
     member: str

@@ -21,6 +21,8 @@ _SAMPLE_SIZE = 4
 #: the checksum of a column is of its values in this many rows
 _COLUMN_ROWS = 16
 _SAMPLED_COLUMNS = 6
+#: A column whose different values have no more bytes than this, such as a flag, is alike in many tables.
+_COMMON_BYTES = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +78,8 @@ class RowMeter:
         rows = list(filter(None, self._split(self._start[:size])))
         whole_rows = rows if size <= _SAMPLED_BYTES else rows[:-1]
         columns = zip(*map(self._values, whole_rows[:_COLUMN_ROWS]), strict=False)
-        checksums = sorted({zlib.crc32(b"\n".join(column)) & 0xFFFF for column in columns})
+        telling = [column for column in columns if sum(map(len, set(column))) > _COMMON_BYTES]
+        checksums = sorted({zlib.crc32(b"\n".join(column)) & 0xFFFF for column in telling})
         return TableRows(size, _smallest(map(zlib.crc32, rows)), tuple(checksums[:_SAMPLED_COLUMNS]))
 
 

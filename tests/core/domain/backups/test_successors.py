@@ -53,5 +53,5 @@ def test_without_samples_only_a_new_table_of_the_same_size_is_a_renamed_one(
     orders = BackupPart("shop", "orders")
     before = Sizes({orders: 100_000}, member_kinds={"shop": DataKind.TABLE})
     assert renamed_tables([orders], before, Sizes({BackupPart(new, "sales"): size})) == (
-        {orders} if is_renamed else set()
+        {orders: BackupPart(new, "sales")} if is_renamed else {}
     )

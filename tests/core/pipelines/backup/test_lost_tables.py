@@ -19,6 +19,7 @@ from hasteward.domain.backups.losses import Backup, Comparison
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, Sizes
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.listing import SnapshotType
+from hasteward.domain.snapshots.lost_data import MovedTable
 from hasteward.domain.snapshots.manifest import MAX_BYTES
 from hasteward.pipelines.backup.run import BackupResult
 from hasteward.pipelines.snapshots.manifests import encode_within_limit, read_manifest
@@ -140,10 +141,21 @@ def test_a_renamed_table_is_no_loss(
         ("b,d", "a,b,d", 900, True),
         ("b,d", "a,b,c", 1100, True),
         ("b", "a,b", 1100, True),
+        ("a,b,d", "b,d", 500, False),
+        ("a,b,d", "b,d", 499, True),
+        ("a,b,c,d,e,f", "b,c,d,e,f,g", 900, False),
+        ("a,b,c,d,e", "a,b", 900, False),
+        ("a,b,c", "a,b,d", 900, False),
+        ("a,b,c,d", "a,b,e", 1000, True),
+        ("a,b,c,d,e,f", "a,b,g,h,i,j", 900, False),
+        ("a,c,e,g,i,k", "a,b,c,d,f,h", 1000, True),
     ],
-    ids=["added", "wide", "smaller", "other values", "only ids"],
+    ids=[
+        *("added", "wide", "smaller", "other values", "only ids", "dropped", "most bytes dropped"),
+        *("dropped from wide", "split", "changed", "half changed", "split wide", "wide with other values"),
+    ],
 )
-def test_a_renamed_table_with_a_new_column_raises_no_alert_but_keeps_its_backup(
+def test_a_renamed_table_with_other_columns_raises_no_alert_but_keeps_its_backup(
     site: Site, tables: dict[str, range], old: str, new: str, rows: int, is_lost: bool
 ) -> None:
     site.server.columns = {"orders": old, "sales": new}
@@ -152,6 +164,30 @@ def test_a_renamed_table_with_a_new_column_raises_no_alert_but_keeps_its_backup(
     tables["sales"] = range(5000, 5000 + rows)
     result = site.night()
     assert (named(result), result.losses, good in site.prune()) == (["orders"] * is_lost, (), True)
+    assert result.moved_tables == (MovedTable("main", "orders", "sales"),) * (not is_lost)
+
+
+def test_rows_that_were_copied_to_a_table_made_for_them_have_moved(
+    site: Site, tables: dict[str, range]
+) -> None:
+    site.server.referenced = ("orders",)
+    site.server.columns = {"orders": "a,b,c"}
+    tables["sales"] = NONE
+    good = site.night().snapshot
+    site.server.columns = {"sales": "a,b"}
+    tables.update(orders=NONE, sales=range(5000, 5900))
+    assert site.night().moved_tables == (MovedTable("main", "orders", "sales"),)
+
+    del tables["notes"]
+    assert (site.night().gaps, good in site.prune()) == ((), True)
+
+
+def test_an_old_copy_does_not_excuse_the_loss_of_a_table(site: Site, tables: dict[str, range]) -> None:
+    site.server.columns = {"orders": "a,b,c", "orders_2025": "a,b"}
+    tables["orders_2025"] = range(5000, 5600)
+    site.night()
+    del tables["orders"]
+    assert named(site.night()) == ["orders"]
 
 
 def test_tables_that_refer_to_each_other_are_restored_with_their_database(

@@ -49,6 +49,22 @@ def test_a_lost_table_is_named_with_its_restore_and_its_backup_is_counted(
     assert "pinned after losses: 1 backup" in cli("get", "status", "--fleet", *there).out
 
 
+def test_a_table_whose_rows_have_moved_is_named(
+    cli: Any, there: Sequence[str], tables: dict[str, range], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HASTEWARD_SUMMARY", f"{tmp_path}/summary")
+    cli("backup", *there)
+    tables["sales"] = tables.pop("orders")
+    as_text = cli("backup", *there)
+    tables["deals"] = tables.pop("sales")
+    as_json = cli("backup", *there, "--output", "json")
+
+    assert (as_text.code, as_json.code) == (0, 0)
+    assert "Moved since the last backup: orders in shop is now sales" in as_text.out
+    assert as_json.data["movedTables"] == [{"database": "shop", "name": "sales", "newName": "deals"}]
+    assert "sales in shop is now deals" in (tmp_path / "summary").read_text()
+
+
 def test_a_table_that_is_emptied_regularly_is_named_without_a_warning(
     cli: Any, there: Sequence[str], tables: dict[str, range]
 ) -> None:

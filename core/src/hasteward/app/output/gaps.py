@@ -11,7 +11,7 @@ from typing import Any
 
 from hasteward.app.output.document import Result, dumps
 from hasteward.domain.snapshots.gaps import MORE_GAPS, BackupGap, truncate_text
-from hasteward.domain.snapshots.lost_data import LostData
+from hasteward.domain.snapshots.lost_data import LostData, MovedTable
 from hasteward.domain.units import counted
 
 #: how much of a termination message (4 KiB) the gaps may take, not counting the gap that summarizes the rest
@@ -38,7 +38,17 @@ def losses_data(losses: Iterable[LostData]) -> tuple[LossData, ...]:
     return tuple(LossData(**_fields_of(loss)) for loss in losses)
 
 
-def _fields_of(value: BackupGap | LostData) -> dict[str, Any]:
+@dataclass(frozen=True, slots=True)
+class MovedTableData(MovedTable, Result):
+    """A table or collection of `database` whose rows are now in `newName`, perhaps with other columns."""
+
+
+def moved_tables_data(tables: Iterable[MovedTable]) -> tuple[MovedTableData, ...]:
+    """Convert moved tables to their form in a JSON result."""
+    return tuple(MovedTableData(**_fields_of(table)) for table in tables)
+
+
+def _fields_of(value: BackupGap | LostData | MovedTable) -> dict[str, Any]:
     return {field.name: getattr(value, field.name) for field in fields(value)}
 
 

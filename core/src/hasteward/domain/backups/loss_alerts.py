@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from hasteward.domain.backups.loss_history import Missing
 from hasteward.domain.backups.losses import TABLE_KINDS, TRIVIAL_ROWS_BYTES, Comparison
+from hasteward.domain.backups.new_rows import may_be_queue
 from hasteward.domain.backups.size_check import has_collapsed, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart
 from hasteward.domain.backups.successors import family_of
@@ -104,12 +105,22 @@ class Alerts:
     def _has_lost_tables(self, database: BackupPart, missing: dict[BackupPart, Missing]) -> bool:
         """Return whether the missing tables held most of the rows, or one that others refer to is emptied."""
         tables = [part for part, loss in missing.items() if loss.kind in TABLE_KINDS]
-        for table in self._referenced.intersection(tables):
-            if table in self._after.of and self._after.size(table) < _EMPTIED * self._usual_of_leaves[table]:
-                return True
+        if any(map(self._has_lost_old_rows, self._referenced.intersection(tables))):
+            return True
         lost = sum(self._usual_of_leaves[table] - self._after.size(table) for table in tables)
         rows = self._usual_of_members[database]
         return lost > TRIVIAL_ROWS_BYTES and has_shrunk(rows - lost, rows)
+
+    def _has_lost_old_rows(self, table: BackupPart) -> bool:
+        """Return whether a table is emptied, and not just of rows that were passing through a queue."""
+        if table not in self._after.of or table in self._known.new_rows:
+            return False
+        usual = self._usual_of_leaves[table]
+        rise = self._known.rises.get(table)
+        if rise and rise.size and may_be_queue(table, self._before, self._known):
+            # A burst of jobs may have come and gone beside a failed job, which stays.
+            usual = min(usual, rise.size)
+        return self._after.size(table) < _EMPTIED * usual
 
     @cached_property
     def _referenced(self) -> set[BackupPart]:

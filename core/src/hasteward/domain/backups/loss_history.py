@@ -47,6 +47,13 @@ class Rise(NamedTuple):
     age: int
 
 
+class NewRows(NamedTuple):
+    """The oldest rows of a table, of which `sample` is, have been in only this many `backups`."""
+
+    backups: int
+    sample: frozenset[str]
+
+
 class Missing(NamedTuple):
     """A part that was lost at the time `since`, `age` backups ago, and is not back.
 
@@ -84,7 +91,8 @@ class History:
 
     `volatile` are the parts that are known to fill with new data from one backup to the next.
     `regrown_sizes` has the largest size from which a part was lost and has grown back, and `replaced_sizes`
-    that of a family's largest member that had a successor.
+    that of a family's largest member that had a successor. `new_rows` are the tables that may be queues, and
+    whose rows have not yet stayed through several backups.
     """
 
     peaks: Mapping[BackupPart, Peak] = field(default_factory=dict)
@@ -99,6 +107,7 @@ class History:
     refills: Mapping[BackupPart, int] = field(default_factory=dict)
     regrown_sizes: Mapping[BackupPart, int] = field(default_factory=dict)
     replaced_sizes: Mapping[BackupPart, int] = field(default_factory=dict)
+    new_rows: Mapping[BackupPart, NewRows] = field(default_factory=dict)
 
     def comes_and_goes(self, part: BackupPart, size: int) -> bool:
         """Return whether the part is known to shrink from such a size and to grow back, as a queue does."""
@@ -163,6 +172,7 @@ def encode_history(history: History) -> dict[str, list[Any]]:
         "peaks": [[*part, *peak.copy, peak.since, peak.is_falling] for part, peak in peaks],
         "rises": [[*part, *rise] for part, rise in history.rises.items()],
         "missing": [_encode_missing(part, loss) for part, loss in missing],
+        "new_rows": [[*part, rows.backups, *sorted(rows.sample)] for part, rows in history.new_rows.items()],
     }
     for name in _NUMBERS:
         largest_first = sorted(getattr(history, name).items(), key=lambda item: -item[1])
@@ -190,13 +200,17 @@ def decode_history(lists: Mapping[str, list[Any]] | None) -> History | None:
             for container, member, size, age in lists.get("rises", ())
         }
         missing = dict(map(_decode_missing, lists.get("missing", ())))
+        new_rows = {
+            BackupPart(container, member): NewRows(backups, frozenset(sample))
+            for container, member, backups, *sample in lists.get("new_rows", ())
+        }
         numbers = {
             name: {BackupPart(container, member): number for container, member, number in lists.get(name, ())}
             for name in _NUMBERS
         }
     except (TypeError, ValueError):
         return None
-    return History(peaks, rises, missing, **numbers)
+    return History(peaks, rises, missing, new_rows=new_rows, **numbers)
 
 
 def _decode_missing(row: list[Any]) -> tuple[BackupPart, Missing]:

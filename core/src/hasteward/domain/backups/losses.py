@@ -12,15 +12,16 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
-from hasteward.domain.backups.loss_history import RECENT_BACKUPS, Copy, History, Missing, Peak, Rise
+from hasteward.domain.backups.loss_history import RECENT_BACKUPS, Copy, History, Missing, NewRows, Peak, Rise
+from hasteward.domain.backups.new_rows import tables_with_new_rows
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, Sizes
 from hasteward.domain.backups.successors import (
+    altered_tables,
     family_of,
     match_successors,
     out_of_sequence,
     renamed_tables,
-    widened_tables,
 )
 from hasteward.domain.snapshots.lost_data import DataKind
 
@@ -129,11 +130,17 @@ class Comparison:
         return Copy(self.before.size(part), self.last.run, self.last.time)
 
     @cached_property
+    def _halved(self) -> list[BackupPart]:
+        return [part for part in self.leaves if has_shrunk(self.after.size(part), self.recent(part).size)]
+
+    @cached_property
+    def _renamed(self) -> dict[BackupPart, BackupPart]:
+        return renamed_tables(self._halved, self.before, self.after)
+
+    @cached_property
     def _shrunk(self) -> list[BackupPart]:
         """The leaves that have less than half of their recent size, and were not just renamed."""
-        halved = [part for part in self.leaves if has_shrunk(self.after.size(part), self.recent(part).size)]
-        renamed = renamed_tables(halved, self.before, self.after)
-        return [part for part in halved if part not in renamed]
+        return [part for part in self._halved if part not in self._renamed]
 
     @cached_property
     def _gone(self) -> dict[BackupPart, int]:
@@ -142,8 +149,13 @@ class Comparison:
         return {part: self.before.size(part) for part in gone if part.owner in self.after.of}
 
     @cached_property
-    def _widened(self) -> set[BackupPart]:
-        return widened_tables(self._gone, self.before, self.after) if self._gone else set()
+    def _altered(self) -> dict[BackupPart, BackupPart]:
+        return altered_tables(self._shrunk, self.before, self.after) if self._shrunk else {}
+
+    @property
+    def heirs(self) -> dict[BackupPart, BackupPart]:
+        """For each table whose rows have moved, with or without a change of columns, where they are now."""
+        return self._renamed | self._altered
 
     @cached_property
     def _arrivals(self) -> dict[BackupPart, int]:
@@ -228,7 +240,7 @@ class Comparison:
             recurs=(is_replaced and is_in_rotation) or has_regrown,
             is_replaced=is_replaced,
             is_in_rotation=is_in_rotation,
-            seems_renamed=part in self._widened,
+            seems_renamed=part in self._altered,
         )
 
     @property
@@ -272,10 +284,11 @@ class Comparison:
         lost_again = filter(self.comes_and_goes, lost)
         recurring = self._remembered({**known.recurring, **dict.fromkeys(lost_again, now)})
         thinned = self._remembered({**known.thinned, **{family_of(part): now for part in self._gone}})
+        missing = self._with_new_losses(missing)
         return History(
             peaks=self._peaks(lost),
             rises=self._rises(),
-            missing=self._with_new_losses(missing),
+            missing=missing,
             regrown=regrown,
             recurring=recurring,
             thinned=thinned,
@@ -287,7 +300,14 @@ class Comparison:
             },
             regrown_sizes={part: regrown_sizes[part] for part in (*regrown, *recurring)},
             replaced_sizes=self._replaced_sizes(thinned),
+            new_rows=self._new_rows(missing),
         )
+
+    def _new_rows(self, missing: Mapping[BackupPart, Missing]) -> dict[BackupPart, NewRows]:
+        """Return the tables with new rows. One that has lost them stays while that loss is pending."""
+        pending = {part for part, loss in missing.items() if loss.is_pending}
+        shrunk = {part: rows for part, rows in self.known.new_rows.items() if part in pending}
+        return shrunk | tables_with_new_rows(self.before, self.after, self.known)
 
     def _replaced_sizes(self, thinned: Mapping[BackupPart, int]) -> dict[BackupPart, int]:
         """Return the size of the largest member that has had a successor, for each `thinned` family."""
@@ -366,12 +386,13 @@ class Comparison:
             continues = earlier and (
                 earlier.gap or (earlier.is_pending and earlier.copy.size > loss.best.size)
             )
-            if continues or loss.is_succeeded:
+            has_new_name = loss.seems_renamed and loss.after is None
+            if continues or loss.is_replaced or has_new_name:
                 continue
             sample = self.before.sample(part) - self.after.sample(part)
-            # The end of a short peak counts towards no later alert.
+            # Moved rows and the end of a short peak count towards no later alert.
             is_after_peak = part.owner in self.known.rises or WHOLE in self.known.rises
-            age = RECENT_BACKUPS if is_after_peak else 0
+            age = RECENT_BACKUPS if is_after_peak or loss.seems_renamed else 0
             record = Missing(loss.kind, loss.best, loss.after or 0, self.new.time, sample, age)
             result[part] = record._replace(has_successor=loss.is_in_rotation)
         return result

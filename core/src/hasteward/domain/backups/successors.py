@@ -1,6 +1,7 @@
 """Find the members of a database or path that have taken the place of lost members.
 
-A renamed table has the same rows under another name. A rotated archive has a successor of like name and size.
+A renamed table has the same rows under another name, and an altered table has most of the same columns.
+Either is the heir of the old table. A rotated archive has a successor of like name and size.
 """
 
 from __future__ import annotations
@@ -67,18 +68,18 @@ def _counters(parts: Iterable[BackupPart]) -> dict[BackupPart, list[int]]:
     return numbers
 
 
-def renamed_tables(shrunk: Iterable[BackupPart], before: Sizes, after: Sizes) -> set[BackupPart]:
-    """Return the `shrunk` tables and collections whose rows another table of their database has gained."""
+def renamed_tables(shrunk: Iterable[BackupPart], before: Sizes, after: Sizes) -> dict[BackupPart, BackupPart]:
+    """Return the heir of each `shrunk` table or collection whose rows another of its database has gained."""
     tables = [part for part in shrunk if before.kind(part) in {DataKind.TABLE, DataKind.COLLECTION}]
     if not tables:
-        return set()
+        return {}
     growth = {part: size - before.size(part) for part, size in after.of.items() if part.member}
     gained_by: dict[tuple[str, str], list[BackupPart]] = defaultdict(list)
     for part in growth:
         for checksum in after.sample(part) - before.sample(part):
             gained_by[part.container, checksum].append(part)
     new_tables = [part for part in growth if part not in before.of]
-    renamed = set()
+    renamed = {}
     for table in tables:
         lost = before.size(table) - after.size(table)
         if before.sample(table):
@@ -91,32 +92,60 @@ def renamed_tables(shrunk: Iterable[BackupPart], before: Sizes, after: Sizes) ->
         heir = next((part for part in candidates if lost > 0 and not has_shrunk(growth[part], lost)), None)
         if heir is not None:
             growth[heir] -= lost
-            renamed.add(table)
+            renamed[table] = heir
     return renamed
 
 
-def widened_tables(gone: Iterable[BackupPart], before: Sizes, after: Sizes) -> set[BackupPart]:
-    """Return the `gone` tables that were probably renamed and given further columns."""
-    new_tables: dict[tuple[str, str], list[BackupPart]] = defaultdict(list)
-    for part in after.columns.keys() - before.of.keys():
-        for checksum in after.columns[part]:
-            new_tables[part.container, checksum].append(part)
+def altered_tables(shrunk: Iterable[BackupPart], before: Sizes, after: Sizes) -> dict[BackupPart, BackupPart]:
+    """Return the heir of each `shrunk` table whose rows seem to be in another table, with other columns."""
+    gained_by: dict[tuple[str, str], set[BackupPart]] = defaultdict(set)
+    for part, columns in after.columns.items():
+        # A table that had rows before has other rows at its start.
+        if not before.size(part):
+            for checksum in columns:
+                gained_by[part.container, checksum].add(part)
     heirs: dict[BackupPart, BackupPart] = {}
-    for table in sorted(before.columns.keys() & gone):
-        columns = before.columns[table]
-        for part in sorted(new_tables[table.container, min(columns)]):
-            is_as_large = after.size(part) >= before.size(table)
-            if is_as_large and part not in heirs and _has_columns(after.columns[part], columns):
-                heirs[part] = table
+    taken: set[BackupPart] = set()
+    for table in sorted(before.columns.keys() & shrunk):
+        candidates = {
+            part for checksum in before.columns[table] for part in gained_by[table.container, checksum]
+        }
+        for part in sorted(candidates - taken):
+            if have_like_columns(table, part, before, after) and _has_room_for(table, part, before, after):
+                heirs[table] = part
+                taken.add(part)
                 break
-    return set(heirs.values())
+    return heirs
 
 
-def _has_columns(sample: frozenset[str], columns: frozenset[str]) -> bool:
-    """Return whether the `sample` has all `columns`, except those that smaller checksums have pushed out."""
-    if len(sample) >= _SAMPLED_COLUMNS:
-        columns = frozenset(checksum for checksum in columns if checksum <= max(sample))
-    return len(columns) > 1 and columns <= sample  # The ids alone are the same in any two tables.
+def have_like_columns(table: BackupPart, later_table: BackupPart, before: Sizes, after: Sizes) -> bool:
+    """Return whether two tables start with the same rows, although columns were added, dropped or changed."""
+    old = before.columns.get(table, frozenset())
+    new = after.columns.get(later_table, frozenset())
+    shared = old & new
+    if len(shared) <= 1:  # The ids alone are the same in any two tables.
+        return False
+    dropped = _surely_lacking(old, new)
+    added = _surely_lacking(new, old)
+    return not dropped or not added or len(shared) > max(dropped, added)
+
+
+def _surely_lacking(columns: frozenset[str], sample: frozenset[str]) -> int:
+    """Count the `columns` that the `sample` lacks, except those that smaller checksums have pushed out."""
+    lacking = columns - sample
+    if len(sample) < _SAMPLED_COLUMNS:
+        return len(lacking)
+    return sum(checksum < max(sample) for checksum in lacking)
+
+
+def _has_room_for(table: BackupPart, heir: BackupPart, before: Sizes, after: Sizes) -> bool:
+    """Return whether the `heir` is large enough to have the rows that the `table` has lost."""
+    lost = before.size(table) - after.size(table)
+    has_only_gained_columns = before.columns[table] < after.columns[heir]
+    if has_only_gained_columns:
+        return after.size(heir) >= (1 - _ESTIMATE_ERROR) * lost
+    # Under its old name too, a table that has lost half of its bytes would be a loss.
+    return not has_shrunk(after.size(heir), lost)
 
 
 def _is_about(size: int, estimate: int) -> bool:

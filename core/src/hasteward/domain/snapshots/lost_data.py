@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward.domain.units import size
+from hasteward.domain.units import size, some_of
 
 #: A gap or a result names this many losses, and counts the others.
 NAMED_LOSSES = 10
@@ -66,6 +66,20 @@ class LostData:
         if self.after == 0 and self.kind in {DataKind.TABLE, DataKind.COLLECTION}:
             return f"{self.label} is empty"
         return f"{self.label} has shrunk from {size(self.before)} to {size(self.after)}"
+
+
+@dataclass(frozen=True, slots=True)
+class MovedTable:
+    """A table or collection of `database` whose rows are now in `new_name`, perhaps with other columns."""
+
+    database: str
+    name: str
+    new_name: str
+
+
+def describe_moves(tables: Sequence[MovedTable]) -> str:
+    """Describe the moves for a message, such as ``docs in wiki is now documents``."""
+    return some_of([f"{table.name} in {table.database} is now {table.new_name}" for table in tables])
 
 
 def describe_losses(losses: Sequence[LostData], more: int = 0) -> str:

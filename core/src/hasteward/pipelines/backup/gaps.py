@@ -34,7 +34,7 @@ from hasteward.domain.snapshots.gaps import (
     new_gap,
 )
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags, SnapshotType
-from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, LostData, describe_losses
+from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, LostData, MovedTable, describe_losses
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.pins import Pin
 from hasteward.domain.snapshots.tags import selection_of
@@ -81,7 +81,8 @@ class BackupComparison:
     """The comparison of a new backup with the earlier backups.
 
     During the dump it is the engine's reporter, and collects the gaps. Afterwards `conclude` sets the
-    results: `stored`, `gaps`, `dropped`, `losses`, `recurring_losses`, `history` and `baseline`.
+    results: `stored`, `gaps`, `dropped`, `losses`, `recurring_losses`, `moved_tables`, `history` and
+    `baseline`.
     """
 
     def __init__(
@@ -119,6 +120,7 @@ class BackupComparison:
         #: the lost tables that no gap names, and those of which that is known to happen regularly
         self.losses: tuple[LostData, ...] = ()
         self.recurring_losses: tuple[LostData, ...] = ()
+        self.moved_tables: tuple[MovedTable, ...] = ()
         #: `Manifest.history` of the new backup
         self.history: dict[str, list[Any]] | None = None
         #: a fingerprint of the new backup, which the caller may pass to the next one as `Baseline.last`
@@ -249,6 +251,7 @@ class BackupComparison:
         self.stored = [*findings.gaps, *reported_gaps]
         self.losses = findings.losses
         self.recurring_losses = findings.recurring
+        self.moved_tables = findings.moved
         if self.listed is not None and not self._tags.reason:
             self.history = encode_history(findings.history)
         if self._tags.type == SnapshotType.BACKUP:

@@ -18,12 +18,13 @@ from hasteward.domain.backups.history import last_compared
 from hasteward.domain.backups.loss_alerts import Alert, Alerts, find_alerts
 from hasteward.domain.backups.loss_history import Copy, History, Missing, decode_history
 from hasteward.domain.backups.losses import TABLE_KINDS, Backup, Comparison, SizeLoss
+from hasteward.domain.backups.new_rows import first_history
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, sizes_of
 from hasteward.domain.events import Gap
 from hasteward.domain.snapshots.gaps import SHRUNK, UNREAD_TABLE, StoredGap, StoredLoss, digest, new_gap
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotType
-from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, DataKind, LostData, describe_losses
+from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, DataKind, LostData, MovedTable, describe_losses
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.pins import Pin
 from hasteward.domain.snapshots.selection import Selection
@@ -45,7 +46,8 @@ _REPLAYED_BACKUPS = 9
 class LossFindings:
     """What a new backup has lost.
 
-    `losses` are the lost tables and collections that no gap names, except for those that are `recurring`.
+    `losses` are the lost tables and collections that no gap names, except for those that are `recurring`,
+    and those whose rows have `moved` to another table.
     """
 
     history: History
@@ -53,6 +55,7 @@ class LossFindings:
     pins: tuple[Pin, ...] = ()
     losses: tuple[LostData, ...] = ()
     recurring: tuple[LostData, ...] = ()
+    moved: tuple[MovedTable, ...] = ()
 
 
 class LossCheck:
@@ -84,7 +87,7 @@ class LossCheck:
         if earlier.tags.type == SnapshotType.RECOVERED:
             return LossFindings(History())
         if not earlier.comparable:
-            return LossFindings(History(), pins=self._pins(None, History(), other_gaps))
+            return LossFindings(first_history(self._new.sizes), pins=self._pins(None, History(), other_gaps))
         history = self._comparison.history
         gaps: dict[str, StoredGap] = {}
         for gap in self._open_gaps:
@@ -107,6 +110,7 @@ class LossCheck:
             self._pins(self._comparison, history, [*described, *other_gaps]),
             losses=tuple(table for loss, table in unreported if not self._recurs(loss)),
             recurring=tuple(table for loss, table in unreported if self._recurs(loss)),
+            moved=tuple(self._moved_tables()),
         )
 
     @cached_property
@@ -371,6 +375,12 @@ class LossCheck:
                     loss,
                     LostData(loss.kind, *part, loss.best.size, loss.after, snapshot, self._is_in_cycle(part)),
                 )
+
+    def _moved_tables(self) -> Iterator[MovedTable]:
+        """Yield the tables and collections whose rows are now in another, the largest first."""
+        heirs = self._comparison.heirs
+        for table in sorted(heirs, key=lambda table: (-self._comparison.before.size(table), table)):
+            yield MovedTable(table.container, table.member, heirs[table].member)
 
     def _pins(
         self, comparison: Comparison | None, history: History, gaps: Sequence[StoredGap]

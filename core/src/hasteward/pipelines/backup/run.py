@@ -34,7 +34,7 @@ from hasteward.domain.snapshots.listing import (
     data_path,
     entries,
 )
-from hasteward.domain.snapshots.lost_data import LostData
+from hasteward.domain.snapshots.lost_data import LostData, MovedTable
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.origins import DataOrigin
 from hasteward.domain.snapshots.selection import WHOLE, Selection
@@ -91,7 +91,7 @@ class BackupResult:
     Sizes are in bytes; `added` is the new data before compression, `stored` after it. `shrunk_from` is the
     usual size if this dump is much smaller, otherwise None. `incomplete` names databases, as in `Snapshot`.
     Of these, the databases in `left_out` could not be dumped at all, and those in `changing` may lack rows.
-    `losses` are the lost tables that no gap names, except for the `recurring_losses`.
+    `losses` are the lost tables that no gap names, except for the `recurring_losses` and the `moved_tables`.
     """
 
     snapshot: str
@@ -113,6 +113,7 @@ class BackupResult:
     stored: int | None = None
     losses: tuple[LostData, ...] = ()
     recurring_losses: tuple[LostData, ...] = ()
+    moved_tables: tuple[MovedTable, ...] = ()
 
 
 def dry_run_result(*, path: str = "", member: str = "") -> BackupResult:
@@ -378,6 +379,7 @@ def save_proven(
         baseline=comparison.baseline,
         losses=comparison.losses,
         recurring_losses=comparison.recurring_losses,
+        moved_tables=comparison.moved_tables,
     )
 
 

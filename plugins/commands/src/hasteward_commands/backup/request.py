@@ -11,7 +11,15 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import permissions
 from hasteward.app.output.document import Result, stamp
-from hasteward.app.output.gaps import GapData, LossData, gap_facts, gaps_data, losses_data
+from hasteward.app.output.gaps import (
+    GapData,
+    LossData,
+    MovedTableData,
+    gap_facts,
+    gaps_data,
+    losses_data,
+    moved_tables_data,
+)
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.app.state import StateFile
@@ -24,7 +32,7 @@ from hasteward.domain.moment import format_moment
 from hasteward.domain.snapshots.descriptions import describe_incomplete
 from hasteward.domain.snapshots.gaps import INCOMPLETE, SHRUNK, truncate_text
 from hasteward.domain.snapshots.listing import SnapshotType
-from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, describe_losses
+from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, describe_losses, describe_moves
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.units import size, some_of
 from hasteward.kit.scratch.cleanup import remove_abandoned_folders
@@ -109,6 +117,7 @@ class BackupData(Result):
 
     `losses` are the largest tables and collections that were lost since the last backup without raising an
     alert, and `moreLosses` counts the others. `recurringLosses` are those of which that happens regularly.
+    `movedTables` are those whose rows are now in another table, the largest first.
 
     `logs` is null unless ``--method logs`` was given. `snapshot` is then the last piece, and `size` counts
     the new bytes of the log.
@@ -139,6 +148,7 @@ class BackupData(Result):
     more_losses: int = 0
     recurring_losses: tuple[LossData, ...] = ()
     logs: LogsData | None = None
+    moved_tables: tuple[MovedTableData, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -236,9 +246,8 @@ class BackupData(Result):
     def summarize(self) -> dict[str, Any]:
         """Return the summary of this result that a Job reports to the operator."""
         optional = {"gaps": gap_facts(self.gaps), "baseline": self.baseline, "dropped": some_of(self.dropped)}
-        optional["lostTables"] = truncate_text(
-            describe_losses(self.losses, self.more_losses), _MAX_SUMMARY_BYTES
-        )
+        tables = (describe_losses(self.losses, self.more_losses), describe_moves(self.moved_tables))
+        optional["lostTables"] = truncate_text(", ".join(filter(None, tables)), _MAX_SUMMARY_BYTES)
         optional["accepted"] = " ".join(gap.id for gap in self.gaps if gap.accepted)
         if self.logs and self.logs.until:
             optional["logsUntil"] = stamp(self.logs.until)
@@ -340,6 +349,7 @@ class BackupRequest:
             losses=losses_data(result.losses[:NAMED_LOSSES]),
             more_losses=len(result.losses[NAMED_LOSSES:]),
             recurring_losses=losses_data(result.recurring_losses[:NAMED_LOSSES]),
+            moved_tables=moved_tables_data(result.moved_tables),
             native=None,
             plan=run.recorder.plan,
         )

@@ -13,7 +13,12 @@ from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import seconds
 from hasteward.domain.moment import format_moment
 from hasteward.domain.snapshots.gaps import INCOMPLETE
-from hasteward.domain.snapshots.lost_data import describe_losses, restore_command, restore_flags
+from hasteward.domain.snapshots.lost_data import (
+    describe_losses,
+    describe_moves,
+    restore_command,
+    restore_flags,
+)
 from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
@@ -75,7 +80,7 @@ def saved_logs(data: BackupData, paint: Paint) -> Iterable[str]:
 
 
 def _lost_table_lines(data: BackupData, paint: Paint) -> Iterator[str]:
-    """Yield the lost tables that raise no alert, with their restores, and those that are lost regularly."""
+    """Yield the lost tables that raise no alert, with their restores, then recurring losses and moves."""
     if data.losses:
         text = describe_losses(data.losses, data.more_losses)
         yield f"{paint.warn('Lost')} since the last backup: {text}"
@@ -84,6 +89,8 @@ def _lost_table_lines(data: BackupData, paint: Paint) -> Iterator[str]:
             yield f"  next: {restore_command(flags(data.cluster), restore)}"
     if data.recurring_losses:
         yield f"{paint.dim('As happens regularly')}: {describe_losses(data.recurring_losses)}"
+    if data.moved_tables:
+        yield f"Moved since the last backup: {describe_moves(data.moved_tables)}"
 
 
 def has_no_open_gap(data: BackupData) -> bool:

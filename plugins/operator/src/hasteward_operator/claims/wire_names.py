@@ -18,6 +18,7 @@ _TYPES = {
     "app.contributed:ContributedRequest": "hasteward.app.plugin_command:ContributedRequest",
     "app.gaps:GapData": "hasteward.app.output.gaps:GapData",
     "app.gaps:LossData": "hasteward.app.output.gaps:LossData",
+    "app.gaps:MovedTableData": "hasteward.app.output.gaps:MovedTableData",
     "app.listing:FindSnapshot": "hasteward.app.storage.snapshots:FindSnapshot",
     "app.listing:ListSnapshots": "hasteward.app.storage.snapshots:ListSnapshots",
     "app.opening:Opening": "hasteward.app.storage.open_request:Opening",
