@@ -40,11 +40,11 @@ def test_every_wrapper_leaves_room_for_arguments_in_the_address_of_a_request() -
     for make in (wrapper.download_argv, wrapper.upload_argv):
         for fed in (False, True):
             words = make([], run="r" * 16, nonce="n" * 32, fed=fed)
-            assert len(urlencode([("command", word) for word in words])) < 3000
+            assert len(urlencode([("command", word) for word in words])) < 3100
             words = make([], run="r" * 16, nonce="n" * 32, fed=fed, short=True)
-            assert len(urlencode([("command", word) for word in words])) < 2100
+            assert len(urlencode([("command", word) for word in words])) < 2200
     words = wrapper.upload_argv([], run="r" * 16, nonce="n" * 32, fed=True, short=True, length=10**6)
-    assert len(urlencode([("command", word) for word in words])) < 2600
+    assert len(urlencode([("command", word) for word in words])) < 2700
 
 
 @pytest.mark.parametrize(("fed", "short"), EVERY)

@@ -141,7 +141,7 @@ def test_a_program_that_starts_just_after_the_signal_is_terminated_too(wrap: Wra
     status = process.wait()
     close(process)
 
-    assert status == 143
+    assert status == 1
 
 
 @pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
@@ -154,7 +154,7 @@ def test_a_producer_dies_when_stdin_closes(wrap: Wrap, shell: list[str]) -> None
     assert process.stdin is not None
     process.stdin.close()
 
-    assert process.wait(60) == 143, "its producer was asked to end, and the shell has buried it"
+    assert process.wait(60) == 1, "its producer was asked to end, and the shell has buried it"
     # The watcher's last sleep ends by itself.
     deadline = time.monotonic() + 60
     while members_of(process.pid) and time.monotonic() < deadline:
@@ -210,7 +210,7 @@ def test_a_held_download_ends_without_a_reader(shell: list[str], how: str) -> No
     else:
         os.killpg(process.pid, signal.SIGTERM)
 
-    assert process.wait(60) == (0 if how == "closed" else 143)
+    assert process.wait(60) == (0 if how == "closed" else 1)
     assert members_of(process.pid) == []
     close(process)
 

@@ -4,12 +4,16 @@ The rules in `wrapper.py` hold here too: nothing is written there, each process 
 and the end of the input ends the command, unless that is an upload. The shell runs each command in the
 background and reads on, so it is its own watcher of the input. It starts by saying that it is ready. Then::
 
-    we:     \n                                  a ping, which runs nothing
+    we:     \n <program>\n                      a ping, which runs nothing
     shell:  <name> ready\n                      and on stderr: <name> clear\n
     we:     \n <length>\n <assignments>\n       a request that is not complete runs nothing
     shell:  <output> <nonce> status 0\n         this passes through the digest, like the output
             <hex digest>  -\n                   not behind local pipes
             <nonce> end <algorithm>\n           and on stderr, after the command's own: <nonce> end\n
+
+A shell remembers its folder and its programs, which a new process would look up again. So at each ping it
+checks that they are still there, and that it finds the next command's program. If not, it exits, and a new
+shell takes the command.
 
 A dead kubelet closes nothing, and no later run looks for an idle shell. So the shell exits when it has been
 idle for six to nine seconds. dash cannot read with a timeout, so a clock process signals it.
@@ -27,7 +31,9 @@ from dataclasses import dataclass
 from hasteward.streams.proof import Algorithm
 from hasteward.streams.wrapper import CHOOSE_SHORT_PROGRAMS
 
-PING = b"\n"
+#: a ping that asks for no program
+PING = b"\n\n"
+_PROGRAM_NAME = re.compile(r"\w[\w.+-]*", re.ASCII)
 #: The shell holds a request in its memory, several times. A larger command gets a process of its own.
 _MAX_REQUEST_BYTES = 1024 * 1024
 #: Behind local pipes a new process costs little: as much as the shell spends on parsing so many bytes.
@@ -43,20 +49,19 @@ _DIGEST_LINE = re.compile(rb"([0-9a-f]{64}) [ *](?:-|stdin)\n\Z")
 #:
 #: The clock uses URG, which harms no process that may have got the number of a killed shell. It can
 #: interrupt only the reading of an empty line, because busybox would drop the part of a line that it has
-#: read. The clock starts before TERM is trapped, so that it cannot miss the signal. A `sleep` that has just
-#: been forked could miss a TERM, and would keep the shell for three more seconds.
-_START = r"""trap - TERM
-_name=${0##*:} _folder= _job= _upload= _lf='
+#: read. A process that has just been forked can miss a TERM. So the clock ends its `sleep` with KILL, and
+#: gets another TERM if it ticks again. A trapped signal interrupts `wait`, which is repeated or shielded.
+_START = r"""_name=${0##*:} _folder= _job= _upload= _lf='
 '
-if cd "$PWD" 2>/dev/null; then _folder=$PWD; cd /; fi
+if [ -d "$PWD" ] && cd "$PWD" 2>/dev/null; then _folder=$PWD; cd /; fi
 {
-  trap 'kill -KILL $!; wait; exit' TERM
+  trap 'trap "" TERM; kill -KILL $!; wait; exit' TERM
   while sleep 3 & wait $!; do kill -URG $$ || exit; done
 } </dev/null >/dev/null 2>&1 &
 _clock=$!
 is_busy() { jobs >/dev/null; [ -n "$_job" ] && kill -0 "$_job" 2>/dev/null; }
 finish() {
-  trap - URG; trap : TERM HUP PIPE
+  trap 'kill "$_clock"' URG; trap : TERM HUP PIPE
   exec 2>/dev/null
   kill "$_clock"
   for _signal in TERM 0 0 0 TERM KILL; do
@@ -64,7 +69,7 @@ finish() {
     kill -"$_signal" 0
     sleep 1
   done
-  wait
+  until wait; do :; done
   exit "$1"
 }
 tick() {
@@ -78,32 +83,37 @@ await() {
   until _ticked=; read -r _line; do [ -n "$_ticked" ] || finish 0; done
   trap - URG
 }
-trap 'finish 143' TERM HUP PIPE
+trap 'finish 1' TERM HUP PIPE
+[ -z "$t" ] || finish 1
 """
 
 #: An upload's output is the data that its command has taken. The command reads the feed from descriptor 7.
 _RUN = r"""run() {
-  trap : TERM
+  trap : TERM PIPE
   if [ -n "$_upload" ]; then
     { { printf %s "$_data" && printf %s "$_data" >&4; } |
-      { trap : TERM; printf %s "$_feed" 8<&- | $n "$@" 7<&0 <&8 8<&- >&2; } 8<&0 4>&-; } 4>&1
+      { trap : TERM PIPE; printf %s "$_feed" 8<&- | $n "$@" 7<&0 <&8 8<&- >&2; } 8<&0 4>&-; } 4>&1
   elif [ -n "$_feed" ]; then printf %s "$_feed" | $n "$@"
   else $n "$@"
   fi
   printf '%s status %s\n' "$_nonce" "$?"
 }
 """
-#: `cat` waits for background processes of the command, whose output would otherwise end up in a later answer.
-_LOCAL_COPY = "cat >&3"
-_DIGESTING_COPY = "tee /dev/fd/5 5>&1 >&3 | $d"
 
 #: `read` makes a system call for each byte, so `head` reads a long request. After a TERM there is no end
-#: line: nobody reads it, and the write could block forever.
+#: line: nobody reads it, and the write could block forever. COPY also waits for background processes of the
+#: command, whose output would otherwise end up in a later answer. COPIERS are its programs.
 _LOOP = r"""ready() { echo "$_name clear" >&2; echo "$_name ready"; }
+is_current() {
+  hash -r
+  for _each in head COPIERS ${n%% *} $_program; do command -v "$_each" || return; done
+  [ -z "$_folder" ] || { cd "$_folder" && cd /; }
+} >/dev/null 2>&1
 ready
 while await; do
   [ -z "$_job" ] || wait "$_job"
   _job=
+  read -r _program && is_current || finish 0
   ready
   await
   read -r _length || finish 0
@@ -111,10 +121,10 @@ while await; do
   [ "${#_line}" = "$_length" ] || finish 1
   eval "$_line" 2>/dev/null
   {
-    trap 't=1' TERM; trap - INT QUIT
+    trap 't=1' TERM PIPE; trap - INT QUIT
     [ -z "$_folder" ] || cd "$_folder" || exit
     run "$@" 3>&- | COPY
-    trap - TERM
+    trap - TERM PIPE
     [ -z "$t" ] || exit
     echo "$_nonce end" >&2
     echo "$_nonce end $a"
@@ -158,8 +168,19 @@ class ParsedAnswer:
 
 def resident_argv(*, mark: str, run: str, name: str, is_local: bool) -> list[str]:
     """Return the command that starts a resident shell. `mark`, `run` and `name` show in the process list."""
-    loop = _LOOP.replace("COPY", _LOCAL_COPY if is_local else _DIGESTING_COPY)
+    if is_local:
+        loop = _LOOP.replace("COPY", "cat >&3").replace("COPIERS", "cat")
+    else:
+        loop = _LOOP.replace("COPY", "tee /dev/fd/5 5>&1 >&3 | $d").replace("COPIERS", "tee ${d%% *}")
     return ["sh", "-c", CHOOSE_SHORT_PROGRAMS + _START + _RUN + loop, f"{mark}:{run}:{name}", "auto", "0"]
+
+
+def encode_ping(program: str) -> bytes:
+    """Return a ping that only a shell answers which finds `program` on its PATH.
+
+    A later login may have another PATH. A program that is named by its path does not depend on that.
+    """
+    return f"\n{program}\n".encode() if _PROGRAM_NAME.fullmatch(program) else PING
 
 
 def encode_request(command: ShortCommand, nonce: str, *, is_local: bool) -> bytes | None:

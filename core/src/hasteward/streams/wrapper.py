@@ -24,9 +24,12 @@ when one of its outputs is closed, so both stay open until the end.
 The wrapper writes nothing in the pod: no temporary file, no FIFO.
 
 A killed process of ours must be reaped by its own parent. Otherwise it becomes a child of process 1, and if
-that is PostgreSQL, it takes the process for a crashed backend and ends every session. So each process is
-ended while its parent is alive and waits for it (`trap : TERM` in each), and the watcher of the input before
-the trailer. A wrapped script must do the same: a trap in it and in each subshell with children, or `exec`.
+that is PostgreSQL, it takes any status but 0 and 1 for a crashed backend and ends every session. So each
+process is ended while its parent is alive and waits for it (`trap : TERM` in each), and the watcher of the
+input before the trailer. A shell with several children traps PIPE too: it reports the first one's death on
+stderr, which may have broken with the connection. A wrapped script must do the same: traps in it and in each
+subshell with children, or `exec`. The wrapper's own parent may be a program of the command prefix, which dies
+of the TERM. So a wrapper that was terminated exits with 1.
 
 One TERM is not enough: a process that starts later misses it, and so does a new subshell that has not yet
 reset its parent's trap. So the watcher repeats it before its KILL, late enough to let cleanups finish.
@@ -69,7 +72,7 @@ while ($n) {
 
 #: $a is the algorithm; ``auto`` becomes the one that long streams from this place should use.
 _START = r"""t=
-trap 't=1' TERM
+trap 't=1' TERM PIPE
 set -f
 a=$1 m=$2; shift 2
 if [ "$a" = auto ]; then
@@ -93,21 +96,24 @@ _LIMITS = """n=; if command -v nice >/dev/null 2>&1; then n='nice -n 5'; fi
 CHOOSE_SHORT_PROGRAMS = _START + _CHOOSE + _SHORT + _LIMITS
 
 #: A background subshell kills the process group when standard input closes, which means that we are gone.
+#: Its last `sleep` outlives it, so no later TERM may kill that.
 _LIFELINE = """(
   trap : TERM
   while read -r w; do :; done <&8
+  trap '' TERM
   kill 0; sleep 4; kill 0; sleep 1
   kill -KILL 0
 ) >/dev/null 2>&1 3>&- &
 l=$!
 """
+#: A trapped signal interrupts `wait`.
 _END_LIFELINE = """
-{ kill -KILL "$l"; wait "$l"; } 2>/dev/null"""
+{ kill -KILL "$l"; until wait; do :; done; } 2>/dev/null"""
 
 #: After a TERM there is no trailer: nobody reads it, and the write could block forever. If the copy to the
 #: digest failed, data and digest may lack the same bytes, so there is no digest.
 _TRAILER = r"""
-[ -z "$t" ] || exit 143
+[ -z "$t" ] || exit 1
 r=255 h=none b=
 for w in $o; do case $w in rc=*) r=${w#rc=} ;; branch=*) b=1 ;; -|'*'*) ;; *) h=$w ;; esac; done
 [ -z "$b" ] || h=none
@@ -122,7 +128,7 @@ exit "$r"
 #: no timeout.
 _HELD = """ &
 p=$!
-trap 'kill "$p"; wait "$p"; exit 143' TERM
+trap 'kill "$p"; wait "$p"; exit 1' TERM
 read -r -t 3600 w <&8
 if [ $? = 2 ]; then
   timeout --foreground 3600 cat <&8 >/dev/null
@@ -134,7 +140,7 @@ fi
 #: server has died. (`jobs` makes the shell notice which processes have ended.)
 _SHORTLY_HELD = """ &
 p=$!
-trap 'kill "$p"; wait "$p"; exit 143' TERM
+trap 'kill "$p"; wait "$p"; exit 1' TERM
 while :; do
   timeout --foreground 8 cat <&8 >/dev/null
   case $? in 0) break ;; 124|143) ;; *) read -r w <&8; break ;; esac
@@ -169,10 +175,10 @@ _LOCAL_RUNS = {
 #: pipes in between that only root may open; then cat relays the data through a pipe of the user's own.
 _CAN_OPEN = {"download": "[ -w /dev/fd/3 ]", "upload": "[ -r /dev/fd/8 ]"}
 _RELAYS = {
-    "download": """{ trap : TERM; { COMMAND
+    "download": """{ trap : TERM PIPE; { COMMAND
 } 4>&-; echo "rc=$r h=$h" >&4; } | { trap : TERM; cat >&3 4>&- 8<&- || echo relay >&4; }""",
     "upload": """{ trap : TERM; cat <&8 3>&- 4>&- 8<&- || echo relay >&4; } |
-{ trap : TERM; exec 8<&0; { COMMAND
+{ trap : TERM PIPE; exec 8<&0; { COMMAND
 } 4>&-; echo "rc=$r h=$h" >&4; }""",
 }
 #: If the relay has failed, data is missing, so the command has not succeeded.
@@ -187,7 +193,7 @@ UNREAD = "unread"
 _CHECK_ALL_READ = f"""
 if [ "$r$t" = 0 ] && {{ IFS= read -r w <&8 || [ -n "$w" ]; }}; then h={UNREAD}; fi"""
 _LOCAL_TRAILER = r"""
-[ -z "$t" ] || exit 143
+[ -z "$t" ] || exit 1
 printf '%s %-11s %3s %64s\n' "${0##*:}" "$a" "$r" "$h" >&3"""
 
 
@@ -230,7 +236,7 @@ def _download_script(*, fed: bool, short: bool, held: bool = False, feed_bytes: 
         _preamble(short=short)
         + f"exec 3>&1 8<&0\n{feed}"
         + _LIFELINE
-        + "o=$( trap : TERM; { { trap : TERM; { trap : TERM; "
+        + "o=$( trap : TERM PIPE; { { trap : TERM PIPE; { trap : TERM PIPE; "
         + run
         + r""" 3>&- 4>&- 5>&- 8<&-; echo "rc=$?" >&4; } \
   | $c "$p" >&3 4>&- 8<&- || echo branch=$? >&4; } 5>&1 | $d 3>&- 4>&- 8<&-; } 4>&1 )"""
@@ -254,13 +260,13 @@ def _upload_script(*, fed: bool, short: bool, length: int | None = None) -> str:
     copy = '$c "$p" <&8' if length is None else f'head -c {length} <&8 3>&- 4>&- 5>&- 8<&- | $c "$p"'
     if fed:
         feed = _FEED
-        before = 'printf %s "$i" 3>&- 8<&- | { trap : TERM; exec 7<&0 </dev/null; '
+        before = 'printf %s "$i" 3>&- 8<&- | { trap : TERM PIPE; exec 7<&0 </dev/null; '
         after = "; } "
     return (
         _preamble(short=short)
         + f"exec 3>&1 8<&0 </dev/null\n{feed}"
-        + f"o=$( trap : TERM; {before}"
-        + "{ { trap : TERM; { trap : TERM; "
+        + f"o=$( trap : TERM PIPE; {before}"
+        + "{ { trap : TERM PIPE; { trap : TERM PIPE; "
         + copy
         + r""" 3>&- 4>&- 8<&- || echo branch=$? >&4; } \
   | { trap : TERM; $n "$@" >&2 3>&- 4>&- 5>&- 8<&-; echo "rc=$?" >&4; }; } 5>&1 \
@@ -275,7 +281,7 @@ def _upload_script(*, fed: bool, short: bool, length: int | None = None) -> str:
 def _relayed(command: str, direction: str) -> str:
     """Return lines that run a local `command`, which sets $r and $h, with cat between its pipe and ours."""
     relay = _RELAYS[direction].replace("COMMAND", command)
-    return f"o=$( trap : TERM; {{ {relay}; }} 4>&1 )\n{_RELAYED_STATUS}"
+    return f"o=$( trap : TERM PIPE; {{ {relay}; }} 4>&1 )\n{_RELAYED_STATUS}"
 
 
 def _relayed_if_needed(command: str, direction: str) -> str:
@@ -374,5 +380,7 @@ def coprocess_argv(argv: Sequence[str], *, run: str, fed: bool) -> list[str]:
     With `fed`, we send a text before the input, which the command reads from `FED_DESCRIPTOR`. So that text
     appears in no argument, environment variable or file.
     """
-    script = f'exec 8<&0\n{_FEED}printf %s "$i" 8<&- | "$@" 7<&0 <&8 8<&-' if fed else 'exec "$@"'
+    script = 'exec "$@"'
+    if fed:
+        script = f'exec 8<&0\n{_FEED}trap "exit 1" TERM PIPE\n{FED} 8<&- | "$@" 7<&0 <&8 8<&-'
     return ["sh", "-c", script, f"hasteward-coprocess:{run}", *argv]

@@ -31,12 +31,13 @@ _UNKNOWN_CORES = 2
 _SESSION_BYTES = 64 * MIB
 #: $1 is set if this is known to be a container. A plain host's cgroup would be ours and not the server's.
 #: Prints values after their names, and an empty line before each cgroup, from our own up to the root.
-_SCRIPT = """trap 'exit 143' TERM
+_SCRIPT = """trap 'exit 143' TERM PIPE
 echo cores "$(exec nproc)"; grep MemAvailable: /proc/meminfo
 r=/sys/fs/cgroup
 [ "$1$container" ] || [ -e /.dockerenv ] || [ -e /run/.containerenv ] || [ -e $r/memory.max ] || exit 0
 echo container
-{ echo 0::; echo 0:memory:; cat /proc/self/cgroup; } | while IFS=: read -r n c p; do
+{ echo 0::; echo 0:memory:; exec cat /proc/self/cgroup; } | while IFS=: read -r n c p; do
+  trap 'exit 143' TERM
   case ,$c, in ,,) d=$r ;; *,memory,*) d=$r/memory ;; *,cpu,*) d=$r/cpu ;; *) continue ;; esac
   while echo; do
     for f in cpu.max cpu.cfs_quota_us cpu.cfs_period_us memory.max memory.current \\

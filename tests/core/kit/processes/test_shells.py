@@ -97,7 +97,7 @@ def test_commands_share_a_shell_and_each_has_its_own_answer(site: Site) -> None:
     assert killed.exit_status == 137
     assert late.stdout == b"early\nlate\n"
     assert (quiet.stdout, quiet.stderr, quiet.exit_status) == (b"", "", 0)
-    assert capture(site.context, site.place, ["no-such-program"]).exit_status == 127
+    assert capture(site.context, site.place, ["./no-such-program"]).exit_status == 127
     assert site.group() == group
     site.shells.close()
     assert processes_of(group) == []

@@ -8,6 +8,7 @@ import os
 import select
 import signal
 import subprocess
+import threading
 import time
 
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output, StreamBroken, StreamStalled
@@ -20,6 +21,10 @@ _PAUSE_SECONDS = 0.003
 _PAGE = 4096
 _STDERR_KEPT = 256 * 1024
 _SIGNAL_EXIT_BASE = 128
+#: longer than a wrapper takes to end its own processes
+_KILL_AFTER_SECONDS = 7.0
+#: Most processes end at once. runuser sleeps for two seconds after its command has ended.
+_CLOSE_WAIT_SECONDS = 0.25
 
 
 def _enlarge(pipe: int) -> bool:
@@ -29,6 +34,21 @@ def _enlarge(pipe: int) -> bool:
     except OSError:
         return False
     return True
+
+
+def _signal_group(child: subprocess.Popen[bytes], how: signal.Signals) -> None:
+    """Signal the child's process group. Behind sudo we may not, but the closed input ends it too."""
+    with contextlib.suppress(ProcessLookupError, PermissionError):
+        os.killpg(child.pid, how)
+
+
+def _reap(child: subprocess.Popen[bytes]) -> None:
+    """Wait for a terminated child, and kill its process group if it does not end."""
+    try:
+        child.wait(_KILL_AFTER_SECONDS)
+    except subprocess.TimeoutExpired:
+        _signal_group(child, signal.SIGKILL)
+        child.wait()
 
 
 class ProcessStream:
@@ -118,17 +138,23 @@ class ProcessStream:
         self._stall_seconds = seconds
 
     def close(self) -> None:
-        """Kill the process. With docker and ssh, the remote process ends because its input is closed."""
+        """End the process. With docker and ssh, the remote process ends because its input is closed.
+
+        TERM lets a wrapper reap its children. KILL would leave them to process 1, which may be a database.
+        """
+        is_running = self._child.poll() is None
+        if is_running:
+            _signal_group(self._child, signal.SIGTERM)
         self.finish_input()
-        if self._child.poll() is None:
-            with contextlib.suppress(ProcessLookupError):
-                os.killpg(self._child.pid, signal.SIGKILL)
         stdout, self._stdout = self._stdout, None
         if stdout is not None:
             os.close(stdout)
         if self._child.stderr is not None:
             self._child.stderr.close()
-        self._child.wait()
+        if is_running:
+            reaper = threading.Thread(target=_reap, args=(self._child,), name="reaper", daemon=True)
+            reaper.start()
+            reaper.join(_CLOSE_WAIT_SECONDS)
 
     # -- before the command has started ---------------------------------------------------------------------
 
@@ -148,12 +174,23 @@ class ProcessStream:
                     self._buffer_output(descriptor)
                     continue
                 byte = os.read(descriptor, 1)
-                if not byte:
+                if not byte and not line:
                     return None
-                if byte == b"\n":
+                if byte in {b"", b"\n"}:
                     return line.decode(errors="replace").rstrip()
                 line += byte
         return None
+
+    def preview_failure(self, stdout: str) -> tuple[ExitStatus, str]:
+        """Wait for the end of a process that has closed its stdout, and return its status and its stderr.
+
+        `receive` still returns both. `stdout` is added to stderr, because docker prints some errors there.
+        """
+        while self._open_pipes:
+            for descriptor, _ in self._poll(self._stall_deadline(), to_write=False):
+                self._buffer_output(descriptor)
+        self._stderr += stdout.encode()
+        return self._wait_for_exit(), self._stderr.decode(errors="replace")
 
     # -- internals -------------------------------------------------------------------------------------------
 

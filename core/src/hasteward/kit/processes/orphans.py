@@ -23,7 +23,7 @@ from hasteward.ports.host import Place
 _KILL_OTHER_STREAMS = r"""trap 'exit 143' TERM
 n=$(exec readlink /proc/self/ns/pid 2>/dev/null)
 for f in $(exec grep -ls "$1[-:]" /proc/[0-9]*/cmdline); do
-  m=$(trap : TERM; tr '\0' '\n' <"$f" 2>/dev/null | grep "^$1[-:]" | head -n 1)
+  m=$(trap : TERM PIPE; tr '\0' '\n' <"$f" 2>/dev/null | grep "^$1[-:]" | head -n 1)
   case $m in ''|*":$2:"*) continue ;; esac
   [ "$(exec readlink "${f%/*}/ns/pid" 2>/dev/null)" = "$n" ] || continue
   s=$(exec cat "${f%/*}/stat" 2>/dev/null) || continue

@@ -10,6 +10,7 @@ Whatever a shell cannot do is left to the caller, who starts a process for that 
 from __future__ import annotations
 
 import contextlib
+import os
 import secrets
 import threading
 import time
@@ -37,6 +38,7 @@ from hasteward.streams.resident import (
     PING,
     ShellReply,
     ShortCommand,
+    encode_ping,
     encode_request,
     ending_algorithm,
     parse_answer,
@@ -54,13 +56,18 @@ _STDERR_KEPT = 64 * 1024
 
 @dataclass(frozen=True, slots=True)
 class _Address:
-    """What a shell must have been started for, to take a command. `uid` tells pods of one name apart."""
+    """What a shell must have been started for, to take a command.
+
+    `uid` tells pods of one name apart. `folder` is our own working directory: a local process inherits that
+    even after it was moved, whereas a shell returns to it by its former path.
+    """
 
     place: Place
     uid: str
     is_local: bool
     mark: str
     run: str
+    folder: str
 
 
 class _Shell:
@@ -86,22 +93,22 @@ class _Shell:
     def greet(self, program: str, stall_seconds: float) -> bool:
         """Wait for a new shell to start, and ping it. Return False if its place cannot have one.
 
-        That is so if a command prefix passes on no input, drops stderr, or writes to stdout itself. If the
+        That is so if a command prefix drops stderr, or if a program that the shell needs is missing. If the
         shell could not be started, the error is that of a wrapper for `program`. Nothing is sent before the
         shell has spoken, because a frame for a failed exec can make the server drop the reason.
         """
         if not provides(self._stream, AdjustableStream):
             return False
         if self._says_ready():
-            return self.ping(stall_seconds)
+            return self.ping(PING, stall_seconds)
         status = self._ending.status
         if not self._stdout and (status is None or not status.success):
             self._raise_cut_off(program)
         return False
 
-    def ping(self, stall_seconds: float) -> bool:
-        """Return whether the shell is still there. This runs nothing."""
-        self._send(PING, stall_seconds)
+    def ping(self, ping: bytes, stall_seconds: float) -> bool:
+        """Return whether the shell is still there, and can do what a new one could. This runs nothing."""
+        self._send(ping, stall_seconds)
         return self._says_ready()
 
     def _says_ready(self) -> bool:
@@ -226,7 +233,7 @@ class ResidentShells:
         generation = self._generation
         nonce = secrets.token_hex(NONCE_BYTES)
         request = encode_request(command, nonce, is_local=is_local(place))
-        shell = self._ready_shell(context, place, what, mark) if request else None
+        shell = self._ready_shell(context, place, command, what, mark) if request else None
         if request is None or shell is None:
             yield None
             return
@@ -250,17 +257,19 @@ class ResidentShells:
             for shell in shells:
                 closing.callback(shell.close)
 
-    def _ready_shell(self, context: EngineContext, place: Place, what: str, mark: str) -> _Shell | None:
+    def _ready_shell(
+        self, context: EngineContext, place: Place, command: ShortCommand, what: str, mark: str
+    ) -> _Shell | None:
         """Return a shell in `place` that has just answered a ping, or None if it cannot have one."""
         uid = None if place in self._unsuitable else _uid_of(context, place)
         if uid is None:
             return None
-        address = _Address(place, uid, is_local(place), mark, context.run.id)
+        address = _Address(place, uid, is_local(place), mark, context.run.id, _working_directory())
         stall_seconds = context.tuning.stall_seconds
         with contextlib.ExitStack() as unless_ready:
             if shell := self._take_idle(address):
                 unless_ready.callback(shell.drop)
-                if shell.ping(min(stall_seconds, _PATIENCE_SECONDS)):
+                if shell.ping(encode_ping(command.argv[0]), min(stall_seconds, _PATIENCE_SECONDS)):
                     unless_ready.pop_all()
                     return shell
         with contextlib.ExitStack() as unless_ready:
@@ -282,6 +291,14 @@ class ResidentShells:
         for shell in stale:
             shell.close()
         return taken
+
+
+def _working_directory() -> str:
+    """Return the path that our working directory has now, or "" if it was deleted."""
+    try:
+        return os.getcwd()  # noqa: PTH109 - only compared
+    except OSError:
+        return ""
 
 
 def _uid_of(context: EngineContext, place: Place) -> str | None:

@@ -34,15 +34,15 @@ _WITHOUT_ROWS = 'while IFS= read -r t && [ -n "$t" ]; do set -- "$@" "--exclude-
 #: Descriptor 5 takes the snapshot's name back to pg_dump, or an empty line if psql has failed; 6 takes
 #: pg_dump's exit status. Every subshell has a trap, as `hasteward.streams.wrapper` demands.
 #: The empty line is also sent after a TERM: its reader may have missed the signal, and sees no end of file.
-_IN_SNAPSHOT = r"""T() { trap 'exit 143' TERM; }; T
+_IN_SNAPSHOT = r"""T() { trap 'exit 143' TERM PIPE; }; T
 q=$1 e=$2; shift 2
 IFS= read -r p
 exec 3>&1 4<&0
 r=$(T; : | {
  T; exec 6>&1 5>/dev/fd/0
  { T; read -r s && [ -n "$s" ] && printf '%s\n' "$p" | "$@" "--snapshot=$s"; echo $? >&6; } | {
-  T; c=$(T; { T; cat <&4; read -r l && echo "$l" >&3; printf %s "$e"; } |
-   { trap : TERM; eval "$q"; echo >&5; })
+  T; c=$(T; { T; cat <&4; read -r l && echo "$l" >&3; printf %s "$e" 2>&-; } |
+   { trap : TERM PIPE; eval "$q"; echo >&5; })
   case $c in (*true) cat && printf '\0%s' "$c" ;; (*) false ;; esac
  } >&3
 }) && exit "${r:-1}"

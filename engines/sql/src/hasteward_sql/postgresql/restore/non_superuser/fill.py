@@ -53,10 +53,10 @@ from hasteward_sql.postgresql.restore.server.lock import LockedServer
 from hasteward_sql.postgresql.restore.server.swap import SWAPPER, SwapUnknown, was_committed
 
 #: $1 is the digest, then the client
-_COMMIT_IF_WHOLE = """trap : TERM
+_COMMIT_IF_WHOLE = """trap : TERM PIPE
 h=$1 d=sha256sum; shift
 command -v $d >/dev/null || d='openssl dgst -sha256 -r'
-{ trap : TERM; { s=$(trap : TERM; tee /dev/fd/9 | $d); } 9>&1
+{ trap : TERM; { s=$(trap : TERM PIPE; tee /dev/fd/9 | $d); } 9>&1
 [ "${s%% *}" != "$h" ] || echo 'COMMIT;'; } | "$@"
 """
 _REQUIRE_STILL_EMPTY = require(NO_OTHER_TABLES, "somebody has created a table in the database meanwhile")

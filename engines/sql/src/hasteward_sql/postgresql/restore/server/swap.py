@@ -46,7 +46,7 @@ SWAPPER, _ENDER = "swap", "ender"
 #: $1 connection string, $2 SQL of the session ender, $3 its application name, then the login options. The
 #: swap itself arrives on stdin. With a password, that is the first line; both psql processes need it, and the
 #: shell builtin printf passes it on.
-_SCRIPT = """trap : TERM
+_SCRIPT = """trap : TERM PIPE
 c=$1 e=$2 n=$3; shift 3
 p() { psql -X -A -t -q -v ON_ERROR_STOP=1 -v VERBOSITY=verbose -d "$c" "$@"; }
 [ "$e" ] || { p "$@"; exit; }
