@@ -126,7 +126,7 @@ def test_a_producer_that_is_killed_gives_no_proof(context: EngineContext, place:
 
 def test_a_byte_that_changes_behind_another_prefix_is_noticed(context: EngineContext) -> None:
     changing_output = HostRef(("sh", "-c", '"$@" | stdbuf -o0 tr Q X', "sh"))
-    changing_input = HostRef(("sh", "-c", 'tr Q X | "$@"', "sh"))
+    changing_input = HostRef(("sh", "-c", 'stdbuf -o0 tr Q X | "$@"', "sh"))
 
     with pytest.raises(Unproven, match="is not the one here"):
         download(context, changing_output, ["echo", "Q"], bytearray().extend, what="x", algorithm=SHA)

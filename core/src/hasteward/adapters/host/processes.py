@@ -15,6 +15,7 @@ from hasteward.adapters.host.stream import ProcessStream
 from hasteward.domain.errors import DependencyError, InvalidInput, Refused
 from hasteward.domain.hosts.command_secrets import masked_text
 from hasteward.domain.hosts.prefix import command_line, has_ssh, has_sudo_shell
+from hasteward.domain.hosts.quoting import as_lines
 from hasteward.domain.lock_holder import describe_holder
 from hasteward.ports.host import HostRef
 
@@ -52,12 +53,15 @@ class HostProcesses:
     def __init__(self, environment: Mapping[str, str], locks: Path) -> None:
         self._environment = child_environment(environment)
         self.locks = locks
-        #: the prefixes whose SSH login was seen to neither read nor print
+        #: the prefixes that were seen to work, and to neither read nor print
         self._quiet_logins: set[tuple[str, ...]] = set()
 
     @contextlib.contextmanager
     def run(self, host: HostRef, argv: Sequence[str], *, stall_seconds: float) -> Iterator[ProcessStream]:
-        """Run `argv` behind the host's command prefix, and yield its stream."""
+        """Run `argv` behind the host's command prefix, and yield its stream.
+
+        Raises InvalidInput if the prefix cannot run a script, before that script has started.
+        """
         # Other arguments continue a prefix such as ``ssh db1 docker``, which can start no shell.
         is_script = argv[0] == "sh"
         if is_script and has_sudo_shell(host.prefix):
@@ -67,10 +71,14 @@ class HostProcesses:
                 " append env PATH=FOLDER:/usr/bin:/bin to the prefix",
                 code="via.sudo_shell",
             )
-        is_gated = is_script and has_ssh(host.prefix) and host.prefix not in self._quiet_logins
-        command = command_line(host.prefix, gated_argv(argv) if is_gated else argv)
+        is_gated = is_script and bool(host.prefix) and host.prefix not in self._quiet_logins
+        if is_gated:
+            argv = gated_argv(host.prefix, argv)
+        elif is_script and has_ssh(host.prefix):
+            argv = as_lines(argv)
+        command = command_line(host.prefix, argv)
         with contextlib.closing(self._start(command, stall_seconds)) as stream:
-            if is_gated and pass_gate(stream, str(host)):
+            if is_gated and pass_gate(stream, host):
                 self._quiet_logins.add(host.prefix)
             yield stream
 

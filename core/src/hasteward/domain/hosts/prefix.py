@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Collection, Sequence
 from pathlib import PurePosixPath
 
 from hasteward.domain.hosts.command_secrets import masked_words
+from hasteward.domain.hosts.quoting import quoted
 from hasteward.domain.text import may_hold_secret
 
 #: the options that take a value: of ssh, and of `exec` in docker, podman, compose and kubectl
@@ -47,7 +47,7 @@ def command_line(prefix: Sequence[str], argv: Sequence[str]) -> list[str]:
     words = list(argv)
     for word in prefix:
         if PurePosixPath(word).name == "ssh":
-            words = [shlex.quote(argument) for argument in words]
+            words = [quoted(argument) for argument in words]
     return [*prefix, *words]
 
 
@@ -59,7 +59,7 @@ def place_name(prefix: Sequence[str]) -> str:
     """
     prefix = masked_words(prefix)
     container = container_name(prefix)
-    host = _ssh_destination(prefix).rpartition("@")[2]
+    host = ssh_destination(prefix).rpartition("@")[2]
     if container or host:
         return " on ".join(part for part in (container, host) if part)
     if only_switches_account(" ".join(prefix)):
@@ -95,7 +95,7 @@ def host_name(prefix: Sequence[str], this_machine: str) -> str:
     ``ssh admin@db1.example.org`` gives ``db1``. Without ssh, the host is `this_machine`. An IP address is
     kept whole, because its first part does not tell hosts apart.
     """
-    destination = _ssh_destination(prefix) or this_machine
+    destination = ssh_destination(prefix) or this_machine
     host = destination.removeprefix("ssh://").rpartition("@")[2].lower()
     is_ip_address = re.fullmatch(r"[\d.]+(:\d+)?|.*:.*:.*", host)
     short = host if is_ip_address else re.split("[.:]", host)[0]
@@ -104,7 +104,7 @@ def host_name(prefix: Sequence[str], this_machine: str) -> str:
 
 def stays_here(prefix: Sequence[str]) -> bool:
     """Return whether a prefix leads neither to another host nor into a container."""
-    return not (container_name(prefix) or _ssh_destination(prefix))
+    return not (container_name(prefix) or ssh_destination(prefix))
 
 
 def is_this_machine(prefix: Sequence[str]) -> bool:
@@ -127,7 +127,7 @@ def keeps_pipes(prefix: Sequence[str]) -> bool:
 
 def has_ssh(prefix: Sequence[str]) -> bool:
     """Return whether a prefix logs in to a host with ssh."""
-    return bool(_ssh_destination(prefix))
+    return bool(ssh_destination(prefix))
 
 
 def has_sudo_shell(prefix: Sequence[str]) -> bool:
@@ -143,7 +143,7 @@ def container_name(prefix: Sequence[str]) -> str:
     return _operand(prefix, "exec", _EXEC_VALUE_OPTIONS)
 
 
-def _ssh_destination(prefix: Sequence[str]) -> str:
+def ssh_destination(prefix: Sequence[str]) -> str:
     """Return the ``[USER@]HOST`` of the first ssh in a prefix, or "" if there is no ssh."""
     return _operand(prefix, "ssh", _SSH_VALUE_OPTIONS)
 
