@@ -50,7 +50,7 @@ class RealSide:
         self.host: Host = HostProcesses(os.environ, folder / "locks")
 
     def cut(self, at: int) -> HostRef:
-        return HostRef(("sh", "-c", f'"$@" | head -c {at}', "sh"))
+        return HostRef(("sh", "-c", f'"$@" | stdbuf -o0 head -c {at}', "sh"))
 
 
 @pytest.fixture(params=[FakeSide, RealSide], ids=["fake", "real"])
