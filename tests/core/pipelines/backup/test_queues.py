@@ -7,6 +7,10 @@ from collections.abc import Iterable
 import pytest
 from nightly_site import Site
 
+from hasteward.domain.backups.new_rows import first_history
+from hasteward.domain.backups.sizes import BackupPart, Sizes
+from hasteward.domain.snapshots.lost_data import DataKind
+
 NONE = range(0)
 
 
@@ -55,6 +59,25 @@ def test_carts_that_live_for_two_nights_raise_no_alert(site: Site, nights: int) 
 def test_bursts_in_a_known_queue_raise_no_alert(site: Site) -> None:
     jobs = [range(1), NONE, range(1, 2), NONE, range(1000, 2000), NONE, range(3000, 3200), NONE]
     assert alerting_nights(site, jobs) == []
+
+
+def test_a_burst_right_after_the_first_job_raises_no_alert(site: Site) -> None:
+    assert alerting_nights(site, [range(1), NONE, range(1000, 2000), NONE]) == []
+
+
+def test_a_settled_row_does_not_vouch_for_the_row_that_replaces_it(site: Site) -> None:
+    assert alerting_nights(site, [*[range(1)] * 3, range(1, 2), NONE]) == []
+
+
+def test_only_tables_of_up_to_4_kib_with_a_sample_are_followed() -> None:
+    tiny, large, unsampled = (BackupPart("main", name) for name in ("tiny", "large", "unsampled"))
+    file = BackupPart("/site", "/site/pid")
+    sizes = Sizes(
+        {tiny: 4096, large: 4097, unsampled: 9, file: 9},
+        member_kinds={"main": DataKind.TABLE, "/site": DataKind.FILE},
+        samples={**dict.fromkeys((tiny, large, file), frozenset("a")), unsampled: frozenset()},
+    )
+    assert list(first_history(sizes).new_rows) == [tiny]
 
 
 @pytest.mark.parametrize(("left", "alerts"), [(range(1), False), (NONE, True)])
