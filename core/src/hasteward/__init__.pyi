@@ -22,6 +22,7 @@ from .domain.plan import Step as Step
 from .domain.plan import Reversal as Reversal
 from .domain.errors import HastewardError as HastewardError
 from .domain.errors import InvalidInput as InvalidInput
+from .domain.errors import ProgramMissing as ProgramMissing
 from .domain.errors import Refused as Refused
 from .domain.errors import RunFailed as RunFailed
 

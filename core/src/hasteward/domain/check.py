@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Self
 
-from hasteward.domain.errors import HastewardError
+from hasteward.domain.errors import HastewardError, ProgramMissing
 from hasteward.domain.report import Diagnosis, Severity
 
 
@@ -43,6 +43,7 @@ class Check:
 
     @classmethod
     def failed(cls, name: str, error: HastewardError) -> Self:
-        """Return the result of a check that raised `error`: skipped if a retry may help, else a problem."""
-        verdict = CheckStatus.SKIPPED if error.retryable else CheckStatus.PROBLEM
+        """Return the result of a check that raised `error`: skipped if that may pass, else a problem."""
+        may_pass = error.retryable and not isinstance(error, ProgramMissing)
+        verdict = CheckStatus.SKIPPED if may_pass else CheckStatus.PROBLEM
         return cls(name, error.message, verdict, error.hint)

@@ -135,6 +135,10 @@ class DependencyError(HastewardError):
     retryable = True
 
 
+class ProgramMissing(DependencyError):
+    """A program is not installed, or is too old. For ``doctor`` that is a problem."""
+
+
 class PermissionDenied(DependencyError):
     """We were authenticated, but access was denied."""
 

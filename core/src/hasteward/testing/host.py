@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from hasteward.adapters.host.processes import HostProcesses
-from hasteward.domain.errors import DependencyError, Refused
+from hasteward.domain.errors import ProgramMissing, Refused
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import ExecStream
 from hasteward.testing.faults import no_fault
@@ -88,4 +88,4 @@ class FakeHost:
         try:
             return self.program(host, argv, stdin)
         except FileNotFoundError as error:
-            raise DependencyError(f"{error.filename} cannot be started", code="via.program") from error
+            raise ProgramMissing(f"{error.filename} cannot be started", code="via.program") from error

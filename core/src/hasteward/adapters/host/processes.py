@@ -12,7 +12,7 @@ from pathlib import Path
 from hasteward.adapters.files import try_lock
 from hasteward.adapters.host.login import gated_argv, pass_gate
 from hasteward.adapters.host.stream import ProcessStream
-from hasteward.domain.errors import DependencyError, InvalidInput, Refused
+from hasteward.domain.errors import DependencyError, InvalidInput, ProgramMissing, Refused
 from hasteward.domain.hosts.command_secrets import masked_text
 from hasteward.domain.hosts.prefix import command_line, has_ssh, has_sudo_shell
 from hasteward.domain.hosts.quoting import as_lines
@@ -102,7 +102,7 @@ class HostProcesses:
         except OSError as error:
             os.close(stdin_writer)
             os.close(stdout_reader)
-            raise DependencyError(
+            raise ProgramMissing(
                 f"{masked_text(command[0])} cannot be started: {error.strerror}",
                 hint="check the value of --via",
                 code="via.program",

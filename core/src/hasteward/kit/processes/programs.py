@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from hasteward.domain.check import Check, CheckStatus
-from hasteward.domain.errors import HastewardError
+from hasteward.domain.errors import HastewardError, ProgramMissing
 from hasteward.kit.processes.questions import capture
 from hasteward.kit.reading import short
 from hasteward.ports.context import EngineContext
-from hasteward.ports.host import Place
+from hasteward.ports.host import HostRef, Place
 
 #: prints each argument if none of its alternatives is installed
 _MISSING = r"""set -f; IFS='|'
@@ -27,6 +27,8 @@ def check_programs(context: EngineContext, place: Place, *wanted: str) -> Check:
     try:
         answer = capture(short(context), place, ["sh", "-c", _MISSING, "sh", *wanted])
     except HastewardError as error:
+        if isinstance(error, ProgramMissing):
+            return Check.failed("programs", error)
         return Check(
             "programs", f"{place} could not be checked for programs: {error.message}", CheckStatus.SKIPPED
         )
@@ -36,7 +38,12 @@ def check_programs(context: EngineContext, place: Place, *wanted: str) -> Check:
         return Check("programs", f"{place} could not be checked for programs: {reason}", CheckStatus.SKIPPED)
     if missing:
         what = f"{place} lacks {', '.join(_alternatives(program) for program in missing)}"
-        return Check("programs", what, CheckStatus.PROBLEM, "use an image that contains them")
+        remedy = (
+            "install what is missing there"
+            if isinstance(place, HostRef)
+            else "use an image that contains them"
+        )
+        return Check("programs", what, CheckStatus.PROBLEM, remedy)
     return Check("programs", f"{place} has {', '.join(_alternatives(program) for program in wanted)}")
 
 

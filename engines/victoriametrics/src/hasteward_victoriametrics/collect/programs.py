@@ -8,10 +8,10 @@ from hasteward import (
     Check,
     CheckStatus,
     ClusterRef,
-    DependencyError,
     EngineContext,
     InvalidInput,
     Place,
+    ProgramMissing,
     RunFailed,
     capture,
     check_programs,
@@ -67,7 +67,7 @@ class Program:
             raise InvalidInput("every --vm-flag must have the form -NAME=VALUE", code="setting.invalid")
         check = check_installed(context, place, name)
         if check.verdict is CheckStatus.PROBLEM:
-            raise DependencyError(check.what, hint="install what is missing there", code="native.program")
+            raise ProgramMissing(check.what, hint="install what is missing there", code="native.program")
         self._context = context
         self._place = place
         self._name = name

@@ -15,7 +15,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any
 
-from hasteward.domain.errors import DependencyError, HastewardError, Held, Overtaken
+from hasteward.domain.errors import DependencyError, HastewardError, Held, Overtaken, ProgramMissing
 from hasteward_operator.claims.wire_names import class_named, wire_name
 
 _COLLECTIONS = {"tuple": tuple, "list": list, "frozenset": frozenset, "set": set}
@@ -90,12 +90,13 @@ def _dataclass_to_json(instance: Any, swap: Callable[[Any], Any]) -> list[Any]:
 def _released_class(error: HastewardError) -> type:
     """Return the class as which to send an error: its own, or the nearest base that every release knows.
 
-    The receiver may be another release. Release 0.2.0 may lack `Held` and `Overtaken`, and any may lack a
-    private class or an engine's class. The error keeps its own code.
+    The receiver may be another release. Release 0.2.0 may lack `Held` and `Overtaken`, 0.2.2 lacks
+    `ProgramMissing`, and any may lack a private class or an engine's class. The error keeps its own code.
     """
     for cls in type(error).__mro__:
         is_of_engine = wire_name(cls).startswith("hasteward_")
-        if cls not in {Held, Overtaken} and not cls.__name__.startswith("_") and not is_of_engine:
+        is_new = cls in {Held, Overtaken, ProgramMissing}
+        if not (is_new or is_of_engine or cls.__name__.startswith("_")):
             return cls
     return HastewardError
 

@@ -14,10 +14,10 @@ from hasteward import (
     FED_DESCRIPTOR,
     Algorithm,
     Captured,
-    DependencyError,
     EngineContext,
     HastewardError,
     Place,
+    ProgramMissing,
     Question,
     Refused,
     RunFailed,
@@ -562,7 +562,7 @@ def connect(
     programs, _, output = answer.stdout.partition(b"\n")
     client, _, dumper = programs.decode().partition(" ")
     if "-" in {client, dumper}:  # the script prints "-" for a program that it has not found
-        raise DependencyError(
+        raise ProgramMissing(
             f"there is no {'client' if client == '-' else 'dump program'} of MySQL or MariaDB in {place}",
             hint="install mariadb and mariadb-dump, or mysql and mysqldump, there",
             code="sql.no_client",

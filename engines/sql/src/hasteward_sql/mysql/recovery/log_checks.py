@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator, Mapping
 from datetime import timedelta
 
-from hasteward import Check, CheckStatus, Refused, RunFailed, counted
+from hasteward import Check, CheckStatus, Refused, RunFailed, check_programs, counted
 from hasteward_sql.mysql.collect.binlog_status import grant_sql, status_sql
 from hasteward_sql.mysql.collect.client import Flavour
 from hasteward_sql.mysql.collect.log_settings import (
@@ -62,6 +62,10 @@ def log_checks(logs: BinaryLogs, keep_for: timedelta, settings_in: str = "") -> 
         yield Check("logs", text, CheckStatus.WARNING, f"set {line} in {place}")
     if not keep_for:
         return
+    # A MySQL without its program has no readable logs at all; see `find_logs`.
+    reader = check_programs(logs.context, server.place, "mariadb-binlog|mysqlbinlog")
+    if reader.verdict is CheckStatus.PROBLEM:
+        yield Check("logs", f"the logs cannot be saved: {reader.what}", reader.verdict, reader.remedy)
     if is_rds(server):
         yield from _rds_checks(logs, keep_for)
     yield from _format_checks(logs, place)

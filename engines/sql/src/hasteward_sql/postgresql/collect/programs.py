@@ -6,7 +6,7 @@ import re
 from dataclasses import replace
 from typing import NamedTuple
 
-from hasteward import DependencyError, EngineContext, Refused, capture
+from hasteward import EngineContext, ProgramMissing, Refused, capture
 from hasteward_sql.postgresql.collect.client import Login, psql
 from hasteward_sql.postgresql.facts.release import Release
 
@@ -66,7 +66,7 @@ def choose_programs(context: EngineContext, login: Login, major: int = 0) -> Cli
     if suitable:
         return min(suitable, key=lambda programs: programs.is_outdated)
     if not installed:
-        raise DependencyError(
+        raise ProgramMissing(
             f"there is no psql in {login.place}",
             hint="install psql and pg_dump there",
             code="sql.no_client",
@@ -79,7 +79,7 @@ def choose_programs(context: EngineContext, login: Login, major: int = 0) -> Cli
             hint="pg_dumpall of that version, piped into restic by hand, until the server is upgraded",
             code="sql.too_old",
         )
-    raise DependencyError(
+    raise ProgramMissing(
         f"the server in {login} is PostgreSQL {major},"
         f" and the newest pg_dump there is of {newest.pg_dump_major}",
         hint=f"install the client programs of PostgreSQL {major} in {login.place}",

@@ -21,9 +21,9 @@ from bson import json_util
 from hasteward import (
     Algorithm,
     Coprocess,
-    DependencyError,
     EngineContext,
     Place,
+    ProgramMissing,
     RunFailed,
     capture,
     coprocess,
@@ -395,7 +395,7 @@ def find_tools(context: EngineContext, place: Place) -> Algorithm:
     return answer.algorithm
 
 
-def missing_tool_error(program: str, place: Place) -> DependencyError:
+def missing_tool_error(program: str, place: Place) -> ProgramMissing:
     """Return the error for one of the tools that is missing."""
     hint = "install the MongoDB Database Tools there"
-    return DependencyError(f"there is no {program} in {place}", hint=hint, code="mongo.no_client")
+    return ProgramMissing(f"there is no {program} in {place}", hint=hint, code="mongo.no_client")
