@@ -9,10 +9,12 @@ import shlex
 import shutil
 import subprocess
 import tomllib
+import uuid
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from local_servers import make_certificate
 from office import Office, until
 
 from hasteward_lab.ports import free_port
@@ -41,22 +43,36 @@ def office(tmp_path: Path) -> Office:
 
 @pytest.fixture
 def consul(office: Office) -> Iterator[Client]:
-    """Start a server on loopback, and yield its command-line client."""
-    ports = {name: free_port() for name in ("http", "serf_lan", "server")} | {"dns": -1, "serf_wan": -1}
+    """Start a server on loopback that needs a token and a private CA, and yield its command-line client."""
+    ports = {name: free_port() for name in ("https", "serf_lan", "server")}
+    ports |= dict.fromkeys(("http", "dns", "serf_wan"), -1)
+    certificate = make_certificate(office.folder, "server")
+    token = str(uuid.uuid4())
+    (token_file := office.folder / "token").write_text(token)
     settings = {
         "server": True,
         "bootstrap": True,
         "bind_addr": "127.0.0.1",
+        "client_addr": "127.0.0.2",
         "data_dir": str(office.folder / "consul"),
         "disable_update_check": True,
         "performance": {"raft_multiplier": 1},
         "ports": ports,
+        "cert_file": str(certificate),
+        "key_file": str(certificate.with_suffix(".key")),
+        "primary_datacenter": "dc1",
+        "acl": {"enabled": True, "default_policy": "deny", "tokens": {"master": token, "agent": token}},
     }
     (file := office.folder / "consul.json").write_text(json.dumps(settings))
-    address = office.environment["HASTEWARD_CONSUL_HTTP_ADDR"] = f"127.0.0.1:{ports['http']}"
+    access = {
+        "CONSUL_HTTP_ADDR": f"https://127.0.0.2:{ports['https']}",
+        "CONSUL_HTTP_TOKEN_FILE": str(token_file),
+        "CONSUL_CACERT": str(certificate),
+    }
+    office.environment |= {f"HASTEWARD_{name}": value for name, value in access.items()}
 
     def client(*words: str) -> str:
-        environment = os.environ | {"CONSUL_HTTP_ADDR": address}
+        environment = os.environ | access
         return subprocess.run(
             ["consul", *words], env=environment, capture_output=True, text=True, check=False
         ).stdout

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import tempfile
 from pathlib import Path
+from typing import Any
 
 from hasteward import PODS, ClusterRef, Json, SimpleEngine
-from hasteward.testing import FakeHost, FakeKubernetes, RealPrograms, World
+from hasteward.plugins import Engine
+from hasteward.testing import FakeHost, FakeKubernetes, RealPrograms, World, load_engine
 
 SAVED = "blue\nend\n"
 CHANGED = "grey\nend\n"
@@ -18,6 +20,11 @@ class Notebook(SimpleEngine):
     load_command = 'cat "$1" >notes'
     check_command = 'grep -qx end "$1"'
     health_command = "test -s notes"
+
+
+def engine(**attributes: Any) -> Engine:
+    """Return the engine, with these attributes changed."""
+    return load_engine(type("Changed", (Notebook,), attributes)())
 
 
 def pod(name: str, *containers: str) -> Json:

@@ -21,7 +21,9 @@ class Diary(SimpleEngine):
     name = "diary"
     variables = (OptionSpec("diary", "?"), OptionSpec("diary_key", "?", secret=True, has_flag=False))
     dump_command = '[ -n "$DIARY_KEY" ]; cat "$DIARY"'
-    check_command = 'echo "$1" >"$DIARY.checked"; while [ -e "$DIARY.stuck" ]; do sleep 0.1; done'
+    check_command = '''echo "$1" >"$DIARY.checked"
+        while [ -e "$DIARY.stuck" ]; do sleep 0.1; done
+        ! grep NOAUTH "$1"'''
     load_command = '''echo half >"$DIARY"
         while [ -e "$DIARY.slow" ]; do sleep 0.1; done
         if [ -e "$DIARY.broken" ]; then set -x; echo "$DIARY_KEY"; false; fi
@@ -66,18 +68,38 @@ def test_a_stopped_load_has_printed_a_way_back_that_works(office: Office, stop: 
     assert (done.returncode, days.read_text()) == (0, "changed"), done.stderr
 
 
-def test_a_stopped_check_leaves_no_dump_behind(office: Office) -> None:
+@pytest.mark.parametrize(("command", "content"), [("verify", "saved"), ("backup", "changed")])
+def test_a_stopped_check_leaves_no_dump_behind(office: Office, command: str, content: str) -> None:
     checked = office.folder / "days.checked"
-    checked.touch()
+    checked.write_text("")
     (office.folder / "days.stuck").touch()
 
-    with office.start("verify", "-c", "days", "--config", str(office.file)) as verify:
-        until(checked.read_text, verify)
+    with office.start(command, "-c", "days", "--config", str(office.file)) as run:
+        until(checked.read_text, run)
         dump = Path(checked.read_text().strip())
-        assert dump.read_text() == "saved"
-        verify.terminate()
+        checked_content = dump.read_text()
+        run.terminate()
 
+    assert checked_content == content
     assert not dump.parent.exists()
+    assert len(office.data("get", "backups", "-c", "days", "--config", str(office.file))["backups"]) == 1
+
+
+def test_a_rejected_dump_exits_with_5_and_needs_attention(office: Office) -> None:
+    cluster = ("-c", "days", "--config", str(office.file))
+    (office.folder / "days").write_text("NOAUTH")
+
+    done = office("backup", *cluster)
+
+    assert done.returncode == 5
+    assert "is saved, but does not count as `latest`" in done.stdout
+    assert "check_command exited with 1: NOAUTH" in done.stdout
+    assert "Get it back" not in done.stdout
+    assert "rejected" in office("get", "backups", *cluster).stdout
+    assert office("get", "status", *cluster).returncode == 20
+    restored = office("restore", *cluster, "--yes", "--no-keep-old")
+    assert "has rejected the dump" in restored.stdout + restored.stderr
+    assert (office.folder / "days").read_text() == "saved"
 
 
 def test_a_secret_that_a_failed_load_prints_is_hidden(office: Office) -> None:

@@ -25,17 +25,12 @@ from hasteward import (
 from hasteward.domain.restore.kept_data import Unwanted
 from hasteward.pipelines.discard.run import discard
 from hasteward.pipelines.restore.run import RestoreParameters, restore
-from hasteward.plugins import Engine
-from hasteward.testing import Killed, Result, World, load_engine
+from hasteward.testing import Killed, Result, World
 from hasteward_commands.prune.rules import decide, snapshots_of
 
-from tests.core.simple.notebook import CHANGED, SAVED, Notebook, notebook_world, pod
+from tests.core.simple.notebook import CHANGED, SAVED, engine, notebook_world, pod
 
 TORN_LOAD = 'head -n 1 "$1" >notes; echo disk full >&2; false'
-
-
-def engine(**attributes: Any) -> Engine:
-    return load_engine(type("Changed", (Notebook,), attributes)())
 
 
 @pytest.fixture

@@ -342,6 +342,8 @@ def listed_backups(data: hw.Json, repository: str) -> list[Backup]:
 def _backup_state(row: hw.Json) -> str:
     if row["damaged"]:
         return "damaged"
+    if any(gap["code"] == "dump.rejected" for gap in row["gaps"]):
+        return "rejected"
     if row["verdict"] in {"verified", "differs"}:
         return str(row["verdict"])
     return "proven" if row["proven"] else "unproven"

@@ -238,6 +238,10 @@ class DumpOptions:
     backup then need not read this backup's manifest to see which databases were dropped.
 
     `previous` returns the last backup of the series, or None if there is none that can be read.
+
+    `is_backup` is False for other dumps, such as a pre-restore copy. If the database's own tool rejects the
+    dump of a backup, the engine SHOULD emit the `Gap` ``dump.rejected``. The backup is then saved, exits with
+    status 5, and is never ``latest``.
     """
 
     instance: int | None = None
@@ -248,13 +252,15 @@ class DumpOptions:
     expected: Callable[[], Collection[str]] = field(default=tuple, compare=False)
     announce: Callable[[Sequence[str]], None] = field(default=_ignore_databases, compare=False)
     previous: Callable[[], RestoreSource | None] = field(default=lambda: None, compare=False)
+    is_backup: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class DumpProof:
     """The result of `dump`. `sections` MUST cover every byte that was written.
 
-    `planned_only` is True if the plan was not approved and nothing was written.
+    `planned_only` is True if the plan was not approved and nothing was written. If nothing but an exit status
+    shows that the dump is whole, `not_proven` SHOULD say so; the backup's result repeats it.
 
     `catalog` is stored in the manifest; its content is up to the engine. For each database it may hold
     ``sizes`` (bytes on disk, by table) and ``counts`` (objects, by kind), which `hasteward diff` compares.
@@ -284,6 +290,7 @@ class DumpProof:
     planned_only: bool = False
     file_sizes: Mapping[str, int] = field(default_factory=dict)
     may_shrink: tuple[str, ...] = ()
+    not_proven: str = ""
 
 
 class SectionBytes(Protocol):

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from hasteward.domain.moment import format_moment
-from hasteward.domain.snapshots.gaps import FORKED, SAVED_WITH_GAP, SHRUNK, BackupGap
+from hasteward.domain.snapshots.gaps import FORKED, REJECTED, SAVED_WITH_GAP, SHRUNK, BackupGap
 from hasteward.domain.snapshots.lost_data import restore_command
 from hasteward.domain.snapshots.selection import WHOLE
 from hasteward.scheduling.census import VANISHED
@@ -585,6 +585,8 @@ def _gap_summary(gap: BackupGap) -> str:
         return _SUMMARIES[RECOVERY_LOST]
     if gap.code == VANISHED:
         return "backups have vanished"
+    if gap.code == REJECTED:
+        return "backup is not valid"
     if gap.lost and gap.subject:
         return f"backup lacks {gap.subject}"
     return "backup has a gap"

@@ -23,16 +23,24 @@ from hasteward.simple.definition import EngineDefinition
 _STRICT_SHELL = 's=sh; sh -o pipefail -c : 2>/dev/null || s=bash; exec $s -e -o pipefail -c "$@"'
 #: ``report LOG PROGRAM...`` prints the exit status and the last output of a program. Its dots keep a long,
 #: silent load from counting as stalled. The output goes through a file, and descriptor 9 with our lock is
-#: closed, because the program may start a server that outlives it.
-REPORT = r"""report() {
+#: closed, because the program may start a server that outlives it. Each process waits for its children
+#: (see `streams.wrapper`). A new subshell can miss a TERM, so the dots also end when the file has gone.
+REPORT = r"""print_dots() {
+  trap 'kill "$!"; wait; exit 0' TERM
+  while [ -e "$log" ]; do sleep 1 >/dev/null & wait; printf .; done
+}
+end_dots() { rm -f "$log"; kill "$dots"; wait "$dots"; }
+report() {
   log=$1; shift
-  while sleep 1 >/dev/null 2>&1; do printf .; done 9<&- &
+  : >"$log"
+  print_dots 2>/dev/null 9<&- &
   dots=$!
+  trap 'end_dots 2>/dev/null; exit 143' TERM
   "$@" >"$log" 2>&1 9<&-
   status=$?
-  { kill -KILL "$dots"; wait "$dots"; } 2>/dev/null
-  printf '\nhasteward-status %s\n' "$status"
-  tail -c 1000 "$log"
+  output=$(tail -c 1000 "$log")
+  end_dots 2>/dev/null
+  printf '\nhasteward-status %s\n%s' "$status" "$output"
 }
 """
 #: the same for a short program, without writing a file
@@ -42,8 +50,12 @@ printf 'hasteward-status %s\n' "$?"
 printf %s "$output" | tail -c 1000
 """
 _STATUS = re.compile(r"hasteward-status (\d+)\n(.*)", re.DOTALL)
+#: a plain first word, which is not the name of a variable or a function that is being defined
+_FIRST_PROGRAM = re.compile(r"\s*([A-Za-z/][\w./+-]*)(?=\s|$)(?!\s*\()")
 #: a program cannot be executed, is not found, or was ended by a signal
 _NO_ANSWER = range(126, 160)
+#: a check that says this has failed for want of a place to unpack the dump
+_NO_ROOM = re.compile(r"no space left on device|disk quota exceeded|read-only file system", re.IGNORECASE)
 
 
 class Script(NamedTuple):
@@ -57,7 +69,8 @@ def script_for(
     engine: EngineDefinition, context: EngineContext, command: str, *, with_secrets: bool = True
 ) -> Script:
     """Return the program that runs `command` with the engine's variables. A further argument becomes $1."""
-    setup = ""
+    # With this trap, a stopped script waits for its programs, and runs its own trap for EXIT.
+    setup = "trap 'exit 143' TERM; "
     feed = ""
     for option in engine.variables:
         value = context.options.get(option.name, option.default)
@@ -71,6 +84,13 @@ def script_for(
     if feed:
         setup += 'eval "$(cat)"; '
     return Script(("sh", "-c", _STRICT_SHELL, "sh", setup + command, engine.name), feed)
+
+
+def first_programs(engine: EngineDefinition) -> tuple[str, ...]:
+    """Return the programs with which the commands begin. What a script runs later cannot be known."""
+    commands = (engine.dump_command, engine.load_command, engine.check_command)
+    beginnings = (_FIRST_PROGRAM.match(command) for command in commands)
+    return tuple(dict.fromkeys(beginning[1] for beginning in beginnings if beginning))
 
 
 def server_variables(engine: EngineDefinition, context: EngineContext) -> str:
@@ -125,6 +145,11 @@ class CommandEnd:
     def is_answer(self) -> bool:
         """Whether the status is the program's own, and so says something about the server or the dump."""
         return self.status not in _NO_ANSWER
+
+    @property
+    def is_verdict(self) -> bool:
+        """Whether the status of a `check_command` says something about the dump."""
+        return self.is_answer and not (self.status and _NO_ROOM.search(self.output))
 
     def __str__(self) -> str:
         return f"exited with {self.status}: {self.output}".removesuffix(": ")

@@ -19,7 +19,7 @@ class EngineDefinition:
     #: replaces all data with that of the dump in the file ``$1``
     load_command: str = ""
     #: Succeeds if the file ``$1`` is a valid dump, and changes neither the file nor the server. It runs
-    #: before each load, and enables ``verify``.
+    #: in each backup and before each load, and enables ``verify``.
     check_command: str = ""
     #: succeeds if the server is healthy; enables ``triage``
     health_command: str = ""

@@ -38,7 +38,7 @@ class _DumpCheck:
     def restore(self, source: RestoreSource) -> RestoreOutcome:
         check = script_for(self.engine, self.target.context, self.engine.check_command, with_secrets=False)
         end = self.target.only_check(source, self.engine.dump_file, check)
-        if not end.is_answer:
+        if not end.is_verdict:
             raise RunFailed(
                 f"check_command {end}",
                 hint=f"check that its programs can run in {self.target.place}",

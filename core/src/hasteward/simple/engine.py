@@ -38,7 +38,7 @@ _OPTIONS = (
     OptionSpec("container", "Container in the pod, if it has several.", metavar="NAME"),
     OptionSpec(
         "upload_dir",
-        "Directory next to the database that holds a dump during restore and verify. Default: /var/tmp.",
+        "Directory next to the database that holds a dump to check or load it. Default: /var/tmp.",
         metavar="/DIR",
         form="/.*",
     ),
@@ -110,7 +110,7 @@ class SimpleEngine(EngineDefinition, EngineSpec):
     def dump(
         self, context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: DumpOptions
     ) -> DumpProof:
-        """Save the output of `dump_command`."""
+        """Save the output of `dump_command`, and run `check_command` on it."""
         from hasteward.simple.dump import dump
 
         return dump(self, context, cluster, sink, options)

@@ -12,13 +12,14 @@ from hasteward.domain.errors import (
 )
 from hasteward.domain.reading import Known, why_not
 from hasteward.domain.report import Assessment, Authority, Diagnosis, Health, Severity, TriageReport
+from hasteward.kit.processes.programs import check_programs
 from hasteward.kit.processes.questions import capture
 from hasteward.kit.reading import attempt, short
 from hasteward.ports.context import (
     EngineContext,
 )
 from hasteward.ports.kubernetes import PodRef
-from hasteward.simple.commands import REPORT_BRIEFLY, CommandEnd, script_for
+from hasteward.simple.commands import REPORT_BRIEFLY, CommandEnd, first_programs, script_for
 from hasteward.simple.definition import EngineDefinition
 from hasteward.simple.target import SimpleTarget, TargetState
 
@@ -48,6 +49,8 @@ def checks(engine: EngineDefinition, context: EngineContext, cluster: ClusterRef
             yield Check(
                 "database", f"health_command {end}", CheckStatus.PROBLEM if end.status else CheckStatus.OK
             )
+        if programs := first_programs(engine):
+            yield check_programs(context, target.place, *programs)
         if state.last_load.is_unfinished:
             yield Check.diagnosed("restore", _half_loaded(cluster, state))
         target.require_space(state, 0)

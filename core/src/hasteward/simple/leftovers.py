@@ -1,4 +1,4 @@
-"""List and discard what an interrupted restore has left."""
+"""List and discard what an interrupted restore or backup has left."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hasteward.ports.context import (
     EngineContext,
 )
 from hasteward.simple.definition import EngineDefinition
-from hasteward.simple.target import SimpleTarget, TargetState
+from hasteward.simple.target import COPY_SUFFIX, SimpleTarget, TargetState
 
 
 def list_leftovers(
@@ -33,8 +33,9 @@ def _leftovers(cluster: ClusterRef, state: TargetState) -> Iterator[KeptData]:
             KeptKind.INCOMPLETE,
         )
     for path in state.uploads:
-        job, _, run = path.rpartition("/upload.")[2].partition(".")
-        yield KeptData(path, "an uploaded dump", run, job, KeptKind.LEFTOVER)
+        job, _, run = path.removesuffix(COPY_SUFFIX).rpartition("/upload.")[2].partition(".")
+        what = "the copy of a dump" if path.endswith(COPY_SUFFIX) else "an uploaded dump"
+        yield KeptData(path, what, run, job, KeptKind.LEFTOVER)
 
 
 def discard(

@@ -11,7 +11,7 @@ import os
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
@@ -96,6 +96,40 @@ folder=$uploads/$1 file=$uploads/$1/$2; shift 2
 [ -f "$file" ] || fail 'the upload has gone: another restore has begun, or the container has restarted'
 trap 'rm -rf "$folder"' EXIT
 report "$file.log" "$@" "$file"
+"""
+#: A backup's copy of its dump is named like an upload, so that it is listed and removed like one.
+COPY_SUFFIX = ".copy"
+#: Runs a dump, and also writes its output to the file $2 in the folder $1. A copy that reaches $3 bytes or
+#: cannot be written is removed, and the dump goes on. tee writes only to pipes, so a failure of it is one of
+#: the dump. Descriptor 3 is the output, 4 collects failures, and 5 leads to the copy.
+_DUMP_WITH_COPY = (
+    rf"""folder=${{uploads:?}}/$1 file=$uploads/$1/$2 room=$3; shift 3
+rm -rf "$uploads"/upload.*{COPY_SUFFIX}
+{{ command -v tee >/dev/null && [ -d /dev/fd/ ]; }} || exec "$@"
+"""
+    r"""write_copy() {
+  is_ours "$uploads" || mkdir -m 700 "$uploads" || return
+  mkdir -m 700 "$folder" && head -c "$room" >"$file" && [ "$(wc -c <"$file")" -lt "$room" ]
+}
+trap 'rm -rf "$folder"' EXIT
+exec 3>&1
+failures=$( trap : TERM; {
+  { trap : TERM
+    { trap : TERM; "$@" 3>&- 4>&- 5>&- || echo "$?" >&4; } | tee /dev/fd/5 >&3 4>&- || echo "$?" >&4
+  } 5>&1 | { trap : TERM; write_copy || rm -rf "$folder"; cat; } >/dev/null 2>&1 3>&- 4>&-
+} 4>&1 )
+for status in $failures; do exit "$status"; done
+trap - EXIT
+"""
+)
+#: Runs the remaining arguments on the copy $2 in the folder $1, which must have $3 bytes. If another run
+#: removes the copy meanwhile, their status says nothing about the dump.
+_CHECK_COPY = r"""folder=${uploads:?}/$1 file=$uploads/$1/$2 length=$3; shift 3
+trap 'rm -rf "$folder"' EXIT
+trap 'exit 141' PIPE HUP
+[ -f "$file" ] && [ "$(wc -c <"$file")" -eq "$length" ] || fail "no whole copy could be kept in $uploads"
+report "$file.log" "$@" "$file"
+[ -d "$folder" ] || fail 'another run has removed the copy'
 """
 _REMOVE_CHECK = 'rm -rf "${uploads:?}.$1"'
 _REMOVE_UPLOAD = 'rm -rf "${uploads:?}/$1"'
@@ -264,17 +298,31 @@ class SimpleTarget:
 
     def load(self, file: str, load: Script, algorithm: Algorithm) -> CommandEnd:
         """Run `load` on this run's upload, and remove the upload. The command ends if this process dies."""
-        report = bytearray()
         argv = self._argv(REPORT + _LOAD, self.own_upload, file, *load.argv)
-        download(
-            self.context,
-            self.place,
-            argv,
-            report.extend,
-            what="the load",
-            algorithm=algorithm,
-            feed=load.feed,
-        )
+        return self._report_of(argv, "the load", algorithm, load.feed)
+
+    @property
+    def _own_copy(self) -> str:
+        return self.own_upload + COPY_SUFFIX
+
+    def with_copy(self, dump: Script, file: str, room: int) -> Script:
+        """Return a script that runs `dump`, and keeps its output as `file` if that is below `room` bytes."""
+        argv = self._argv(_DUMP_WITH_COPY, self._own_copy, file, str(room), *dump.argv)
+        return Script(tuple(argv), dump.feed)
+
+    def check_copy(self, file: str, length: int, check: Script, algorithm: Algorithm) -> CommandEnd:
+        """Run `check` on the copy, and remove the copy. Raises RunFailed unless that has `length` bytes."""
+        argv = self._argv(REPORT + _CHECK_COPY, self._own_copy, file, str(length), *check.argv)
+        return self._report_of(argv, "the check", algorithm)
+
+    def remove_copy(self) -> None:
+        """Try to remove the copy, which a killed script leaves behind. Otherwise the next backup does it."""
+        with suppress(HastewardError):
+            replace(self, context=short(self.context)).remove_upload(self._own_copy)
+
+    def _report_of(self, argv: Sequence[str], what: str, algorithm: Algorithm, feed: str = "") -> CommandEnd:
+        report = bytearray()
+        download(self.context, self.place, argv, report.extend, what=what, algorithm=algorithm, feed=feed)
         return CommandEnd.read(report.decode("utf-8", "replace"))
 
     def remove_upload(self, name: str) -> None:

@@ -12,7 +12,7 @@ from hasteward.app import traits
 from hasteward.app.observing.notifications import notice_part, reason_part, titled, with_completed_commands
 from hasteward.app.output.results import Envelope
 from hasteward.domain.run import RunPart
-from hasteward.domain.snapshots.gaps import MORE_GAPS, NOT_COMPARED, BackupGap
+from hasteward.domain.snapshots.gaps import MORE_GAPS, UNCOMPARED, BackupGap
 from hasteward.ports.optional import provides
 
 # The modules of `scheduling` are slow to import, and a run without problems needs none of them.
@@ -164,7 +164,7 @@ def _lists_all_gaps(answer: Envelope) -> bool:
     snapshot_type = answer.data.type if provides(answer.data, traits.WithSnapshot) else ""
     is_saved = answer.command == "backup" and snapshot_type == "backup"
     return is_saved and all(
-        gap.accepted or gap.code not in {NOT_COMPARED, MORE_GAPS} for gap in gaps_of(answer)
+        gap.accepted or gap.code not in {*UNCOMPARED, MORE_GAPS} for gap in gaps_of(answer)
     )
 
 

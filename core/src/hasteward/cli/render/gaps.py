@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import moment
-from hasteward.domain.snapshots.gaps import FORKED, BackupGap
+from hasteward.domain.snapshots.gaps import FORKED, REJECTED, BackupGap
 from hasteward.domain.snapshots.lost_data import restore_command
 
 
@@ -26,4 +26,6 @@ def gap_advice(gap: BackupGap, flags: str) -> Iterator[str]:
         yield f"  next: {restore_command(flags, restore)}"
     closing = "when the cause is gone, the next backup with the same selection closes it"
     yield from indented_hint(f"{closing}: hasteward backup {flags}")
+    if gap.code == REJECTED:
+        return  # An acceptance would not make the dump valid.
     yield from indented_hint(f"if this is meant to be: hasteward accept {flags} --gap {shlex.quote(gap.id)}")

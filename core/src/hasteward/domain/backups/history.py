@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from datetime import datetime
 
-from hasteward.domain.snapshots.gaps import FORKED, NOT_COMPARED, SHRUNK, BackupGap
+from hasteward.domain.snapshots.gaps import FORKED, NOT_COMPARED, SHRUNK, UNCOMPARED, BackupGap
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, on_branch
 from hasteward.domain.snapshots.pins import unexpired_pins
 from hasteward.domain.snapshots.series import lineages, source_of
@@ -65,9 +65,10 @@ def by_series(entries: Sequence[SnapshotEntry]) -> list[list[SnapshotEntry]]:
 def was_compared(entry: SnapshotEntry) -> bool:
     """Return whether the backup was compared with the earlier backups when it was made, to find lost data.
 
-    A backup that could not list them has recorded that as the gap `NOT_COMPARED`.
+    A backup that could not list them has recorded that as the gap `NOT_COMPARED`. A rejected dump is not
+    compared, because its size says nothing about the data.
     """
-    return all(gap.code != NOT_COMPARED for gap in entry.gaps)
+    return all(gap.code not in UNCOMPARED for gap in entry.gaps)
 
 
 def last_compared(series: Sequence[SnapshotEntry]) -> SnapshotEntry:

@@ -25,8 +25,11 @@ from hasteward.domain.snapshots.selection import Selection
 def incomplete_databases(snapshot: Snapshot, selected: Selection) -> list[str]:
     """Return the selected databases that are flagged as possibly incomplete in the snapshot.
 
-    A backup flags a database if a restore or a migration was changing it during the dump.
+    A backup flags a database if a restore or a migration was changing it during the dump. A rejected dump
+    is incomplete whatever is selected.
     """
+    if snapshot.is_rejected:
+        return list(snapshot.incomplete)
     return [name for name in snapshot.incomplete if selected.holds(name)] if snapshot.tags.incomplete else []
 
 

@@ -24,7 +24,7 @@ from hasteward.domain.recovery.timeline import (
     without_repeats,
 )
 from hasteward.domain.snapshots.descriptions import (
-    describe_incomplete,
+    describe_flagged,
     describe_required,
     describe_snapshot,
     describe_succession,
@@ -92,7 +92,7 @@ def _not_in_logs(timeline: Timeline, taken: RestorableData) -> Iterator[Doubt]:
         is_own = is_same_server(data.state.identifiers, taken.state.identifiers)
         if data.chain or not is_own or data.time >= taken.time:
             continue
-        could_be_base = data.selects_all_of(taken) and not data.entry.snapshot.tags.incomplete
+        could_be_base = data.selects_all_of(taken) and not data.entry.snapshot.incomplete
         is_unbroken = relate(replace(data.state, is_broken=could_be_base), taken.state).is_unbroken
         if not is_unbroken and doubt_id(data.state.name) not in timeline.accepted:
             yield Doubt(data, taken.time)
@@ -168,8 +168,8 @@ class PassedBackups:
             reason = f"a check has found snapshot {snapshot.short_id} to be damaged, {instead}"
             return PassedOver("snapshot.damaged", reason, snapshot)
         if flagged := incomplete_databases(snapshot, self.wanted.selected):
-            reason = f"{describe_incomplete(snapshot.id, flagged)}; {instead}"
-            if len(self.wanted.selected.databases) != 1:
+            reason = f"{describe_flagged(snapshot, flagged)}; {instead}"
+            if len(self.wanted.selected.databases) != 1 and not snapshot.is_rejected:
                 reason += ". ALL databases are that old in that snapshot; for newer data of the others,"
                 reason += " name them with --database"
             return PassedOver(OLDER_SNAPSHOT, reason, snapshot)

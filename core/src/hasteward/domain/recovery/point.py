@@ -27,7 +27,7 @@ from hasteward.domain.recovery.request import (
 )
 from hasteward.domain.recovery.timeline import RestorableData, Timeline, name_of_passed_end
 from hasteward.domain.snapshots.descriptions import (
-    describe_incomplete,
+    describe_flagged,
     describe_snapshot,
     describe_succession,
 )
@@ -351,7 +351,7 @@ class _Search:
         if entry.damaged:
             yield Warned("snapshot.damaged", f"a check has found snapshot {snapshot.short_id} to be damaged")
         if flagged := incomplete_databases(snapshot, self._wanted.selected):
-            yield Warned("snapshot.incomplete", describe_incomplete(snapshot.id, flagged))
+            yield Warned("snapshot.incomplete", describe_flagged(snapshot, flagged))
         if self._wish.logs is LogUse.NONE:
             yield from self._about_target(entry)
 
@@ -398,9 +398,10 @@ class _Search:
         """Return the error for ``latest`` if no backup can be taken."""
         if flagged := newest_proven(candidates, *self._wish.wanted):
             snapshot = flagged.snapshot
+            others = "" if snapshot.is_rejected else "; --database selects other databases"
             return Refused(
-                f"{describe_incomplete(snapshot.id, snapshot.incomplete)}, and there is no better backup",
-                hint=f"--snapshot {snapshot.short_id} takes it as it is; --database selects other databases",
+                f"{describe_flagged(snapshot, snapshot.incomplete)}, and there is no better backup",
+                hint=f"--snapshot {snapshot.short_id} takes it as it is{others}",
                 code="snapshot.incomplete",
             )
         needs_test = self._wish.snapshot == LATEST_VERIFIED

@@ -30,6 +30,13 @@ def describe_incomplete(snapshot_id: str, databases: Sequence[str]) -> str:
     )
 
 
+def describe_flagged(snapshot: Snapshot, databases: Sequence[str]) -> str:
+    """Return why the snapshot does not count as ``latest`` for these `databases`."""
+    if not snapshot.is_rejected:
+        return describe_incomplete(snapshot.id, databases)
+    return f"the database's own check has rejected the dump in snapshot {snapshot.short_id}"
+
+
 def describe_required(wanted: SnapshotFilter) -> str:
     """Return the databases or the table that `wanted` requires, for a message."""
     databases = f"database {' or '.join(wanted.required)}"

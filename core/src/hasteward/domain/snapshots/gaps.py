@@ -32,6 +32,10 @@ MORE_GAPS = "backup.more_gaps"
 FORKED = "backup.forked"
 #: gap code: the rows of a table or collection could not be read
 UNREAD_TABLE = "dump.unread_table"
+#: gap code: the database's own check says that the dump is not valid
+REJECTED = "dump.rejected"
+#: A backup with one of these gaps was not compared with the earlier ones, so it closes none of their gaps.
+UNCOMPARED = frozenset({NOT_COMPARED, REJECTED})
 #: the error codes of a backup that is saved, but exits with status 5 because of a gap
 SAVED_WITH_GAP = frozenset({"backup.gap", INCOMPLETE, SHRUNK})
 #: After these errors a backup waits for its next scheduled time. A retry would have the same gap, or would
@@ -79,7 +83,7 @@ class BackupGap:
     @property
     def lacks_data(self) -> bool:
         """Whether the backup counts as partial, so that it exits with status 5 until the gap is accepted."""
-        return self.lost or self.code in {SHRUNK, FORKED, UNREAD_TABLE}
+        return self.lost or self.code in {SHRUNK, FORKED, UNREAD_TABLE, REJECTED}
 
     @property
     def restores(self) -> list[str]:

@@ -20,6 +20,7 @@ from hasteward.domain.snapshots import order, series
 from hasteward.domain.snapshots.forks import ForkedBranch, forked_branches
 from hasteward.domain.snapshots.gaps import (
     NO_GAPS,
+    REJECTED,
     BackupGap,
     StoredGap,
     acceptance_times,
@@ -375,7 +376,8 @@ def _with_gaps(
             link_last_good_backup(gap, entry.snapshot.path, tags.identity, tags.selection)
             for gap in gaps_by_manifest[entry.manifest_id]
         )
-        return replace(entry, gaps=gaps)
+        is_rejected = any(gap.code == REJECTED for gap in gaps)
+        return replace(entry, gaps=gaps, snapshot=replace(entry.snapshot, is_rejected=is_rejected))
 
     return [attach_gaps(entry) if entry.manifest_id in gaps_by_manifest else entry for entry in listing]
 

@@ -135,7 +135,8 @@ class Snapshot:
     `path` has no leading slash; `size` is in bytes, None if restic did not record it. `time` is the time of
     the backup; `made` and `ended` are when restic began and finished the snapshot, None if not recorded.
     `copied` means that it was made in another repository. `stored` is by how many bytes it made that
-    repository grow, None if not recorded.
+    repository grow, None if not recorded. `is_rejected` means that the database's own check has rejected the
+    dump; only the manifest records that, so it is known in a `SnapshotEntry`.
     """
 
     id: str
@@ -148,6 +149,7 @@ class Snapshot:
     ended: datetime | None = field(default=None, compare=False)
     copied: bool = field(default=False, compare=False)
     stored: int | None = field(default=None, compare=False)
+    is_rejected: bool = field(default=False, compare=False)
 
     @property
     def short_id(self) -> str:
@@ -178,8 +180,8 @@ class Snapshot:
 
     @property
     def incomplete(self) -> tuple[str, ...]:
-        """The databases that a restore had begun to load, and not finished, when the backup was made."""
-        return selection_of(self.tags.incomplete)
+        """The databases that were changing or half loaded in the backup; of a rejected dump, its cluster."""
+        return (self.tags.cluster,) if self.is_rejected else selection_of(self.tags.incomplete)
 
     @property
     def is_recovered(self) -> bool:

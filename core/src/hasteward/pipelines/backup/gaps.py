@@ -23,6 +23,7 @@ from hasteward.domain.snapshots.gaps import (
     INCOMPLETE,
     MORE_GAPS,
     NOT_COMPARED,
+    REJECTED,
     SHRUNK,
     UNREAD_TABLE,
     BackupGap,
@@ -239,6 +240,12 @@ class BackupComparison:
             # Only a backup with an uneventful history hands out its fingerprint.
             self.history = encode_history(History()) if known.last else None
             return
+        if (REJECTED, "") in self._reported:
+            # The size of a broken dump says nothing about the data. The next backup is compared in its place.
+            self.stored = self._limit_gaps(list(self._gaps_with_history(databases)))
+            self._show_gaps()
+            self.baseline = "gaps"
+            return
         earlier = self._earlier
         if databases is not None and self._tags.type == SnapshotType.BACKUP:
             existing = databases | {gap.database for gap in self._reported.values()}
@@ -259,6 +266,13 @@ class BackupComparison:
             self._pins += pins_for_closed_gaps(earlier, self.stored)
             self._pins += pins_for_break(earlier)
             self.history_tag = earlier.history_tag
+        self._show_gaps()
+        if self.gaps or not findings.history.is_uneventful(self._tags.run):
+            self.baseline = "gaps"  # Matches no fingerprint, so the next backup is compared too.
+
+    def _show_gaps(self) -> None:
+        """Set `gaps` from the stored gaps, and from the fork of the new backup's branch."""
+        earlier = self._earlier
         by_run = {entry.snapshot.tags.run: entry.snapshot for entry in earlier.named if not entry.damaged}
         self.gaps = tuple(
             gap.shown(earlier.accepted, by_run.get(gap.good_run), self._tags.selection, by_run.get)
@@ -266,8 +280,6 @@ class BackupComparison:
         )
         if earlier.fork:
             self.gaps += earlier.fork.gaps
-        if self.gaps or not findings.history.is_uneventful(self._tags.run):
-            self.baseline = "gaps"  # Matches no fingerprint, so the next backup is compared too.
 
     def _paths_with_new_gap(self, paths: Collection[str]) -> set[str]:
         """Return the paths in which the engine has just found data to be missing.

@@ -92,6 +92,7 @@ class BackupResult:
     usual size if this dump is much smaller, otherwise None. `incomplete` names databases, as in `Snapshot`.
     Of these, the databases in `left_out` could not be dumped at all, and those in `changing` may lack rows.
     `losses` are the lost tables that no gap names, except for the `recurring_losses` and the `moved_tables`.
+    For `not_proven` see `DumpProof`.
     """
 
     snapshot: str
@@ -114,6 +115,7 @@ class BackupResult:
     losses: tuple[LostData, ...] = ()
     recurring_losses: tuple[LostData, ...] = ()
     moved_tables: tuple[MovedTable, ...] = ()
+    not_proven: str = ""
 
 
 def dry_run_result(*, path: str = "", member: str = "") -> BackupResult:
@@ -269,6 +271,7 @@ def save_dump(
             announce=sink.announce,
             expected=sink.comparison.expected,
             previous=sink.comparison.previous,
+            is_backup=True,
         )
         # Local directories need no stream: restic reads them itself, once it has its lock.
         is_stream = trees is None or context.via is None or bool(context.via.prefix)
@@ -380,6 +383,7 @@ def save_proven(
         losses=comparison.losses,
         recurring_losses=comparison.recurring_losses,
         moved_tables=comparison.moved_tables,
+        not_proven=proof.not_proven,
     )
 
 

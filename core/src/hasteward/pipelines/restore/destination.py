@@ -8,7 +8,7 @@ from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.recovery.backup_choice import incomplete_databases
-from hasteward.domain.snapshots.descriptions import describe_incomplete, describe_origin
+from hasteward.domain.snapshots.descriptions import describe_flagged, describe_origin
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import WHOLE, Selection
@@ -139,6 +139,6 @@ def plan_notes(snapshot: Snapshot, cluster: ClusterRef, options: RestoreOptions)
             f" jobs and subscriptions run in {cluster}"
         )
     if flagged := incomplete_databases(snapshot, Selection(options.databases)):
-        yield describe_incomplete(snapshot.id, flagged)
+        yield describe_flagged(snapshot, flagged)
     if missing := Selection.of(snapshot.selection).lacks(WHOLE):
         yield f"the backup leaves out {' and '.join(missing)}"

@@ -121,6 +121,8 @@ class BackupData(Result):
 
     `logs` is null unless ``--method logs`` was given. `snapshot` is then the last piece, and `size` counts
     the new bytes of the log.
+
+    `notProven` says what the checksums leave open, if only an exit status shows that the dump is whole.
     """
 
     cluster: ClusterData
@@ -149,6 +151,7 @@ class BackupData(Result):
     recurring_losses: tuple[LossData, ...] = ()
     logs: LogsData | None = None
     moved_tables: tuple[MovedTableData, ...] = ()
+    not_proven: str = ""
 
     @property
     def status(self) -> ExitCode:
@@ -350,6 +353,7 @@ class BackupRequest:
             more_losses=len(result.losses[NAMED_LOSSES:]),
             recurring_losses=losses_data(result.recurring_losses[:NAMED_LOSSES]),
             moved_tables=moved_tables_data(result.moved_tables),
+            not_proven=result.not_proven,
             native=None,
             plan=run.recorder.plan,
         )

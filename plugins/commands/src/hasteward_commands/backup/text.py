@@ -12,7 +12,7 @@ from hasteward.cli.render.gaps import gap_advice
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import seconds
 from hasteward.domain.moment import format_moment
-from hasteward.domain.snapshots.gaps import INCOMPLETE
+from hasteward.domain.snapshots.gaps import INCOMPLETE, REJECTED
 from hasteward.domain.snapshots.lost_data import (
     describe_losses,
     describe_moves,
@@ -47,7 +47,10 @@ def backup(
     if data.native is not None:
         yield from _native(data, data.native, paint)
         return
-    yield f"{paint.good('Snapshot ' + data.snapshot[:8])} is saved and proven"
+    if any(gap.code == REJECTED for gap in data.gaps):
+        yield f"{paint.bad('Snapshot ' + data.snapshot[:8])} is saved, but does not count as `latest`"
+    else:
+        yield f"{paint.good('Snapshot ' + data.snapshot[:8])} is saved and proven"
     yield from facts(_snapshot_facts(data, paint, members=members, verbose=verbose))
     gaps = [gap for gap in data.gaps if not gap.accepted and gap.code != INCOMPLETE and data.type == "backup"]
     has_lost_data = any(gap.lacks_data for gap in gaps)
@@ -108,6 +111,8 @@ def _snapshot_facts(data: BackupData, paint: Paint, *, members: bool, verbose: b
             f"{counted(data.sections, 'section')}, each proven" if data.sections else "saved file by file"
         )
         rows += [("path", data.path), ("content", layout)]
+    if data.not_proven:
+        rows.append(("not proven", data.not_proven))
     rows.append(("took", seconds(data.seconds)))
     return rows
 

@@ -10,7 +10,7 @@ from hasteward.cli.render.gaps import gap_advice
 from hasteward.cli.render.prometheus import cluster_labels, gauge
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.snapshots.gaps import FORKED, INCOMPLETE, SHRUNK, truncate_text
+from hasteward.domain.snapshots.gaps import FORKED, INCOMPLETE, REJECTED, SHRUNK, truncate_text
 from hasteward.domain.snapshots.identity import describe
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.domain.units import counted, size
@@ -116,11 +116,13 @@ def _type_cell(snapshot: SnapshotData) -> str:
 
 
 def _proof_cell(snapshot: SnapshotData, paint: Paint) -> str:
-    """Return "damaged", "unproven", or "proven" followed by any incomplete databases and gaps."""
+    """Return "damaged", "unproven", "rejected", or "proven" followed by any incomplete databases and gaps."""
     if snapshot.damaged:
         return paint.bad("damaged")
     if not snapshot.proven:
         return paint.warn("unproven")
+    if any(gap.code == REJECTED for gap in snapshot.gaps):
+        return paint.bad("rejected")
     flaws = [f"incomplete: {', '.join(snapshot.incomplete)}"] if snapshot.incomplete else []
     if fork := next((gap for gap in snapshot.gaps if gap.code == FORKED), None):
         label = "given up" if fork.accepted else "branch"

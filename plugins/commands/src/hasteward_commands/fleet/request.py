@@ -248,7 +248,8 @@ def _facts_of_all_series(assessments: Sequence[rules.SeriesAssessment]) -> Itera
 
 def _is_good(entry: SnapshotEntry, now: datetime) -> bool:
     """Return whether a backup has a plausible date, and no check or restore test has found a fault in it."""
-    return rules.has_plausible_date(entry, now) and not entry.damaged and not rules.differs(entry)
+    has_fault = entry.damaged or entry.snapshot.is_rejected or rules.differs(entry)
+    return rules.has_plausible_date(entry, now) and not has_fault
 
 
 def _worst_first(row: FleetClusterRow) -> tuple[int, str, str, str]:
@@ -298,7 +299,7 @@ def _day_state(proven: Sequence[SnapshotEntry]) -> str:
     """Return the state of a day with these proven backups. A fault in any of them takes precedence."""
     if not proven:
         return "none"
-    if any(entry.damaged for entry in proven):
+    if any(entry.damaged for entry in proven) or all(entry.snapshot.is_rejected for entry in proven):
         return "damaged"
     if any(rules.differs(entry) for entry in proven):
         return "differs"

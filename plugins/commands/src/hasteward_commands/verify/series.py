@@ -95,7 +95,7 @@ class VerifyEachSeries:
             return [_SeriesTarget(tag, LATEST) for tag in self.scheduled]
         targets = []
         for series in self._series(run):
-            undamaged = [entry for entry in series if not entry.damaged]
+            undamaged = [entry for entry in series if not entry.damaged and not entry.snapshot.is_rejected]
             newest = undamaged[0] if undamaged else series[0]
             target = _SeriesTarget(newest.snapshot.tags.selection, newest.snapshot.id)
             if target not in targets:
