@@ -11,7 +11,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Generator, Iterable, Iterator, Mapping
 from typing import BinaryIO
 
-from hasteward import EngineContext, Manifest, Refused, Untried
+from hasteward import EngineContext, Manifest, Refused, Untried, Wait
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.recovery.binlog.log_events import (
     ENCRYPTION,
@@ -200,7 +200,7 @@ class SyncWait:
     def __init__(self, logs: LogReader, file: str) -> None:
         self._logs = logs
         self._file = file
-        self._waited = 0.0
+        self._wait: Wait | None = None
 
     def sleep(self, reached: int) -> None:
         """Pause before the file is read again, which has ended at the offset `reached`.
@@ -212,16 +212,16 @@ class SyncWait:
         is_active = logs.live is not None and file == next(reversed(list(logs.sizes)))
         if not is_active or logs.flavour is Flavour.MARIADB:
             raise incomplete_logs_error(f"{file} is truncated at position {reached}")
-        if self._waited >= _SYNC_SECONDS:
+        # The time counts from the first pause, because reading the file may have taken long.
+        self._wait = self._wait or Wait(logs.context, "logs", f"the server to sync {file}", _SYNC_SECONDS)
+        if self._wait.is_over:
             raise Untried(
                 f"the server has written {logs.sizes[file]} bytes of {file}, but sends only {reached}",
                 hint="its disk may be slow or full; repeat the command, and if that does not help,"
                 " run FLUSH BINARY LOGS",
                 code="logs.unsynced",
             )
-        pause = max(_FIRST_PAUSE_SECONDS, self._waited)
-        logs.context.clock.sleep(pause)
-        self._waited += pause
+        self._wait.sleep(max(_FIRST_PAUSE_SECONDS, self._wait.waited))
 
 
 def _check_gtid_list(event: LogEvent, last_gtids: Mapping[str, str]) -> None:
