@@ -287,6 +287,7 @@ from .domain.errors import DependencyError as DependencyError
 from .domain.errors import PermissionDenied as PermissionDenied
 from .domain.errors import Unproven as Unproven
 from .domain.errors import SourceLost as SourceLost
+from .domain.lost_connection import ConnectionLost as ConnectionLost
 from .domain.errors import Untried as Untried
 from .domain.errors import Held as Held
 from .domain.errors import Overtaken as Overtaken

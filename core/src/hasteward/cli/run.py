@@ -72,7 +72,7 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
         finished = session.execution.fail(failure)
     else:
         finished = session.execution.finish(answer.data, answer.exit_code)
-    status = write_summary(finished.answer(), session.console)
+    status = write_summary(finished.answer(), session.console, finished.error)
     if finished.error is None:
         return _print_answer(session, finished, answer, asked.verb) or status
     if session.console.mode.has_envelope:

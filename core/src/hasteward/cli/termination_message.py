@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from hasteward.app.output.results import Envelope
     from hasteward.cli.render.console import Console
+    from hasteward.domain.errors import HastewardError
 
 #: names the file, which is the Job's terminationMessagePath
 VARIABLE = "HASTEWARD_SUMMARY"
@@ -22,7 +23,7 @@ def is_kubernetes_job() -> bool:
     return bool(os.environ.get(VARIABLE))
 
 
-def write_summary(answer: Envelope, console: Console) -> int:
+def write_summary(answer: Envelope, console: Console, failure: HastewardError | None = None) -> int:
     """Write the termination message if this is a Kubernetes Job, and return the process's exit status.
 
     A Job can tell only from the exit status whether to retry. So there, a run that has no result, and an
@@ -35,10 +36,10 @@ def write_summary(answer: Envelope, console: Console) -> int:
 
     try:
         with open(name, "w", encoding="utf-8") as file:  # noqa: PTH123 (a mounted file, so written in place)
-            file.write(text_of(summary_of(answer, console.clean)))
+            file.write(text_of(summary_of(answer, console.clean, failure)))
     except OSError as error:
         console.warning(f"no summary could be written to {name}: {error.strerror}")
     should_retry = answer.data is None and any(
-        failure.retryable or failure.code in _BUSY for failure in answer.errors
+        error.retryable or error.code in _BUSY for error in answer.errors
     )
     return RETRY_STATUS if should_retry else answer.exit_code

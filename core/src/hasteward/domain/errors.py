@@ -8,6 +8,7 @@ The tree:
       PermissionDenied        4    the API or a file denied access
       Untried                 4    a backup could not be tried in a drill; that says nothing about it
       RunFailed               1    the work itself failed
+        ConnectionLost        1    a dump has lost its connection in a table; nothing was saved
       RepositoryMissing      10    as in restic
       RepositoryLocked       11
       WrongPassword          12

@@ -73,7 +73,8 @@ class EngineSpec(PluginSpec):
         ``planned_only=True`` if the answer is False. MUST NOT write to any file system in the pod. Every
         section MUST be proven before the hook returns (digest computed next to the database, exit status, end
         marker); if one is not, the hook raises. After SourceLost, core drops what was written and calls the
-        hook again with a new sink, unless the user has named the member.
+        hook again with a new sink, unless the user has named the member. A connection that ends in a table
+        SHOULD raise ConnectionLost: such a backup is retried, until it is lost at the same table again.
         """
         raise NotImplementedError
 

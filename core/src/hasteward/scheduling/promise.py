@@ -107,6 +107,8 @@ class PromiseRecord:
     stored_since: datetime | None = None
     #: whether the backup of the last successful run has gone from the repository
     missing: bool = False
+    #: the ids of the tables at which backups have lost their connection since the last success
+    lost_at: tuple[str, ...] = ()
 
     @property
     def last_stored(self) -> datetime | None:

@@ -13,6 +13,7 @@ from hasteward.ports.discovery import FoundCluster
 from hasteward.scheduling.tasks import Purpose, Task, TaskKind
 from hasteward_commands.restore.command import AT, BEFORE
 from hasteward_operator.policies.kinds import location_of
+from hasteward_operator.policies.records import cluster_records
 from hasteward_operator.policies.rules import ClusterPolicy
 
 #: the command of each native task, and the name of its setting --method
@@ -40,6 +41,12 @@ def _logs_values(policy: ClusterPolicy) -> dict[str, Value]:
         "logs_may_contain": policy.logs_may_contain,
         "may_shrink": policy.may_shrink,
     }
+
+
+def _loss_values(cluster: FoundCluster) -> dict[str, Value]:
+    """Return the setting with the tables at which the last backups have lost their connection, if any."""
+    table_ids = {table_id for record in cluster_records(cluster).values() for table_id in record.lost_at}
+    return {"lost_at": tuple(sorted(table_ids))} if table_ids else {}
 
 
 def _scratch_values(policy: ClusterPolicy) -> dict[str, Value]:
@@ -91,6 +98,8 @@ class TaskCommands:
             values |= self._engine_options(cluster, policy)
         command, command_values = self._command_and_values(task, policy)
         values |= command_values
+        if cluster and task.kind in {TaskKind.BACKUP, TaskKind.LOGS}:
+            values |= _loss_values(cluster)
         if policy and task.kind is TaskKind.BACKUP:
             values |= _backup_values(policy, task.repository)
         if policy and task.kind is TaskKind.LOGS:

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from hasteward import PodRef, Refused, RunFailed, SourceLost, testing
+from hasteward import ConnectionLost, PodRef, Refused, RunFailed, SourceLost, testing
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.testing import Result
 from hasteward.testing.reporter import RecordingReporter
@@ -119,8 +119,9 @@ def crashed_in_table(server: Server) -> bytes:
 def test_no_other_member_is_dumped_if_the_first_one_has_crashed_on_a_table() -> None:
     site = Site(World(), lambda server: crashed_in_table(server) if server.name == "db-2" else b"")
 
-    with pytest.raises(RunFailed, match=r"the server went away while table shop\.item was read") as caught:
+    with pytest.raises(ConnectionLost, match=r"lost while table shop\.item was read") as caught:
         site.backup()
 
+    caught.value.blame()
     assert caught.value.hint.endswith("--exclude-table-data shop.item")
     assert site.world.proven() == []

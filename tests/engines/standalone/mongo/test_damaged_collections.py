@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hasteward import HostRef, Refused, RunFailed
+from hasteward import ConnectionLost, HostRef, Refused, RunFailed
 
 from tests.engines.standalone.support.mongo_kit import (
     PREFIX,
@@ -136,10 +136,11 @@ def test_a_file_that_crashes_the_server_is_named_excluded_and_replaced(tmp_path:
 
     with (
         mongod(tmp_path) as port,
-        pytest.raises(RunFailed, match=r"collection shop\.orders was read") as failed,
+        pytest.raises(ConnectionLost, match=r"collection shop\.orders was read") as failed,
     ):
         keeper_at(port).backup()
 
+    failed.value.blame()
     assert failed.value.hint.endswith("--exclude-table-data shop.orders")
     with mongod(tmp_path) as port, connected(port) as client:
         keeper_at(port).backup(exclude_table_data=("shop.orders",))

@@ -10,6 +10,7 @@ import pytest
 from logged_toy import FixedListing
 from toy_cli import CLUSTER, STORE, Cli, Done
 
+from hasteward import ConnectionLost
 from hasteward.cli.main import main
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.snapshots.log_chains import log_chains
@@ -114,6 +115,29 @@ def test_a_backup_that_fails_leaves_the_break_as_the_result(cli: Cli, saving: To
     cli.toy.trouble = RunFailed("the dump has died")
     done = save(cli, "--restart-chain")
     assert (done.code, "is tried again in an hour: the dump has died" in done.err) == (5, True)
+
+
+def test_the_log_job_makes_a_server_crash_at_most_twice(cli: Cli, saving: ToyLogs) -> None:
+    saving.crash()
+    has_tried = []
+    for _ in range(4):
+        cli.toy.trouble = ConnectionLost("table orders", reason="end of file", remedy="leave it out")
+        saving.write()
+        has_tried.append("end of file" in save(cli, "--restart-chain").err)
+        cli.machine.clock.sleep(3700)
+    assert has_tried == [True, True, False, False]
+
+
+@pytest.mark.parametrize("under_operator", [False, True])
+def test_the_log_job_leaves_a_lost_backup_to_its_retry(
+    cli: Cli, saving: ToyLogs, under_operator: bool
+) -> None:
+    saving.crash()
+    if not under_operator:
+        cli.toy.trouble = ConnectionLost("table orders", reason="end of file", remedy="leave it out")
+        cli("backup", *THERE)
+    flags = ["--lost-at", "0123abcd"] if under_operator else []
+    assert "no backup is made now" in save(cli, "--restart-chain", *flags).err
 
 
 def test_a_plain_restore_names_the_command_for_the_newer_logs(cli: Cli, saving: ToyLogs) -> None:

@@ -11,7 +11,7 @@ import pytest
 from job_machine import BOTH, HOST, Machine
 from receivers import Inbox, Mailbox
 
-from hasteward import RunFailed, Runs
+from hasteward import ConnectionLost, RunFailed, Runs
 
 
 @pytest.fixture
@@ -69,13 +69,43 @@ def test_only_the_cluster_that_failed_is_retried_and_later_each_time(machine: Ma
     assert machine.due(hours=3) == []
 
 
-def test_a_backup_that_may_have_crashed_its_server_is_not_retried(machine: Machine) -> None:
+def lose_connection(machine: Machine, table: str) -> None:
+    error = ConnectionLost(f"table {table}", reason="end of file", remedy=f"leave out {table}")
+    machine.breaks("crate", error=error)
+
+
+def test_a_lost_connection_is_retried_until_it_is_lost_at_the_same_table_again(machine: Machine) -> None:
     machine.configured(BOTH)
-    machine.breaks("crate", error=RunFailed("the server went away", code="dump.server_gone"))
-    machine.due()
+    lose_connection(machine, "orders")
+    first = machine("run", "--due")
+    assert "leave out" not in first.out + first.err
+
+    lose_connection(machine, "items")
+    assert machine.due(minutes=11) == ["backup crate"]
+    machine.breaks("crate")  # the server is not back yet
+    assert machine.due(minutes=21) == ["backup crate"]
+    lose_connection(machine, "orders")
+    assert machine.due(minutes=41) == ["backup crate"]
 
     assert machine.due(hours=3) == []
+    assert "leave out orders" in machine("get", "status").out
+    # At its next time the table is still known, so the server crashes only once more.
+    lose_connection(machine, "orders")
     assert machine.due(hours=24) == ["backup box", "backup crate"]
+    assert machine.due(hours=3) == []
+
+
+def test_a_backup_that_succeeds_clears_the_table_at_which_the_last_was_lost(machine: Machine) -> None:
+    machine.configured(BOTH)
+    lose_connection(machine, "orders")
+    machine.due()
+    machine.breaks()
+    assert machine.due(minutes=11) == ["backup crate"]
+
+    lose_connection(machine, "orders")
+    machine.due(hours=24)
+
+    assert machine.due(minutes=11) == ["backup crate"]
 
 
 def test_after_an_interruption_the_next_run_does_what_is_left(machine: Machine) -> None:

@@ -60,6 +60,21 @@ def notify(tmp_path: Path, mailbox: Mailbox) -> Path:
     return tmp_path
 
 
+def test_the_retry_of_a_lost_backup_is_told_the_table_also_by_a_new_leader() -> None:
+    site = FastOperator(backupSchedule="1 * * * *")
+    jobs(site, backup=Fate(1, ExitCode.FAILED, "dump.connection_lost", facts={"lostAt": "0123abcd"}))
+    site.wait(5)
+    site.kill()
+    site.restart()
+    jobs(site)
+
+    site.wait(60)
+
+    assert len(site.started(TaskKind.BACKUP)) == 3
+    arguments = [job["spec"]["template"]["spec"]["containers"][0]["args"] for job in site.jobs]
+    assert ["--lost-at=0123abcd" in args for args in arguments if args[0] == "backup"] == [False, True, False]
+
+
 def test_a_backup_that_may_have_crashed_its_server_waits_for_its_schedule() -> None:
     site = FastOperator(backupSchedule="1 * * * *")
     jobs(site, backup=Fate(1, ExitCode.FAILED, "dump.server_gone"))

@@ -5,11 +5,13 @@ from __future__ import annotations
 import base64
 import threading
 from collections.abc import Mapping
-from datetime import UTC, datetime
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
 
+from hasteward import ConnectionLost
 from hasteward.app.world import World
 from hasteward.domain.errors import ExitCode
 from hasteward.plugins import load
@@ -106,6 +108,27 @@ def test_a_backup_is_made_once_and_its_outcome_is_saved(stage: Stage) -> None:
     assert not stage.runner().start(BACKUP, FOUND, POLICY)
     runner.mark_published(BACKUP)
     assert runner.tasks() == stage.runner().tasks() == {BACKUP: outcome}
+
+
+def test_a_backup_blames_the_table_that_an_earlier_outcome_has_named(
+    stage: Stage, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("XDG_STATE_HOME", "/dev/null")  # a pod keeps no state
+    runner = stage.runner()
+
+    def lost_backup(task: Task) -> Outcome:
+        stage.toy.toy.trouble = ConnectionLost("table orders", reason="end of file", remedy="leave it out")
+        return stage.done(runner, task)
+
+    first = lost_backup(BACKUP)
+    values = {"lost_at": (first.facts["lostAt"],)}
+    second = lost_backup(replace(BACKUP, due=NOON + timedelta(minutes=10), values=values))
+
+    assert (first.error, first.hint) == (
+        "dump.connection_lost",
+        "run the backup again when the server answers",
+    )
+    assert (second.error, second.hint) == ("dump.server_gone", "leave it out")
 
 
 def test_a_task_that_cannot_start_also_has_an_outcome(stage: Stage) -> None:

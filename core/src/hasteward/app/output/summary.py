@@ -12,7 +12,8 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 from hasteward.app.output.document import Result, stamp
-from hasteward.domain.errors import ExitCode
+from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.lost_connection import ConnectionLost
 
 if TYPE_CHECKING:
     from hasteward.app.output.results import Envelope
@@ -43,8 +44,13 @@ class Summary:
     hint: str = ""
 
 
-def summary_of(answer: Envelope, clean: Callable[[str], str]) -> Summary:
-    """Summarize an answer for a Job's termination message. `clean` removes secrets from a text."""
+def summary_of(
+    answer: Envelope, clean: Callable[[str], str], failure: HastewardError | None = None
+) -> Summary:
+    """Summarize an answer for a Job's termination message.
+
+    `clean` removes secrets from a text. `failure` is the error that has ended the run.
+    """
     error = answer.errors[0] if answer.errors else None
     facts = dict(answer.data.summarize()) if isinstance(answer.data, Result) else {}
     if "token" in facts:
@@ -54,6 +60,9 @@ def summary_of(answer: Envelope, clean: Callable[[str], str]) -> Summary:
         facts["nearlyFull"] = True
     # The advice after a break keeps the user from backing up a server that has lost its data.
     needs_hint = not facts or (error is not None and error.code == "logs.broken")
+    facts = _map_strings(facts, clean)
+    if isinstance(failure, ConnectionLost):
+        facts["lostAt"] = failure.table_id
     return Summary(
         command=answer.command,
         run=answer.run_id,
@@ -62,7 +71,7 @@ def summary_of(answer: Envelope, clean: Callable[[str], str]) -> Summary:
         ended=answer.timestamp + timedelta(milliseconds=answer.duration_ms),
         error=error.code if error else "",
         message=clean(error.message) if error else "",
-        facts=_map_strings(facts, clean),
+        facts=facts,
         hint=clean(error.hint) if error and needs_hint else "",
     )
 

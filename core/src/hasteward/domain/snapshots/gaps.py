@@ -17,6 +17,7 @@ from datetime import UTC, datetime
 from typing import NamedTuple
 
 from hasteward.domain.events import Gap
+from hasteward.domain.lost_connection import SERVER_GONE
 from hasteward.domain.snapshots.lost_data import LostData, restore_flags
 from hasteward.domain.snapshots.tags import Snapshot, SnapshotTags, SnapshotType, selection_of
 
@@ -39,8 +40,8 @@ UNCOMPARED = frozenset({NOT_COMPARED, REJECTED})
 #: the error codes of a backup that is saved, but exits with status 5 because of a gap
 SAVED_WITH_GAP = frozenset({"backup.gap", INCOMPLETE, SHRUNK})
 #: After these errors a backup waits for its next scheduled time. A retry would have the same gap, or would
-#: read the table on which the server may have crashed.
-NOT_RETRIED = SAVED_WITH_GAP | {"dump.server_gone"}
+#: read the table at which the server has gone away twice.
+NOT_RETRIED = SAVED_WITH_GAP | {SERVER_GONE}
 #: the tag of a backup without gaps; backups of older releases have no tag
 NO_GAPS = "none"
 _MAX_NAME_BYTES = 256

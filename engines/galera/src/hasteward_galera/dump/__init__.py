@@ -11,6 +11,7 @@ from dataclasses import replace
 from hasteward import (
     Absent,
     ClusterRef,
+    ConnectionLost,
     DumpOptions,
     DumpProof,
     DumpSink,
@@ -32,7 +33,6 @@ from hasteward_galera.dump.member_choice import ChosenMember, choose_member
 from hasteward_galera.evidence import ClusterFacts, ServerFacts
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
-from hasteward_sql.mysql.dump.server_loss import SERVER_GONE
 from hasteward_sql.mysql.facts.manifest import may_have_events
 from hasteward_sql.mysql.restore.load.sequences import read_next_values
 from hasteward_sql.mysql.restore.programs.events import read_events
@@ -67,8 +67,9 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
         )
         proof = _add_cluster_wide_state(context, proof, server, other_members(cluster, facts, server))
     except (RunFailed, Unproven) as error:
-        # The others may crash on the same table, because a state transfer copies damaged files too.
-        if error.code == SERVER_GONE and not _is_being_replaced(context, cluster, chosen.member):
+        # The others may crash on the same table, because a state transfer copies damaged files too. A second
+        # crash before this member is back would cost the quorum, so the backup is left to its retry.
+        if isinstance(error, ConnectionLost) and not _is_being_replaced(context, cluster, chosen.member):
             raise
         # If the member has left its component, the error is only a symptom of that.
         now = read_server(context, cluster, chosen.member, root_password)

@@ -13,6 +13,7 @@ from typing import Any
 from hasteward import (
     Algorithm,
     ClusterRef,
+    ConnectionLost,
     DumpOptions,
     DumpProof,
     DumpSink,
@@ -45,7 +46,7 @@ from hasteward_standalone.mongo.collect.archive import (
     Prelude,
 )
 from hasteward_standalone.mongo.collect.client import ONE_AT_A_TIME, Client
-from hasteward_standalone.mongo.collect.damage import DamagedCollectionError
+from hasteward_standalone.mongo.collect.damage import DamagedCollectionError, ServerGoneError
 from hasteward_standalone.mongo.collect.journal import (
     Phase,
     ServerState,
@@ -242,6 +243,8 @@ def _write_readable(
         try:
             proof = write(context, client, sink, listing, selection, unread={*avoided, *damaged})
             break
+        except ServerGoneError as gone:
+            raise ConnectionLost(f"collection {gone.name}", reason=gone.reason, remedy=gone.hint) from gone
         except DamagedCollectionError as error:
             context.check_lease()
             if error.name in damaged or not SectionWriter(context, sink, client.algorithm).restart():

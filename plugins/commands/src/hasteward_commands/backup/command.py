@@ -67,6 +67,13 @@ ACCEPTED = per_run(
     " accept`. An id that matches no gap of the last backup is ignored.",
     metavar="ID",
 )
+LOST_AT = per_run(
+    "lost_at",
+    Kind.LIST,
+    "Set by the operator: the id of a table at which an earlier backup has lost its connection. A second"
+    " loss there is taken for a crash.",
+    metavar="ID",
+)
 RESTART_CHAIN = per_run(
     "restart_chain",
     Kind.BOOLEAN,
@@ -159,6 +166,7 @@ def _dump_request(inputs: Inputs, cluster: ClusterRequest, instance: int | None)
         accepted=tuple(sorted(split_ids(settings.items("accepted")))),
         configuration=configuration(settings, cluster, repository),
         may_shrink=tuple(settings.items("may_shrink")),
+        lost_at=tuple(settings.items(LOST_AT.name)),
     )
 
 
@@ -188,6 +196,7 @@ def _logs_work(inputs: Inputs) -> Work:
         restart_chain=restart_chain,
         configuration=configuration(settings, cluster, repository) if restart_chain else None,
         may_shrink=tuple(settings.items("may_shrink")),
+        lost_at=tuple(settings.items(LOST_AT.name)),
     )
     return Work(
         request, saved_logs, verbosity=Verbosity.BRIEF, is_all_well=lambda data: not data.errors_within
@@ -244,6 +253,7 @@ COMMAND = Command(
         USUAL_SIZE,
         BASELINE,
         ACCEPTED,
+        LOST_AT,
         LOGS_MAY_CONTAIN,
         RESTART_CHAIN,
         LAST_PIECE,

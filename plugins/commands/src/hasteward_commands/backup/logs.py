@@ -19,6 +19,7 @@ from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.pipelines.logs.run import BrokenChain, LogsOptions, LogsResult, save_logs
 from hasteward.pipelines.logs.stored import NeedsListing
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward_commands.backup.lost_connections import LostConnections
 from hasteward_commands.backup.request import BackupData, BackupRequest, BrokenLogsData, LogsData
 
 if TYPE_CHECKING:
@@ -30,7 +31,8 @@ class LogsRequest:
     """Save the logs. For the fields see `LogsOptions`.
 
     With `restart_chain`, the run also makes the backup that is needed after a break, a crash or an undo, and
-    saves `configuration` with it. The parts that match `may_shrink` raise no alert in that backup.
+    saves `configuration` with it. The parts that match `may_shrink` raise no alert in that backup. For
+    `lost_at` see `BackupRequest`.
     """
 
     command: ClassVar[str] = "backup"
@@ -43,6 +45,7 @@ class LogsRequest:
     restart_chain: bool = False
     configuration: Mapping[str, Any] | None = field(default=None, repr=False, compare=False)
     may_shrink: tuple[str, ...] = ()
+    lost_at: tuple[str, ...] = ()
 
     def perform(self, run: Execution) -> BackupData:
         """Save what is new. Raises InvalidInput for data that has no such logs."""
@@ -108,10 +111,14 @@ class LogsRequest:
         return result
 
     def _back_up(self, run: Execution, selection: Selection) -> str:
-        """Make the backup that starts a new chain, and return its id; "" if it has failed.
+        """Make the backup that starts a new chain, and return its id; "" if none was saved.
 
         Its failure is only a warning, because the result of the run is the break.
         """
+        if LostConnections(self.cluster.cluster, selection, run.clock, self.lost_at).forbids_extra_backup():
+            text = "no backup is made now, because the last one may have crashed the server"
+            run.warn("logs.backup_skipped", text)
+            return ""
         run.recorder.emit(StepDone("logs", "making a backup, from which the logs are complete again"))
         request = BackupRequest(
             self.cluster,

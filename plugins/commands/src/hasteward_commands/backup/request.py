@@ -40,6 +40,7 @@ from hasteward.pipelines.backup.member import save_member
 from hasteward.pipelines.backup.native import native_backup
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward_commands.backup.lost_connections import LostConnections
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -276,6 +277,7 @@ class BackupRequest:
     recorded. `usual_size` is the size of the earlier backups, if it is known. `baseline` is that of the last
     backup's result, `accepted` are the ids of accepted gaps, `configuration` is saved with the backup, and
     the parts that match `may_shrink` raise no alert. `reason` is recorded in the tag of that name.
+    `lost_at` are the ids of tables at which backups on other machines have lost their connection.
     """
 
     command: ClassVar[str] = "backup"
@@ -291,6 +293,7 @@ class BackupRequest:
     configuration: Mapping[str, Any] | None = field(default=None, repr=False, compare=False)
     may_shrink: tuple[str, ...] = ()
     reason: str = ""
+    lost_at: tuple[str, ...] = ()
 
     def perform(self, run: Execution) -> BackupData:
         """Take the backup. The snapshot is saved only after all its sections were proven."""
@@ -325,9 +328,11 @@ class BackupRequest:
             remove_abandoned_folders(context)
         run.recorder.show_activity(f"waiting for {cluster.name} to answer")
         pipeline = backup if self.instance is None else save_member
-        with repository_errors_first(repository, InvalidInput):
+        losses = LostConnections(cluster, selection, run.clock, self.lost_at)
+        with repository_errors_first(repository, InvalidInput), losses.watching():
             result = pipeline(engine, context, cluster, repository, options)
         if not result.dry_run:
+            losses.forget()
             after_writing(run, self.repository, repository, result.added)
         return BackupData(
             cluster=ClusterData.of(cluster),

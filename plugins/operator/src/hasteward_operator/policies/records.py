@@ -7,6 +7,7 @@ may see an object can judge its promises, also while the operator is down.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
@@ -50,6 +51,7 @@ _TIME_FIELDS = ("due", "succeeded", "queued", "begun", "retry")
 #: anybody may edit an annotation; with values beyond these, times could not be computed
 _YEARS = range(1970, 9000)
 _MAX_SECONDS = 10**8
+_TABLE_ID = re.compile("[0-9a-f]{8}")
 
 
 def awaits_first_backup(
@@ -154,6 +156,7 @@ def _parse_record(row: Json) -> PromiseRecord:
         baseline=str(row.get("baseline", "")),
         stored_since=_stored_since(row),
         missing=bool(row.get("missing")),
+        lost_at=tuple(_TABLE_ID.findall(str(row.get("lostAt", "")))),
     )
 
 
@@ -175,6 +178,7 @@ def _row_of(promise: Promise, record: PromiseRecord) -> Json:
         "obstacle": record.obstacle,
         "hint": record.hint,
         "baseline": record.baseline,
+        "lostAt": " ".join(record.lost_at),
     }
     if record.stored_since:
         row["storedSince"] = stamp(record.stored_since)

@@ -178,7 +178,7 @@ class InsideRunner:
         answer = finished.answer()
         for warning in answer.warnings:
             self._log(Warned(warning.code, f"{task.name}: {secrets.clean(warning.message)}"))
-        summary = summary_of(answer, secrets.clean)
+        summary = summary_of(answer, secrets.clean, finished.error)
         summary = self._ended[task] = replace(summary, ended=max(summary.ended, begun))
         self._save_result(task, summary)
         del self._threads[task]

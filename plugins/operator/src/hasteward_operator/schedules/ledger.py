@@ -13,6 +13,7 @@ from datetime import datetime, timedelta
 
 from hasteward.app.output.gaps import gaps_of
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.lost_connection import with_loss
 from hasteward.domain.snapshots.gaps import NOT_RETRIED
 from hasteward.scheduling.attention import attention_reasons
 from hasteward.scheduling.census import VANISHED, Census, reconcile
@@ -167,6 +168,8 @@ class Ledger:
             return False
         if not outcome.is_done:
             code, message = failure_of(task, outcome)
+            if table_id := outcome.facts.get("lostAt"):
+                record = replace(record, lost_at=with_loss(record.lost_at, str(table_id)))
             records[task.promise] = record.after_failure(ended, code, message, hint_of(outcome))
             return True
         if task.cluster and task.kind in WRITING_KINDS:

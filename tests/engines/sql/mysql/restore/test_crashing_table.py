@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hasteward import HostRef, RunFailed, Warned
+from hasteward import ConnectionLost, HostRef, Warned
 
 from tests.engines.sql.mysql.support.mysql_kit import MySQL, needs_mysql
 from tests.engines.standalone.support.standalone_kit import Steward, local
@@ -55,8 +55,9 @@ def test_a_backup_names_the_table_and_a_restore_says_that_the_server_is_down(
     steward.backup()
     corrupt_a_page(server)
 
-    with pytest.raises(RunFailed, match=r"the server went away while table shop\.log") as failed:
+    with pytest.raises(ConnectionLost, match=r"lost while table shop\.log") as failed:
         steward.backup()
+    failed.value.blame()
     assert "--exclude-table-data shop.log" in failed.value.hint
 
     start(server)

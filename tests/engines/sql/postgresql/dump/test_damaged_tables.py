@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from hasteward import Refused, RunFailed
+from hasteward import ConnectionLost, Refused, RunFailed
 from hasteward.domain.snapshots.verdict import VerdictResult
 
 from tests.engines.sql.postgresql.support.postgres_comparison_kit import Shop, summary
@@ -244,12 +244,13 @@ def test_a_table_on_which_the_server_crashes_is_read_once_and_can_be_excluded(
     log = app.folder / "log"
     earlier = log.read_text()
 
-    with pytest.raises(RunFailed, match=r"went away while table app\.public\.traps was read") as failed:
+    with pytest.raises(ConnectionLost, match=r"lost while table app\.public\.traps was read") as failed:
         keeper.backup()
 
     while log.read_text().count(READY) == earlier.count(READY):
         time.sleep(0.05)
     assert log.read_text().count(CRASHED) == earlier.count(CRASHED) + 1
     assert keeper.repository.listed == []
+    failed.value.blame()
     assert failed.value.hint.endswith("--exclude-table-data app.public.traps")
     assert len(unread(keeper, exclude_table_data=("app.public.traps",))) == len(damaged_before)

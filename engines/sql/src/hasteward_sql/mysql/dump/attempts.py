@@ -34,7 +34,7 @@ from hasteward_sql.mysql.dump.section_writer import (
     dumped_accounts,
     write_global_objects,
 )
-from hasteward_sql.mysql.dump.server_loss import blame_table, has_gone_away
+from hasteward_sql.mysql.dump.server_loss import has_gone_away, lost_at_table
 from hasteward_sql.mysql.dump.snapshot_position import SnapshotSearch
 from hasteward_sql.mysql.dump.source import DumpSource, read_source, why_separately
 from hasteward_sql.mysql.facts.manifest import BinlogPosition, Catalog, SpansEntry
@@ -368,9 +368,9 @@ class DumpAttempts:
     def _check_server(
         self, error: HastewardError, schema: str, table: str, begun: float, *, is_certain: bool
     ) -> None:
-        """Let `error` name `table`, if the server has gone away since the attempt was `begun`."""
+        """Raise ConnectionLost for `table` if the server has gone away since the attempt was `begun`."""
         if has_gone_away(self.context, self.server, seconds=self.context.clock.monotonic() - begun):
-            blame_table(error, schema, table, is_certain=is_certain)
+            raise lost_at_table(error, schema, table, is_certain=is_certain) from error
 
     def _read_stamps(self, name: str) -> Stamps:
         """Return the current checksums of the definitions in the schema `name`."""

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from hasteward import EngineContext, HastewardError, RunFailed, Unproven, short
+from hasteward import ConnectionLost, EngineContext, HastewardError, RunFailed, Unproven, short
 from hasteward_sql.gaps import or_without_rows
 from hasteward_sql.mysql.collect.client import Server
 
-#: the error code after which no member of a cluster is dumped again: they may all have the same damage
+#: the code that core gives a `ConnectionLost` when it blames the table
 SERVER_GONE = "dump.server_gone"
 
 
@@ -19,13 +19,15 @@ def has_gone_away(context: EngineContext, server: Server, *, seconds: float) -> 
     return int(uptime) < int(seconds)
 
 
-def blame_table(error: HastewardError, schema: str, table: str, *, is_certain: bool) -> None:
-    """Reword `error`, with which the dump has ended while it read `table`.
+def lost_at_table(error: HastewardError, schema: str, table: str, *, is_certain: bool) -> ConnectionLost:
+    """Return the loss of the connection for `error`, with which the dump has ended while it read `table`.
 
     If the dump program could not say so any more, that is only the last table that its output has reached.
     """
-    what = f"table {schema}.{table}" if is_certain else f"table {schema}.{table} or one just after it"
-    error.message = f"the server went away while {what} was read, and nothing was saved: {error.message}"
     remedy = "see the server's log; if it has crashed on this table, drop the table and then restore it"
-    error.hint = or_without_rows(remedy, schema, table)
-    error.code = SERVER_GONE
+    return ConnectionLost(
+        f"table {schema}.{table}",
+        reason=error.message,
+        remedy=or_without_rows(remedy, schema, table),
+        is_certain=is_certain,
+    )

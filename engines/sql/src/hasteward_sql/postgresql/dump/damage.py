@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import EngineContext, HastewardError, RunFailed
+from hasteward import ConnectionLost, EngineContext, HastewardError, RunFailed
 from hasteward_sql.gaps import or_without_rows
 from hasteward_sql.postgresql.collect.client import Login, one_line, without_prompt
 from hasteward_sql.postgresql.collect.damage import ServerGoneError, find_damage
@@ -60,17 +60,17 @@ class DamageSearch:
 
         All tables are read, because each further failure of pg_dump could start the whole backup again.
         Without `salvage`, DamagedTableError is raised instead. If the server went away, it may have crashed
-        on the table, which is therefore not read again: RunFailed names it.
+        on the table, which is therefore not read again: ConnectionLost names it.
         """
         suspect = table_being_read(error.message) if isinstance(error, RunFailed) else None
         if suspect is None:
             return None
         if has_lost_connection(error.message):
-            raise self._server_gone(suspect, error.message) from error
+            raise self._connection_lost(suspect, error.message) from error
         try:
             return self._search(suspect, salvage=salvage)
         except ServerGoneError as gone:
-            raise self._server_gone(gone.table, gone.message) from gone
+            raise self._connection_lost(gone.table, gone.message) from gone
         except RunFailed as failure:
             if failure.code != "psql.failed":
                 raise
@@ -101,15 +101,12 @@ class DamageSearch:
         codec = codec_of(self.encoding)
         return tuple(part.encode(codec, "surrogateescape").decode("utf-8", "replace") for part in name)
 
-    def _server_gone(self, table: Name, output: str) -> RunFailed:
+    def _connection_lost(self, table: Name, output: str) -> ConnectionLost:
         remedy = "see in the server's log whether it crashed; if so, restore or drop the table"
         # A character that was not UTF-8 in the message is unknown here.
         parts = [part.replace("\ufffd", "*") for part in printable(table)]
-        return without_prompt(
-            RunFailed(
-                f"the server went away while table {self.database}.{shown(table)} was read, and may have"
-                f" crashed on it; nothing was saved: {one_line(output)}",
-                hint=or_without_rows(remedy, self.database, *parts),
-                code="dump.server_gone",
-            )
+        return ConnectionLost(
+            f"table {self.database}.{shown(table)}",
+            reason=without_prompt(RunFailed(one_line(output))).message,
+            remedy=or_without_rows(remedy, self.database, *parts),
         )

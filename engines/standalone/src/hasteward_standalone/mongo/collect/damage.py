@@ -34,6 +34,8 @@ class ServerGoneError(RunFailed):
     """The connection was lost while the collection `name` was read. A damaged file makes the server abort."""
 
     def __init__(self, name: CollectionName, reason: str) -> None:
+        self.name = name
+        self.reason = reason
         remedy = "see in the server's log whether it crashed; if so, restore with --no-keep-old"
         super().__init__(
             f"the server went away while collection {name} was read, and may have crashed on it: {reason}",

@@ -48,7 +48,8 @@ _JOB_KEYS = ("command", "clusters", "repositories")
 _PATH = REPOSITORY_SETTINGS["backups_path"]
 #: settings that a job cannot have: those of clusters, repositories and single runs, and --yes, which is set
 _NOT_IN_JOBS = {setting.name for setting in (*CLUSTER, *BACKUP_HOOKS, *REPOSITORY, YES, CONFIRM)}
-_NOT_IN_JOBS |= {"schedule_name", "usual_size", "baseline", "accepted", "last_piece", "point_in_time"}
+_NOT_IN_JOBS |= {"schedule_name", "usual_size", "baseline", "accepted", "lost_at"}
+_NOT_IN_JOBS |= {"last_piece", "point_in_time"}
 #: for commands on a repository: ignore the cluster at the top of the file, the job selects the clusters
 _ANY_CLUSTER = {setting.name: Resolved(setting, "", Origin.TABLE) for setting in (ENGINE, NAME, NAMESPACE)}
 
