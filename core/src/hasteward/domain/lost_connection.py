@@ -36,14 +36,14 @@ class ConnectionLost(RunFailed):
             code="dump.connection_lost",
         )
 
-    def blame(self) -> None:
-        """Reword this error for the second loss at its table."""
-        self.message = (
+    def blamed(self) -> RunFailed:
+        """Return the error for the second loss at this table."""
+        return RunFailed(
             f"the server went away again while {self._what} was read, and probably crashes on it; nothing was"
-            f" saved: {self._reason}"
+            f" saved: {self._reason}",
+            hint=self._remedy,
+            code=SERVER_GONE,
         )
-        self.hint = self._remedy
-        self.code = SERVER_GONE
 
 
 def with_loss(table_ids: Sequence[str], table_id: str) -> tuple[str, ...]:

@@ -258,11 +258,7 @@ MOVED_NAMES = {
         "position": "dump_position",
     },
     "mysql.dump.definition_equivalence": {"Wordings": "DefinitionComparer", "same": "is_same_definition"},
-    "mysql.dump.dump_program": {
-        "command": "dump_command",
-        "fits": "fits_command_line",
-        "ignored": "ignored_tables",
-    },
+    "mysql.dump.dump_program": {"command": "dump_command", "fits": "fits_command_line"},
     "mysql.dump.schema_splitter": {"Dumped": "DumpedTables", "Splitter": "SchemaSplitter"},
     "mysql.dump.section_writer": {
         "Opening": "GlobalObjects",

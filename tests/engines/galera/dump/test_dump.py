@@ -122,6 +122,5 @@ def test_no_other_member_is_dumped_if_the_first_one_has_crashed_on_a_table() -> 
     with pytest.raises(ConnectionLost, match=r"lost while table shop\.item was read") as caught:
         site.backup()
 
-    caught.value.blame()
-    assert caught.value.hint.endswith("--exclude-table-data shop.item")
+    assert caught.value.blamed().hint.endswith("--exclude-table-data shop.item")
     assert site.world.proven() == []

@@ -45,7 +45,7 @@ def test_the_password_is_in_no_argument_and_is_fed_to_every_client(site: Site) -
 
     clients = [argv for argv in site.database.argvs if argv[0] in {"mariadb", "mariadb-dump"}]
     assert [argv for argv in (*site.truth.argvs, *site.database.argvs) if PASSWORD in " ".join(argv)] == []
-    feeding = {"--defaults-extra-file=/dev/stdin", "--defaults-extra-file=/dev/fd/7"}
+    feeding = {"--defaults-file=/dev/stdin", "--defaults-file=/dev/fd/7"}
     assert {argv[1] for argv in clients} == feeding
 
 

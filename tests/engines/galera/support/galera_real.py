@@ -15,6 +15,7 @@ from typing import Any
 
 from local_servers import free_port, user_databases
 
+from hasteward import FED_DESCRIPTOR
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
@@ -135,6 +136,8 @@ class Node:
     def program(self, _pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
         """Run a container's command locally, against this node's data directory and socket."""
         words = [str(self.data) + word.removeprefix(DATA) if word.startswith(DATA) else word for word in argv]
+        # The fake API does not pass on the feed of an upload, which here only names the socket.
+        words = [word.replace(FED_DESCRIPTOR, str(self.folder / ".my.cnf")) for word in words]
         done = subprocess.run(
             words,
             input=stdin,

@@ -140,7 +140,7 @@ class Database:
         """Run a database program; None for any other command."""
         self.argvs.append(argv)
         if list(argv[1:3]) == ["-c", client.FIND_PROGRAMS]:
-            return Result(f"mariadb mariadb-dump\n{self._client(pod, argv[3:], '')}@@\n".encode())
+            return Result(f"mariadb mariadb-dump\n\n@@\n{self._client(pod, argv[3:], '')}@@\n".encode())
         if list(argv[1:3]) == ["-c", client.WITH_HEARTBEAT]:
             argv = [*argv[6:], "-e", argv[5]]
         try:

@@ -3,12 +3,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
-
 import pytest
 
 from tests.engines.sql.comparison.support.comparison_kit import DATABASE, Shop, only_mariadb_and_mysql
+from tests.engines.sql.mysql.support.mysql_kit import dumping_with
 
 pytestmark = [pytest.mark.servers, only_mariadb_and_mysql]
 
@@ -71,17 +69,6 @@ def exact_rows(shop: Shop, columns: list[str]) -> list[str]:
     return shop.sql(f"SELECT id, {digests} FROM things ORDER BY id")
 
 
-@contextmanager
-def dump_options(shop: Shop, *options: str) -> Iterator[None]:
-    file = shop.server.folder / ".my.cnf"
-    before = file.read_text()
-    file.write_text("\n".join([before, "[mysqldump]", *options, ""]))
-    try:
-        yield
-    finally:
-        file.write_text(before)
-
-
 def test_all_types_come_back_exactly_after_an_editor_and_in_a_strange_session(shop: Shop) -> None:
     columns = fill_all_types(shop)
     before = exact_rows(shop, columns)
@@ -119,7 +106,7 @@ def test_all_types_are_compared_and_updated(shop: Shop) -> None:
 @pytest.mark.long
 def test_option_files_of_the_dump_program_make_no_row_differ(shop: Shop) -> None:
     fill_all_types(shop)
-    with dump_options(shop, "hex-blob", "complete-insert", "skip-extended-insert", "replace"):
+    with dumping_with("hex-blob", "complete-insert", "skip-extended-insert", "replace"):
         shop.backup()
 
     assert shop.diff().counts("things") == {}

@@ -16,6 +16,7 @@ import pytest
 from hasteward import Untried
 from hasteward.domain.snapshots.verdict import VerdictResult
 
+from tests.engines.sql.mysql.support.mysql_kit import dumping_with
 from tests.engines.standalone.support import standalone_kit
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
@@ -73,11 +74,11 @@ def special(tmp_path_factory: pytest.TempPathFactory) -> Any:
     try:
         server.start()
         server.sql(SPECIAL, password="")
-        with (server.folder / ".my.cnf").open("a") as file:
-            file.write("[mysqldump]\nhex-blob\ncomplete-insert\nskip-extended-insert\norder-by-primary\n")
-        host = standalone_kit.local(tmp_path_factory.mktemp("locks"))
-        steward = standalone_kit.Steward(host, standalone_kit.HostRef(server.prefix), {"db_type": "mariadb"})
-        steward.backup()
+        with dumping_with("hex-blob", "complete-insert", "skip-extended-insert", "order-by-primary"):
+            host = standalone_kit.local(tmp_path_factory.mktemp("locks"))
+            via = standalone_kit.HostRef(server.prefix)
+            steward = standalone_kit.Steward(host, via, {"db_type": "mariadb"})
+            steward.backup()
     finally:
         server.stop()
         shutil.rmtree(server.folder, ignore_errors=True)

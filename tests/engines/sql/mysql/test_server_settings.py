@@ -174,42 +174,6 @@ def test_lost_and_found_and_lower_case_table_names_are_supported(tmp_path: Path)
         shutil.rmtree(server.folder)
 
 
-def test_what_option_files_tell_the_programs_changes_neither_a_backup_nor_a_restore(
-    shop: Any, steward: Any
-) -> None:
-    """With `databases` a dump selects the live schema, and with `add-drop-database` it drops it."""
-    file = shop.folder / ".my.cnf"
-    plain, before = file.read_text(), shop.content("shop")
-    for_dumps = "[mysqldump]\ndatabases\nadd-drop-database\nroutines\nevents\nno-data\nmaster-data=1\n"
-    for_dumps += "where=0\ncompact\nskip-opt\nskip-tz-utc\nskip-quote-names\nignore-table=shop.gone\n"
-    try:
-        file.write_text(f"{plain}{for_dumps}[mysql]\nsafe-updates\nselect-limit=1\ntable\n")
-        steward.backup()
-        steward.restore("shop")
-    finally:
-        file.write_text(plain)
-    assert shop.content("shop") == before
-
-
-def test_tables_and_rows_that_option_files_leave_out_are_named(shop: Any, steward: Any) -> None:
-    """No command line option overrides these."""
-    shop.sql("CREATE TABLE `a b` (n INT); INSERT INTO `a b` VALUES (1)", "shop")
-    file = shop.folder / ".my.cnf"
-    plain = file.read_text()
-    try:
-        file.write_text(f"{plain}[mysqldump]\nignore_table_data=shop.a b\n")
-        steward.backup()
-        assert "dump.without_rows" in steward.reporter.warnings()
-        steward.restore("shop")
-        assert "restore.without_rows" in steward.reporter.warnings()
-        file.write_text(f"{plain}[mysqldump]\nignore-table=shop.a b\nquick\n")
-        for act in (steward.backup, steward.restore, steward.undo):
-            with pytest.raises(Refused, match=r"ignore-table.*: shop\.a b$"):
-                act()
-    finally:
-        file.write_text(plain)
-
-
 def edited_backup(steward: Any, folder: Path, script: str) -> None:
     """Back up with a dump program whose tables go through sed."""
     real, via = f'{shutil.which("mariadb-dump")} "$@"', steward.via

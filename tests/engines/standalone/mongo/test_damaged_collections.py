@@ -140,8 +140,7 @@ def test_a_file_that_crashes_the_server_is_named_excluded_and_replaced(tmp_path:
     ):
         keeper_at(port).backup()
 
-    failed.value.blame()
-    assert failed.value.hint.endswith("--exclude-table-data shop.orders")
+    assert failed.value.blamed().hint.endswith("--exclude-table-data shop.orders")
     with mongod(tmp_path) as port, connected(port) as client:
         keeper_at(port).backup(exclude_table_data=("shop.orders",))
         keeper.restore(snapshot=whole)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from hasteward_galera.facts.volumes import script
+from hasteward_galera.facts.volumes import AS_ROOT, script
 
 #: the tables of the view only exist in Galera 4, so they are queried after the end mark
 STATUS_SQL: Final = """SET SESSION wsrep_dirty_reads = ON;
@@ -25,19 +25,13 @@ SELECT 'member', node_uuid, node_name FROM mysql.wsrep_cluster_members;
 SET STATEMENT lock_wait_timeout = 1 FOR SELECT 'hasteward_events', COUNT(*) FROM mysql.event;
 """
 
-#: MariaDB has renamed its client programs, so both names are tried
-_FIND_CLIENT: Final = """c=
-for n in mariadb mysql; do command -v "$n" >/dev/null 2>&1 && { c=$n; break; }; done
-"""
-
 #: $1 data directory, $2 configuration directory, $3 SQL statements, $4 not empty to run du even if the
 #: server answers, $5 another option of the client; stdin: an option file, or nothing
 STATUS: Final = (
-    _FIND_CLIENT
+    AS_ROOT
     + r"""
 if [ -z "$c" ]; then echo "@@ status 127"; echo "there is no client program"; else
-  o=$("$c" --defaults-extra-file=/dev/stdin --user=root --protocol=socket --connect-timeout=5 \
-    --batch --skip-column-names $5 -e "$3" 2>&1); r=$?
+  o=$(as_root --batch --skip-column-names $5 -e "$3" 2>&1); r=$?
   echo "@@ status $r"; printf '%s\n' "$o"
 fi
 if [ -n "$4" ] || [ "${r:-0}" != 0 ]; then echo "@@ data 0"; du -sk "$1" 2>/dev/null; fi
@@ -52,21 +46,15 @@ exit 0
 """
 )
 #: $1 SQL statements; stdin: an option file, or nothing
-EXECUTE: Final = (
-    _FIND_CLIENT
-    + '"$c" --defaults-extra-file=/dev/stdin --user=root --protocol=socket --connect-timeout=5 -e "$1"'
-)
+EXECUTE: Final = AS_ROOT + 'as_root -e "$1"'
 
 #: Prints the first events with a GTID in the binary logs; stdin: an option file, or nothing.
 #: The other events hold statements and rows, so they never leave the container.
 BINLOG_START: Final = (
-    _FIND_CLIENT
+    AS_ROOT
     + r"""
 login=$(cat)
-query() {
-  printf '%s\n' "$login" | "$c" --defaults-extra-file=/dev/stdin --user=root --protocol=socket \
-    --connect-timeout=5 --batch --skip-column-names -e "$1"
-}
+query() { printf '%s\n' "$login" | as_root --batch --skip-column-names -e "$1"; }
 echo "@@ strict 0"; query 'SELECT @@gtid_strict_mode' || exit 1
 logs=$(query 'SHOW BINARY LOGS') || exit 1
 echo "@@ gtids 0"

@@ -8,6 +8,21 @@ from __future__ import annotations
 
 from typing import Final
 
+from hasteward_sql.mysql.facts.login_options import LOGIN_OPTIONS
+
+#: Defines ``as_root OPTIONS``, which runs the client $c with the option file on its input, and with the
+#: login options of the container's own files. MariaDB has renamed its client, so both names are tried.
+AS_ROOT: Final = (
+    LOGIN_OPTIONS
+    + r"""c=
+for n in mariadb mysql; do command -v "$n" >/dev/null 2>&1 && { c=$n; break; }; done
+as_root() {
+  options=$(login_options "$c") || return
+  { printf '%s\n' "$options"; cat; } |
+    "$c" --defaults-file=/dev/stdin --user=root --protocol=socket --connect-timeout=5 "$@"
+}
+"""
+)
 #: makes the member bootstrap a new cluster, instead of joining one
 BOOTSTRAP_FILE: Final = "1-bootstrap.cnf"
 #: chooses the donor; mariadb-operator rewrites only its own ``0-galera.cnf``
@@ -45,16 +60,18 @@ sync
 """
 #: $1 data directory, $2 folder of the old data or "", $3 configuration directory, $4 name of the donor's
 #: file, $5 SQL; stdin: an option file, or nothing
-TIDY: Final = r"""
+TIDY: Final = (
+    AS_ROOT
+    + r"""
 set -eu
-c=mariadb; command -v mariadb >/dev/null || c=mysql
-"$c" --defaults-extra-file=/dev/stdin --user=root --protocol=socket --connect-timeout=5 -e "$5"
+as_root -e "$5"
 rm -f "$3/$4"
 if [ -n "$2" ]; then
   rm -rf "$1/$2"
   case $2 in */*) rmdir "$1/${2%/*}" 2>/dev/null || : ;; esac
 fi
 """
+)
 #: the running server keeps the donor of its configuration until it restarts
 FORGET_DONOR: Final = "SET GLOBAL wsrep_sst_donor = DEFAULT"
 

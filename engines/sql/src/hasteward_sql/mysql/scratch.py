@@ -104,7 +104,7 @@ _APPARMOR_ALLOWS: Final = ("/tmp/", "/var/tmp/")  # noqa: S108 - only compared
 _TIME_ZONES = """
 t=mysql_tzinfo_to_sql
 if [ "$1" = MariaDB ] && command -v mariadb-tzinfo-to-sql >/dev/null; then t=mariadb-tzinfo-to-sql; fi
-"$t" /usr/share/zoneinfo 2>/dev/null | "$2" --user=root mysql
+"$t" /usr/share/zoneinfo 2>/dev/null | "$2" --defaults-file="$HOME/.my.cnf" --user=root mysql
 """
 _BUILT_IN_ENGINES: Final = frozenset({"innodb", "myisam", "memory", "csv", "mrg_myisam", "aria"})
 _PLUGIN_HINT: Final = (

@@ -70,7 +70,8 @@ def destination_of(cluster: ClusterRef, server: Server) -> Destination:
         raise Refused(
             f"{login} is a connection pooler, which knows neither the role nor the databases that a restore"
             " creates",
-            hint="give --db-host and --db-port of the server itself",
+            hint="give --db-host and --db-port of the server itself; if it is no pooler, remove `options`"
+            " from the service that PGSERVICE names in ~/.pg_service.conf or PGSERVICEFILE",
             code="restore.pooler",
         )
     return Destination(

@@ -39,8 +39,6 @@ class LostConnections:
         except ConnectionLost as lost:
             table_ids = [*self._stored.get("tables", ()), *self._known_ids]
             is_repeated = lost.table_id in table_ids
-            if is_repeated:
-                lost.blame()
             self._write(
                 {
                     "tables": with_loss(table_ids, lost.table_id),
@@ -48,6 +46,8 @@ class LostConnections:
                     "time": self._clock.now().timestamp(),
                 }
             )
+            if is_repeated:
+                raise lost.blamed() from lost
             raise
 
     def forget(self) -> None:

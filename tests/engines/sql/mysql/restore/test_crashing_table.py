@@ -57,8 +57,7 @@ def test_a_backup_names_the_table_and_a_restore_says_that_the_server_is_down(
 
     with pytest.raises(ConnectionLost, match=r"lost while table shop\.log") as failed:
         steward.backup()
-    failed.value.blame()
-    assert "--exclude-table-data shop.log" in failed.value.hint
+    assert "--exclude-table-data shop.log" in failed.value.blamed().hint
 
     start(server)
     steward.restore()

@@ -19,6 +19,7 @@ import pytest
 import sweeps
 
 from hasteward import MAY_SKIP, InvalidInput, Refused, RunFailed
+from hasteward_sql.mysql.dump import run as dump_run
 
 from tests.engines.sql.mysql.restore.test_concurrent_changes import reading, watched
 from tests.engines.sql.mysql.restore.test_replicas import started
@@ -237,14 +238,16 @@ def test_killed_without_its_triggers_it_takes_no_write_until_undo(
 
 
 @only_mariadb
-def test_a_backup_without_its_rows_does_not_empty_it(server: Any, steward: Any) -> None:
-    options = server.folder / ".my.cnf"
-    usual = options.read_text()
-    options.write_text(f"{usual}[mariadb-dump]\nignore-table-data=s.orders\n")
-    try:
+def test_a_backup_without_its_rows_does_not_empty_it(
+    server: Any, steward: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    entry_of = dump_run._schema_entry
+    with monkeypatch.context() as older_release:
+        # Up to 0.2.2, this entry named the tables under ignore-table-data in an option file.
+        older_release.setattr(
+            dump_run, "_schema_entry", lambda *known: entry_of(*known) | {"without_rows": ["orders"]}
+        )
         steward.backup()
-    finally:
-        options.write_text(usual)
     with pytest.raises(InvalidInput, match=r"no rows of s\.orders"):
         put_back(steward)
     partial = steward.backup(exclude_table_data=("s.orders",))

@@ -5,9 +5,13 @@ HASTEWARD_MYSQL names the folder with the programs of another one.
 
 from __future__ import annotations
 
+import contextlib
 import os
+import shutil
 import subprocess
+import tempfile
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -22,6 +26,18 @@ PROGRAMS_5_7 = TOOLS.with_name("mysql-5.7") / "bin"
 needs_mysql_5_7 = pytest.mark.skipif(
     not (PROGRAMS_5_7 / "mysqld").exists(), reason="no MySQL 5.7: run tools/setup"
 )
+
+
+@contextlib.contextmanager
+def dumping_with(*options: str) -> Iterator[None]:
+    """Let MariaDB's dump program write as it did up to 0.2.2 if an option file had these `options`."""
+    added = " ".join(f"--{option}" for option in options)
+    script = f'#!/bin/sh\nfirst=$1; shift\nexec {shutil.which("mariadb-dump")} "$first" {added} "$@"\n'
+    with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
+        Path(folder, "mariadb-dump").write_text(script)
+        Path(folder, "mariadb-dump").chmod(0o755)
+        patch.setenv("PATH", folder, prepend=":")
+        yield
 
 
 class MySQL:

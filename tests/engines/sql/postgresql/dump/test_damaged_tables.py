@@ -251,6 +251,5 @@ def test_a_table_on_which_the_server_crashes_is_read_once_and_can_be_excluded(
         time.sleep(0.05)
     assert log.read_text().count(CRASHED) == earlier.count(CRASHED) + 1
     assert keeper.repository.listed == []
-    failed.value.blame()
-    assert failed.value.hint.endswith("--exclude-table-data app.public.traps")
+    assert failed.value.blamed().hint.endswith("--exclude-table-data app.public.traps")
     assert len(unread(keeper, exclude_table_data=("app.public.traps",))) == len(damaged_before)

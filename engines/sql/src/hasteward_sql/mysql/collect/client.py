@@ -1,12 +1,14 @@
 """Talks to a server through its own client programs.
 
-The password is passed on standard input, never as an argument.
+The password is passed on standard input, never as an argument. So are the user's own options for login,
+address and TLS; see `login_options`.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
@@ -28,6 +30,7 @@ from hasteward import (
 )
 from hasteward_sql.address import Address, Tls
 from hasteward_sql.login import connection_hint
+from hasteward_sql.mysql.facts.login_options import LOGIN_OPTIONS, LoginOptions, without_passwords
 from hasteward_sql.mysql.facts.privileges import Privileges, with_quoted_grantee
 from hasteward_sql.mysql.facts.quoting import account, option_file, script
 from hasteward_sql.mysql.facts.rejections import Omissions
@@ -43,46 +46,32 @@ from hasteward_sql.mysql.facts.session_settings import (
     set_statement,
 )
 
-#: Finds the client programs, runs the query ("$@") and prints the help of the dump program, all in one exec
-#: to save round trips. If both kinds are installed, a MySQL server (no "MariaDB" in its version, here in
-#: hexadecimal) is dumped with the MySQL programs. The help lacks the tables that option files leave out, so
-#: these follow it, one a line; the other options are not printed, because a password may be among them.
-#: The client reads ~/.my.cnf after our option file, so a password in it would win. Where there are both, the
-#: script only prints "@files" and the option files that the client reads, for `Server.option_files`.
-FIND_PROGRAMS = """have() { command -v "$1" >/dev/null 2>&1; }
+#: Finds the client programs and their login options, runs the query ("$@") and prints the help of the dump
+#: program, all in one exec to save round trips. A line "@@" follows the options and the answer. The input is
+#: the option file with our password, which comes last and so wins. If both kinds are installed, a MySQL
+#: server (no "MariaDB" in its version, here in hexadecimal) is dumped with the MySQL programs.
+FIND_PROGRAMS = (
+    LOGIN_OPTIONS
+    + r"""have() { command -v "$1" >/dev/null 2>&1; }
 c= d=
 for n in mariadb mysql; do have "$n" && { c=$n; break; }; done
 for n in mariadb-dump mysqldump; do have "$n" && { d=$n; break; }; done
 [ -n "$c" ] && [ -n "$d" ] || { echo "${c:--} ${d:--}"; exit 0; }
-case $1 in --defaults-extra-file=*) if [ -r ~/.my.cnf ]; then
-  echo @files
-  "$c" --help </dev/null | while read -r l; do
-    case $l in 'Default options are read'*) read -r l ;; *) continue ;; esac
-    while case $l in *.cnf*) ;; *) false ;; esac; do
-      f=${l%%.cnf*}.cnf l=${l#*.cnf}
-      f=${f# }
-      [ "$f" != '~/.my.cnf' ] || f=~/.my.cnf
-      [ ! -r "$f" ] || printf '%s\\n' "$f"
-    done
-  done
-  exit 0
-fi ;; esac
-a=$("$c" "$@")
+o=$(login_options "$c") && a=$({ printf '%s\n' "$o"; cat; } | "$c" --defaults-file=/dev/stdin "$@")
 r=$?
 case $r$a in
   0*4D617269614442*) ;;
-  0*) have mysql && have mysqldump && c=mysql d=mysqldump ;;
+  0*) if have mysql && have mysqldump; then
+    [ "$c" = mysql ] || o=$(login_options mysql) || r=1
+    c=mysql d=mysqldump
+  fi ;;
 esac
-echo "$c $d"
+printf '%s\n' "$c $d" "$o" @@
 [ "$r" = 0 ] || exit "$r"
-printf '%s\\n@@\\n' "$a"
-"$d" --help </dev/null
-o=$("$d" --print-defaults </dev/null)
-while case $o in *-ignore[-_]table*) ;; *) false ;; esac; do
-  o=${o#*-ignore[-_]table}
-  printf 'ignore-table%s\\n' "${o%% --*}"
-done
+printf '%s\n' "$a" @@
+printf '%s\n' "$o" | "$d" --defaults-file=/dev/stdin --help || "$d" --no-defaults --help </dev/null
 exit 0"""
+)
 #: MariaDB and MySQL both accept these statements and return the variables that they have
 _SERVER_FACTS = (
     "SELECT {}, {}, {}, {}; SHOW GLOBAL VARIABLES LIKE 'wsrep_on';"
@@ -90,8 +79,6 @@ _SERVER_FACTS = (
 )
 #: above any server's own limit, so that only the server's limit counts
 _PACKET = "--max-allowed-packet=1G"
-#: option files are read for the connection; their other options must not hide errors or change an answer
-_OVERRIDES = ("--skip-force", "--skip-safe-updates", "--skip-show-warnings", "--skip-table")
 _DUMPER_VERSION = re.compile(rb" (\d+\.\d+\.\d+)(?:-\d+)?-MariaDB")
 #: the default host in the help of the dump program, taken from its option files
 _HOST = re.compile(rb"^host +(?!\(No default value\))(\S+)", re.MULTILINE)
@@ -192,7 +179,7 @@ class Server:
     address: Address = field(default_factory=Address)
     #: whether this is a temporary server, as for a restore test, which nobody else uses
     scratch: bool = False
-    #: if known, the client's option files: ours then includes them, so that its password comes last
+    #: further option files, which the clients read whole, before our password
     option_files: tuple[str, ...] = ()
     #: the other servers of its cluster, where a run may ask them
     peers: tuple[Server, ...] = ()
@@ -200,6 +187,8 @@ class Server:
     timestamp: int = 0
     #: the objects that the restore into this server has skipped
     omissions: Omissions = field(default_factory=Omissions, compare=False, repr=False)
+    #: the part of the user's option files that the clients get; with None, they read those files themselves
+    login_options: LoginOptions | None = field(default=None, repr=False)
 
     @property
     def where(self) -> str:
@@ -231,11 +220,13 @@ class Server:
 
     @property
     def feed(self) -> str:
-        """The text of the option file that gives the client its password; "" without a password."""
-        if not self.password:
-            return ""
-        included = "".join(f"!include {file}\n" for file in self.option_files)
-        return included + option_file(self.password)
+        """The text of the clients' option file, with the login options and our password; "" without any."""
+        lines = [f"!include {file}" for file in self.option_files]
+        if self.login_options and self.login_options.text:
+            lines.append(self.login_options.text)
+        if self.password:
+            lines.append(option_file(self.password))
+        return "\n".join(lines)
 
     @property
     def release(self) -> tuple[int, ...]:
@@ -250,20 +241,23 @@ class Server:
     def words(self, program: str, options: Sequence[str], *, password_file: str) -> list[str]:
         """Return the command line for a client program, with the connection options and `options`.
 
-        `password_file` is the path at which the program can read `feed`, the option file with the password. A
-        client accepts that path only as its first option.
+        `password_file` is the path at which the program can read `feed`, its option file. A client accepts
+        that path only as its first option.
         """
-        # If our file includes the client's own option files, the client must not read them again after it.
-        option = "--defaults-file" if self.option_files else "--defaults-extra-file"
-        password_options = [f"{option}={password_file}"] if self.password else []
         return [
             program,
-            *password_options,
+            *self._file_options(password_file),
             *self.connection(),
             "--default-character-set=utf8mb4",
             _PACKET,
             *options,
         ]
+
+    def _file_options(self, path: str) -> list[str]:
+        """Return the option that makes a client read `feed` at `path`, and none of the user's files."""
+        if self.login_options is None and not self.option_files:
+            return [f"--defaults-extra-file={path}"] if self.password else []
+        return [f"--defaults-file={path}" if self.feed else "--no-defaults"]
 
     def connection(self) -> list[str]:
         """Return the client options for user, address and TLS."""
@@ -307,9 +301,9 @@ class Server:
     def asking(self, purpose: SessionPurpose = SessionPurpose.ASKING) -> list[str]:
         """Return the client options that give a session predictable settings for `purpose`.
 
-        They cancel what option files may have set, such as --force, and run a SET when the session starts.
-        That SET depends on the server's defaults (`found`); until these are known, it only lifts the limit on
-        rows. A `timestamp` is the time that the session takes for the present.
+        They run a SET when the session starts. That SET depends on the server's defaults (`found`); until
+        these are known, it only lifts the limit on rows. A `timestamp` is the time that the session takes for
+        the present.
         """
         init_command = (
             set_statement(self.found, purpose, galera=self.galera) if self.found else FIRST_STATEMENT
@@ -317,10 +311,7 @@ class Server:
         if self.timestamp:
             prefix = "," if init_command else "SET"
             init_command += f"{prefix} timestamp = {self.timestamp}"
-        options = list(_OVERRIDES)
-        if init_command:
-            options.append(f"--init-command={init_command}")
-        return options
+        return [f"--init-command={init_command}"] if init_command else []
 
     def dump_words(self, options: Sequence[str]) -> list[str]:
         """Return the command line of the dump program, which reads the password from standard input."""
@@ -420,11 +411,33 @@ class Server:
     def failure(self, answer: Captured) -> RunFailed:
         """Return the error for a run of the client that has failed."""
         reason = one_line(_ECHO.sub("", _UNKNOWN.sub("", answer.stderr)))
-        return RunFailed(
+        error = RunFailed(
             f"{self.client} in {self.where} exited with {answer.exit_status}: {reason}",
             hint=connection_hint(reason, self.place, given=bool(self.password)),
             code="sql.failed",
         )
+        self.name_option_files(error)
+        return error
+
+    def name_option_files(self, error: HastewardError) -> None:
+        """If option files may have caused a program's `error`, name them in its hint."""
+        overridden = {option[2:].partition("=")[0] for option in self.connection()}
+        if self.address:
+            overridden.add("port" if self.address.socket else "socket")
+        if self.password:
+            overridden.add("password")
+        error.message = without_passwords(error.message)
+        if self.login_options and (hint := self.login_options.hint(error.message, overridden)):
+            error.add_hint(hint)
+
+    @contextmanager
+    def naming_option_files(self) -> Iterator[None]:
+        """Apply `name_option_files` to the failure of a program in the block."""
+        try:
+            yield
+        except RunFailed as error:
+            self.name_option_files(error)
+            raise
 
     def load(
         self,
@@ -558,8 +571,9 @@ def connect(
         address=address or Address(),
     )
     requires_tls = blank.address.tls in {Tls.REQUIRE, Tls.VERIFY}
-    blank, answer = _find_programs(context, blank, _facts_sql(requires_tls=requires_tls))
+    answer = _find_programs(context, blank, _facts_sql(requires_tls=requires_tls))
     programs, _, output = answer.stdout.partition(b"\n")
+    options_text, _, output = output.partition(b"\n@@\n")
     client, _, dumper = programs.decode().partition(" ")
     if "-" in {client, dumper}:  # the script prints "-" for a program that it has not found
         raise ProgramMissing(
@@ -567,7 +581,10 @@ def connect(
             hint="install mariadb and mariadb-dump, or mysql and mysqldump, there",
             code="sql.no_client",
         )
-    blank = replace(blank, client=client, dumper=dumper, algorithm=answer.algorithm)
+    login_options = LoginOptions(options_text.decode(errors="surrogateescape"))
+    blank = replace(
+        blank, client=client, dumper=dumper, algorithm=answer.algorithm, login_options=login_options
+    )
     blank._checked_output(answer)  # noqa: SLF001  its own
     server = _with_facts(blank, output, requires_tls=requires_tls)
     if server.privileges.unlimited:
@@ -623,27 +640,15 @@ def _with_facts(blank: Server, output: bytes, *, requires_tls: bool) -> Server:
     )
 
 
-def _find_programs(context: EngineContext, blank: Server, sql: str) -> tuple[Server, Captured]:
-    """Find the client and the dump program and run the first query `sql`, all in one shell script.
-
-    Return the server and the script's output. If a ~/.my.cnf could override our password, the script only
-    lists the client's option files. It then runs again with an option file that includes these files before
-    our password, and the returned server remembers them.
-    """
-    question = blank._query_command(sql)  # noqa: SLF001  its own
+def _find_programs(context: EngineContext, blank: Server, sql: str) -> Captured:
+    """Run `FIND_PROGRAMS` with the first query, `sql`."""
+    # The script gives the client its option file, so `words` is to add none.
+    question = replace(blank, password="")._query_command(sql)  # noqa: SLF001  its own
     argv = list(question.argv)
     if blank.address:
         # the client would otherwise wait minutes for a host that drops packets
         argv.append("--connect-timeout=10")
-    answer = capture(context, blank.place, ["sh", "-c", FIND_PROGRAMS, *argv], feed=question.feed)
-    if not answer.stdout.startswith(b"@files\n"):
-        return blank, answer
-    if files := tuple(answer.stdout.decode(errors="surrogateescape").splitlines()[1:]):
-        return _find_programs(context, replace(blank, option_files=files), sql)
-    raise RunFailed(
-        f"the client in {blank.place} cannot read its option files: {one_line(answer.stderr)}",
-        code="sql.failed",
-    )
+    return capture(context, blank.place, ["sh", "-c", FIND_PROGRAMS, *argv], feed=blank.feed)
 
 
 def _read_grants(context: EngineContext, server: Server) -> tuple[str, ...]:

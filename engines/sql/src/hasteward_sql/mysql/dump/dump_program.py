@@ -10,19 +10,6 @@ from hasteward import EngineContext, Refused
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, Schema, not_system_schema
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
 
-#: With these a dump lacks something, selects or drops the live schema, or makes the server a replica.
-_HARMFUL = (
-    b"all-databases|databases|add-drop-database|routines|events|no-data|no-create-info|force|compact"
-    b"|master-data|source-data|dump-slave|dump-replica|apply-slave-statements|apply-replica-statements"
-)
-_SWITCHED_ON = re.compile(rb"^(%b) +(?:TRUE|[12])$" % _HARMFUL, re.MULTILINE)
-#: Without these a dump loses engines and AUTO_INCREMENT, shifts times, or cannot be proven or loaded.
-#: Without the last, it fails if the repository is slow.
-_SWITCHED_OFF = re.compile(
-    rb"^(create-options|tz-utc|set-charset|quote-names|comments|network-timeout) +FALSE$", re.MULTILINE
-)
-_WHERE = re.compile(rb"^where +(?!\(No default value\))\S", re.MULTILINE)
-_IGNORED = re.compile(rb"^ignore-table([-_]data)?=(.*?) ?$", re.MULTILINE)
 _OWN = not_system_schema("TABLE_SCHEMA")
 #: bytes of options that fit into the URL of an exec beside the wrapper
 _URL_BYTES = 800
@@ -68,7 +55,6 @@ def _common_options(server: Server) -> list[str]:
     wanted = ("--set-gtid-purged=OFF", "--column-statistics=0")
     supported = [option for option in wanted if option[2:].partition("=")[0].encode() in server.dumper_help]
     return [
-        *against_option_files(server),
         *supported,
         "--skip-dump-date",
         "--no-tablespaces",
@@ -145,43 +131,6 @@ def programs_options(server: Server, schema: Schema) -> list[str]:
     only = ["--skip-opt", "--create-options", "--no-data", "--no-create-info", "--no-create-db"]
     kinds = ["--triggers", "--routines", "--events"]
     return [*_common_options(server), *only, *kinds, *_ignore_options([schema]), "--", schema.name]
-
-
-def against_option_files(server: Server) -> list[str]:
-    """Return options that override harmful settings of option files, which the program's --help shows."""
-    options = [f"--{name.decode()}=0" for name in _SWITCHED_ON.findall(server.dumper_help)]
-    options += [f"--{name.decode()}=1" for name in _SWITCHED_OFF.findall(server.dumper_help)]
-    if _WHERE.search(server.dumper_help):
-        options.append("--where=1")
-    return options
-
-
-def ignored_tables(server: Server, schema: Schema, *, only_rows: bool) -> list[str]:
-    """Return the tables that option files list under ignore-table, or with `only_rows` ignore-table-data.
-
-    No command-line option can override these settings.
-    """
-    settings = _IGNORED.findall(server.dumper_help)
-    names = {
-        name.decode(errors="replace").lower()
-        for data_suffix, name in settings
-        if bool(data_suffix) == only_rows
-    }
-    return [name for name in schema.tables if f"{schema.name}.{name}".lower() in names]
-
-
-def check_ignored(server: Server, schemas: Iterable[Schema]) -> None:
-    """Refuse if the dump program would skip tables of these schemas, and their triggers with them."""
-    hidden = []
-    for schema in schemas:
-        hidden += [f"{schema.name}.{name}" for name in ignored_tables(server, schema, only_rows=False)]
-    if hidden:
-        raise Refused(
-            f"an option file (ignore-table) hides tables and their triggers from {server.dumper}:"
-            f" {', '.join(hidden)}",
-            hint="take ignore-table out of my.cnf and give it on the command line of your own dumps",
-            code="dump.ignored_tables",
-        )
 
 
 def check_program(context: EngineContext, server: Server) -> None:

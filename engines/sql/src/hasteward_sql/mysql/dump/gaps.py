@@ -14,21 +14,20 @@ from hasteward_sql.mysql.collect.staleness import (
     stopped_for_unknown_reason,
 )
 from hasteward_sql.mysql.dump.attempts import SavedSchema
-from hasteward_sql.mysql.dump.dump_program import ignored_tables
 from hasteward_sql.mysql.dump.selection import matching_tables
 from hasteward_sql.mysql.facts.look import MysqlLook, Replication
 from hasteward_sql.mysql.facts.quoting import qualified
 
 
-def table_gaps(server: Server, saved: SavedSchema, patterns: Sequence[str]) -> Iterator[Gap]:
+def table_gaps(saved: SavedSchema, patterns: Sequence[str]) -> Iterator[Gap]:
     """Yield a gap for each table of a dumped schema that is unreadable, not transactional or lacks history.
 
-    Tables whose rows `patterns` or an option file exclude are not reported.
+    Tables whose rows `patterns` exclude are not reported.
     """
     schema = saved.schema
     name = schema.name
     unread = {**schema.unread, **saved.damaged}
-    excluded = set(ignored_tables(server, schema, only_rows=True))
+    excluded: set[str] = set()
     for pattern in patterns:
         excluded.update(table for _, table in matching_tables([schema], pattern, unread=True))
 

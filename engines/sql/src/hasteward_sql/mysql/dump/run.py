@@ -32,7 +32,7 @@ from hasteward_sql.mysql.collect.privilege_checks import check_backup_privileges
 from hasteward_sql.mysql.collect.server_setup import read_setup
 from hasteward_sql.mysql.collect.tablespaces import read_tablespaces
 from hasteward_sql.mysql.dump.attempts import DumpAttempts, SavedSchema, SchemasCallback
-from hasteward_sql.mysql.dump.dump_program import check_program, ignored_tables, rounded_columns
+from hasteward_sql.mysql.dump.dump_program import check_program, rounded_columns
 from hasteward_sql.mysql.dump.gaps import table_gaps
 from hasteward_sql.mysql.dump.lock_diagnosis import naming_locks
 from hasteward_sql.mysql.dump.position_report import report_position
@@ -162,12 +162,9 @@ def _report_gaps(
                 f" and may be missing or inconsistent: {some_of(saved.changed)}"
             )
             context.reporter.emit(Warned("dump.counts", f"{text}; back up again after the migration"))
-        if empty := ignored_tables(server, schema, only_rows=True):
-            text = f"an option file (ignore-table-data) leaves out rows of {schema.name}: {', '.join(empty)}"
-            context.reporter.emit(Warned("dump.without_rows", text))
         if server.scratch:
             continue
-        for gap in table_gaps(server, saved, source.selection.exclude_table_data):
+        for gap in table_gaps(saved, source.selection.exclude_table_data):
             context.reporter.emit(gap)
 
 
@@ -183,8 +180,7 @@ def _catalog(context: EngineContext, server: Server, attempts: DumpAttempts) -> 
     referenced = _by_schema(referenced_tables(keys))
     cyclic = _by_schema(cyclic_tables(keys))
     schemas = {
-        name: _schema_entry(server, saved, referenced[name], cyclic[name])
-        for name, saved in attempts.saved.items()
+        name: _schema_entry(saved, referenced[name], cyclic[name]) for name, saved in attempts.saved.items()
     }
     return {
         "flavour": server.flavour.value,
@@ -230,9 +226,7 @@ def _by_schema(tables: Iterable[tuple[str, str]]) -> defaultdict[str, list[str]]
     return names
 
 
-def _schema_entry(
-    server: Server, saved: SavedSchema, referenced: list[str], cyclic: list[str]
-) -> SchemaEntry:
+def _schema_entry(saved: SavedSchema, referenced: list[str], cyclic: list[str]) -> SchemaEntry:
     """Return a dumped schema's entry in the manifest. It has no counts if objects changed meanwhile."""
     schema = saved.schema
     not_user_tables = {MARKER_TABLE, *schema.sequences}
@@ -251,7 +245,6 @@ def _schema_entry(
         "movable": not schema.placed,
         "sequences": list(schema.sequences),
         "versioned": list(schema.versioned),
-        "without_rows": ignored_tables(server, schema, only_rows=True),
         "counts": None if saved.changed else schema.counts,
     }
     if schema.triggers and not saved.changed:

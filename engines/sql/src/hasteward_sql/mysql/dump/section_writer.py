@@ -172,7 +172,7 @@ class DumpStream:
         def receive(chunk: bytes | memoryview) -> None:
             self._distribute(scanner.feed(chunk))
 
-        with self._section:
+        with self._section, server.naming_option_files():
             proof = search.download(argv, receive, what=what, feed=feed) if search else None
             if proof is None:  # Nothing is written yet: there was no search, or it found no position.
                 proof = download(
@@ -310,7 +310,8 @@ def _dump_to_memory(context: EngineContext, server: Server, options: list[str], 
         output.extend(data)
 
     argv, feed = dump_command(server, options)
-    download(context, server.place, argv, keep, what=what, algorithm=server.algorithm, feed=feed)
+    with server.naming_option_files():
+        download(context, server.place, argv, keep, what=what, algorithm=server.algorithm, feed=feed)
     if END_MARKER not in output[-512:]:
         raise Unproven(f"{what} do not end with {END_MARKER.decode()!r}", code="proof.end_marker")
     return bytes(output)

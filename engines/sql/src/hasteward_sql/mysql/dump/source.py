@@ -22,7 +22,6 @@ from hasteward_sql.mysql.collect.schema_order import SchemaDependencies, read_sc
 from hasteward_sql.mysql.dump.damage import Damage, passing_trouble, unread_rows, without_unopened
 from hasteward_sql.mysql.dump.definition_changes import Stamps, read_stamps
 from hasteward_sql.mysql.dump.dump_program import (
-    check_ignored,
     fits_command_line,
     tables_options,
     without_history,
@@ -104,7 +103,6 @@ def read_source(
         if reasons := unread_rows(schema.tables, damage.get(schema.name, {})):
             damaged[schema.name] = reasons
             without_rows[schema.name] = sorted({*without_rows.get(schema.name, ()), *reasons})
-    check_ignored(server, schemas)
     check_routines(context, server, schemas)
     by_name = {schema.name: schema for schema in schemas}
     current_only = without_history(context, server, schemas)

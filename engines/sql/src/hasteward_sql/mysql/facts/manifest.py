@@ -164,6 +164,7 @@ def may_have_events(entry: SchemaEntry) -> bool:
 def tables_without_rows(catalog: Catalog, schema: str) -> set[str]:
     """Return the tables of a schema whose rows the selection or an option file has left out of the dump."""
     by_selection = catalog.get("without_rows", {}).get(schema, ())
+    # Up to 0.2.2, ignore-table-data in an option file applied to a backup.
     by_option_file = catalog["schemas"][schema].get("without_rows", ())
     return {*by_selection, *by_option_file}
 

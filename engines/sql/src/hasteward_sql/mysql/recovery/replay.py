@@ -197,7 +197,9 @@ def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> list[
             context.reporter.emit(Progress("replay", int(done[1]), about=route.length))
 
     client = scratch.words(
-        scratch.client, [*scratch.asking(), "--batch", "-N", "--skip-reconnect"], password_file=""
+        scratch.client,
+        [*scratch.asking(), "--batch", "-N", "--skip-reconnect"],
+        password_file="./.my.cnf",  # noqa: S106 - in the scratch folder
     )
     # This SQL follows the events, and prints "reached GTID" as proof that all of them were applied.
     last = "SELECT @reached;"

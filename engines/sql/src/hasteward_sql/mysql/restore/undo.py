@@ -33,7 +33,6 @@ from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.history import Recorder, Survey, read_survey
 from hasteward_sql.mysql.collect.lock import locked, require_idle
 from hasteward_sql.mysql.collect.marks import KeptSchema, interrupted_run, kept_name
-from hasteward_sql.mysql.dump.dump_program import check_ignored
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite
 from hasteward_sql.mysql.restore.counters import forecast
 from hasteward_sql.mysql.restore.counters.raiser import CounterRaiser, recorded_moves
@@ -261,7 +260,6 @@ def _check_server(
     # Definers that this user cannot set do not stop an undo (force). The kept schemas record the real
     # definers, so a later undo by a superuser restores them.
     notes = check_swap(context, server, replaced, ours=work_schemas, incoming=incoming, force=True)
-    check_ignored(server, (schema for schema in replaced if schema.triggers))
     check_functions(context, server, replaced)
     check_movable(context, server, replaced + [schemas[name] for name in sources])
     notes += live_events(context, server, replaced).notes(server, replaced)

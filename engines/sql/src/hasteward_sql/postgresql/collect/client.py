@@ -71,6 +71,9 @@ SETTINGS: Final = (
 NO_TRIGGERS: Final = "session_replication_role=replica"
 #: the server refuses the connection of any other role that sends these
 _SUPERUSER_SETTINGS = ("lc_messages=", "session_replication_role=")
+#: libpq would send a user's values after our settings, and so override them. It skips the value "default".
+#: Colours would get into the messages that we parse.
+_NEUTRAL_VARIABLES = ("PGTZ=default", "PGDATESTYLE=default", "PGGEQO=default", "PG_COLOR=never")
 #: the password prompt of the client programs
 _PROMPT = re.compile(r"Password(?: for user [^\n]*)?:(?: \n*|$)")
 _SSL_MODES = {Tls.DISABLE: "disable", Tls.REQUIRE: "require", Tls.VERIFY: "verify-full"}
@@ -199,6 +202,7 @@ def environment(
         "env",
         "LC_ALL=C",
         "PGCLIENTENCODING=UTF8",
+        *_NEUTRAL_VARIABLES,
         f"PGAPPNAME={application_name(context, role)}",
         f"PGCONNECT_TIMEOUT={_CONNECT_SECONDS}",
     ]
@@ -232,8 +236,13 @@ def psql(
         # Within one host, TLS protects nothing and would cost a third of a load's time.
         argv.append("PGSSLMODE=allow")
     argv += ["psql", "-X", "-A", "-t", "-q", "-v", "ON_ERROR_STOP=1", *login.options]
-    argv += ["-d", conninfo(database or login.home)]
+    argv += ["-d", utf8_conninfo(database or login.home)]
     return argv
+
+
+def utf8_conninfo(database: str) -> str:
+    """Return the connection string for psql. A service file would override PGCLIENTENCODING, but not this."""
+    return f"{conninfo(database)} client_encoding=UTF8"
 
 
 def one_line(text: str) -> str:

@@ -16,7 +16,13 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from hasteward import EngineContext, Question
-from hasteward_sql.postgresql.collect.client import Login, decode, environment, read_only_session
+from hasteward_sql.postgresql.collect.client import (
+    Login,
+    decode,
+    environment,
+    read_only_session,
+    utf8_conninfo,
+)
 from hasteward_sql.postgresql.collect.definition_changes import changes_sql
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, codec_of, decoded
 from hasteward_sql.postgresql.facts.excluded_rows import LARGE_OBJECTS, Name
@@ -85,7 +91,7 @@ def dump_command(
     if LARGE_OBJECTS in without_rows:
         options = [*options, "--no-blobs"]
     if statements:
-        psql = ["psql", "-XAtq", "-vON_ERROR_STOP=1", *login.options, "-d", conninfo(name)]
+        psql = ["psql", "-XAtq", "-vON_ERROR_STOP=1", *login.options, "-d", utf8_conninfo(name)]
         shell = [_WITHOUT_ROWS + _IN_SNAPSHOT, "sh", shlex.join(psql), _CHECK_CHANGES]
         # The password comes twice: for the shell to pass to pg_dump, and as `login.feed` for psql.
         feed += f"{login.password}\n{login.feed}{_catalog_script(login, statements, without_rows)}"

@@ -25,6 +25,7 @@ from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.identity import read_identifiers
 from hasteward_sql.mysql.collect.log_settings import how_to_log, with_restart
 from hasteward_sql.mysql.collect.look import read_look
+from hasteward_sql.mysql.facts.login_options import LoginOptions
 from hasteward_sql.mysql.facts.look import MysqlLook
 from hasteward_sql.mysql.facts.manifest import catalog_of, dump_time, position_of
 from hasteward_sql.mysql.facts.quoting import option_file, quoted, text_literal
@@ -40,28 +41,19 @@ from hasteward_sql.mysql.recovery.binlog.reader import (
 from hasteward_sql.mysql.recovery.replay_settings import ReplaySettings, read_replay_settings
 
 #: Prints the log $1 with the program $2. With --raw that writes only to a file of that name, which is a link.
-#: It fails at options in [client] that it does not know, so it gets only those of the connection.
+#: The input is its option file.
 #: Unless $3 is 0, only so many bytes are printed. The program then fails if it has more, which is no error.
-_FETCH = r"""n=$1 p=$2 m=$3 o= g=client; shift 3
+_FETCH = r"""n=$1 p=$2 m=$3; shift 3
 rest() {
   [ "$m" != 0 ] || { cat; return; }
   head -c $((m - 1)) || return
   [ -z "$(dd bs=1 count=1 2>/dev/null | od -An)" ] || echo more >&4
 }
-[ $p = mysqlbinlog ] || g="client client-server client-mariadb"
-case $(my_print_defaults --help </dev/null) in *--show*) o=--show ;; esac
 command -v $p >/dev/null || p=mysqlbinlog
 d=$(mktemp -d) && ln -s /dev/stdout "$d/$n" || exit
 trap 'rm -rf "$d"' EXIT; trap 'exit 143' TERM
 exec 3>&1
-s=$({ {
-  echo '[client]'
-  my_print_defaults $o $g </dev/null |
-    grep -E -e '^--(loose.)?(get.)?server.public.key' \
-      -e '^--(loose.)?(host|port|socket|protocol|password=|((skip|disable).)?ssl|tls|plugin|default.a)' |
-    sed -E 's/^--(loose.)?/loose-/; s/[\\"]/\\&/g; s/=(.*)/="\1"/'
-  cat
-} | { $p --defaults-file=/dev/stdin "$@" --result-file="$d/" "$n"; echo $? >&4; } |
+s=$({ { $p --defaults-file=/dev/stdin "$@" --result-file="$d/" "$n"; echo $? >&4; } |
   { dd bs=1 count=1 2>/dev/null; rm -rf "$d"; rest; } >&3; } 4>&1)
 case $s in *more*) exit 0 ;; esac
 exit "$s"
@@ -75,6 +67,12 @@ _CATCH_UP = "SET SESSION wsrep_sync_wait = 1; SELECT 1 INTO @applied;"
 def log_program(server: Server) -> str:
     """Return the name of the program that reads this server's logs."""
     return "mariadb-binlog" if server.flavour is Flavour.MARIADB else "mysqlbinlog"
+
+
+def _log_reader_options(server: Server) -> str:
+    """Return the log reader's option file. It is to skip the options that only the client knows."""
+    login_options = server.login_options or LoginOptions()
+    return f"{login_options.loose_text}\n{option_file(server.password) if server.password else ''}"
 
 
 class _PausedRead(NamedTuple):
@@ -247,7 +245,7 @@ class BinaryLogs(LogReader):
                 take,
                 what=f"reading {file}",
                 algorithm=server.algorithm,
-                feed=server.password and option_file(server.password),
+                feed=_log_reader_options(server),
                 with_digest=False,
             )
         except RunFailed as error:
@@ -261,8 +259,10 @@ class BinaryLogs(LogReader):
                 ) from error
             if server_error and not server_error.startswith(("Lost connection", "Access denied")):
                 raise incomplete_logs_error(f"the server cannot read {file}: {server_error}") from error
-            hint = f"{log_program(server)} and my_print_defaults must be installed in {server.place}"
-            raise Untried(error.message, hint=hint) from error
+            hint = f"{log_program(server)} must be installed in {server.place}"
+            untried = Untried(error.message, hint=hint)
+            server.name_option_files(untried)
+            raise untried from error
 
     def _fetch_beyond_4_gib(self, file: str, at: int, write: Callable[[bytes], object], limit: int) -> None:
         """Pass on whole events, each with its position and checksum verified.

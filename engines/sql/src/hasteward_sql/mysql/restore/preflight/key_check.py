@@ -191,7 +191,10 @@ class _Sides:
         reader = self._reader(place, take)
         argv, feed = dump_command(server, options)
         what = f"the dump of {'.'.join(place)}"
-        download(context, server.place, argv, reader.write, what=what, algorithm=server.algorithm, feed=feed)
+        with server.naming_option_files():
+            download(
+                context, server.place, argv, reader.write, what=what, algorithm=server.algorithm, feed=feed
+            )
         return self._table_in(reader.finish(_blank_catalog(place[0])), place[1])
 
     def _reader(self, place: TableName, take: TakeLines) -> TableReader:

@@ -39,7 +39,6 @@ from hasteward_sql.mysql.collect.marks import kept_name
 from hasteward_sql.mysql.collect.privilege_checks import check_schema_privileges
 from hasteward_sql.mysql.collect.remote_servers import missing_servers
 from hasteward_sql.mysql.collect.tablespaces import missing_tablespaces
-from hasteward_sql.mysql.dump.dump_program import check_ignored
 from hasteward_sql.mysql.facts.manifest import (
     SchemaEntry,
     catalog_of,
@@ -450,8 +449,7 @@ def _locked_schemas(items: Sequence[RestoreItem], options: RestoreOptions) -> li
 
 
 def _check_replaceable(context: EngineContext, server: Server, replaced: Sequence[Schema]) -> None:
-    """Raise Refused if an undo could not bring back these live schemas' triggers, functions or tables."""
-    check_ignored(server, (schema for schema in replaced if schema.triggers))
+    """Raise Refused if an undo could not bring back these live schemas' functions or tables."""
     check_functions(context, server, replaced)
     check_movable(context, server, replaced)
 

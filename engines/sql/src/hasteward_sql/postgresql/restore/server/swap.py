@@ -25,10 +25,11 @@ from hasteward_sql.postgresql.collect.client import (
     query,
     query_all,
     run_script,
+    utf8_conninfo,
 )
 from hasteward_sql.postgresql.facts.errors import sqlstate
 from hasteward_sql.postgresql.facts.marks import OWN_RECORD, Swap
-from hasteward_sql.postgresql.facts.quoting import conninfo, identifier, literal
+from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX, OLD_PREFIX, TEST_DATABASE
 from hasteward_sql.postgresql.restore.model import DatabaseExchange, ServerSurvey, SwapContext
 from hasteward_sql.postgresql.restore.scripts.copies import UNSUBSCRIBE
@@ -285,7 +286,7 @@ def _attempt_swap(
         "-c",
         _SCRIPT,
         "swap",
-        conninfo(swap_context.session_database),
+        utf8_conninfo(swap_context.session_database),
         session_ender(name) if swap_context.spare_connection else "",
         application_name(context, _ENDER),
         *login.options,

@@ -11,7 +11,6 @@ from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, Schema, read_sch
 from hasteward_sql.mysql.collect.client import Server, as_hex, plain_each
 from hasteward_sql.mysql.collect.parked_tables import ForeignKeyLink, TableName, read_links
 from hasteward_sql.mysql.dump.definitions import only_triggers
-from hasteward_sql.mysql.dump.dump_program import check_ignored
 from hasteward_sql.mysql.dump.section_writer import read_programs
 from hasteward_sql.mysql.facts.quoting import literal, quoted
 from hasteward_sql.mysql.restore.server.blockers import session_sql
@@ -136,7 +135,6 @@ def _read_triggers(context: EngineContext, server: Server, schema: Schema, table
     """Return the SQL that creates the table's INSERT and DELETE triggers, which a replacement would fire."""
     if table not in schema.trigger_tables.values():
         return b""
-    check_ignored(server, [schema])
     rows = server.rows(context, f"SELECT {as_hex('TRIGGER_NAME')} {_from_triggers((schema.name, table))}")
     return only_triggers(read_programs(context, server, schema), [str(name) for (name,) in rows])
 

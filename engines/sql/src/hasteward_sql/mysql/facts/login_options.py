@@ -1,0 +1,146 @@
+"""Takes the options for login, address and TLS out of a user's option files. Pure.
+
+Other options there change what a client prints, dumps or executes, and not all of them can be cancelled on
+the command line. So our clients never read those files. They get the allowed lines, unchanged, as their only
+option file, through a pipe. The clients still interpret groups, quotes and precedence themselves.
+
+MySQL's programs also read ``~/.mylogin.cnf`` in any case. It can hold nothing but a login and an address.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Final
+
+#: The beginnings of the allowed options, as shell patterns, in which "?" stands for "-" or "_". MariaDB
+#: accepts an abbreviation such as "pass", so the common ones are as short as they can be.
+_ADDRESS = ("ho", "po", "soc", "prot", "bind", "dns?srv", "network?namespace")
+_LOGIN = (
+    "pas",
+    "default?a",
+    "plugin",
+    "cleartext",
+    "secure?auth",
+    "server?public",
+    "get?server",
+    "authentication",
+    "oci",
+)
+_TLS = ("ssl", "tls")
+#: Compression changes no content, and a server can demand it.
+_TRANSPORT = ("compres", "zstd")
+_ALLOWED = "|".join(f"{beginning}*" for beginning in (*_ADDRESS, *_LOGIN, *_TLS, *_TRANSPORT))
+
+#: Defines the shell function ``login_options CLIENT``, which prints the allowed options of the files and
+#: groups that the client's --help lists, and of the dump program's groups. Each option takes three lines:
+#:
+#:     #/root/.my.cnf
+#:     [client]
+#:     password="secret"
+#:
+#: It fails with the client's own message if a file is malformed. The help is printed with --no-defaults,
+#: unless a wrapper prevents that, because the client would act on an option such as "tee" first. Like the
+#: clients, the function ignores a file that everybody can write, and includes beyond ten levels. A password
+#: without a value is left out, because the client would prompt for it.
+#: A last comment names MySQL's login file, if there is one.
+#: ``option_lines FILE LEVELS`` keeps the current group in $3, which recursion does not overwrite.
+LOGIN_OPTIONS: Final = rf"""option_lines() {{
+  case $1 in '~/'*) set -- ~/"${{1#??}}" "$2" ;; esac
+  [ -f "$1" ] && [ -r "$1" ] && [ ${{#2}} -le 10 ] || return 0
+  while read -r l || [ -n "$l" ]; do
+    n=${{l#loose?}}
+    case $n in pas*=*) ;; pas*) continue ;; esac
+    n=${{n#skip?}}; n=${{n#disable?}}
+    case ${{n#enable?}} in
+      \[*) l=${{l#?}}; set -- "$1" "$2" "${{l%%]*}}"; continue ;;
+      '!include'*) ;;
+      {_ALLOWED}) is_read "$3" || continue ;;
+      *) continue ;;
+    esac
+    [ "$safe" = "$1" ] || case $(ls -lLd "$1") in ????????w*) return 0 ;; *) safe=$1 ;; esac
+    p=${{l#*[[:space:]]}}; p=${{p#"${{p%%[![:space:]]*}}"}}; p=${{p%"${{p##*[![:space:]]}}"}}
+    case $l in
+      '!includedir'*) for f in "$p"/.*.cnf "$p"/*.cnf; do option_lines "$f" ".$2"; done ;;
+      '!'*) option_lines "$p" ".$2" ;;
+      *) printf '#%s\n[%s]\n%s\n' "$1" "$3" "$l" ;;
+    esac
+  done <"$1"
+}}
+is_read() {{ case $groups in *" $1 "*) ;; *) echo "$groups" | grep -iqF " $(echo $1) " ;; esac; }}
+listed() {{ "$@" --help </dev/null 2>&1 | sed -n '/^Default options are read/{{n;N;p;}}'; }}
+login_options() (
+  set +eu; LC_ALL=C safe= s=$MYSQL_GROUP_SUFFIX
+  "$1" --print-defaults </dev/null >/dev/null || exit
+  h=$(listed "$1" --no-defaults)
+  [ -n "$h" ] || h=$(listed "$1")
+  [ -n "$h" ] || {{ echo "$1 does not list its option files" >&2; exit 1; }}
+  groups="${{h##*:}} mysqldump mariadb-dump mysqldump$s mariadb-dump$s "
+  while case $h in *.cnf*) ;; *) false ;; esac; do
+    f=${{h%%.cnf*}}.cnf h=${{h#*.cnf}}
+    option_lines "${{f# }}"
+  done
+  [ ! -f ~/.mylogin.cnf ] || printf '#%s\n' ~/.mylogin.cnf
+)
+"""
+
+_OPTION = re.compile(r"^#(?P<file>.*)\n\[.*\n(?:loose[-_])?(?P<name>[\w-]+)", re.MULTILINE)
+_LOGIN_FILE = re.compile(r"^#(.*/\.mylogin\.cnf)$", re.MULTILINE)
+_NOT_LOOSE = re.compile(r"^(?!loose[-_])(?=[a-z])", re.MULTILINE)
+#: a client quotes an option that it does not know, such as MariaDB's "pass" in MySQL, with its value
+_QUOTED_PASSWORD = re.compile(r"(unknown variable '(?:loose[-_])?pas\w*=).*")
+#: The programs accept our option file only as their first option.
+_BEHIND_WRAPPER = re.compile(r"unknown (?:option '--(?:no|print)-defaults|variable 'defaults-file)")
+_BAD_OPTION = re.compile(
+    r"[Uu]nknown (?:option|variable|suffix)|ambiguous option|requires an argument|while setting value"
+    r"|Incorrect (?:unsigned )?integer value"
+)
+_NO_CONNECTION = re.compile(
+    r"ERROR (?:1045|1698|3159|20(?!06|13)\d\d) |when trying to connect|Failed on connect|SSL (?:error|conn)"
+)
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class LoginOptions:
+    """What `LOGIN_OPTIONS` has printed: the `text` of an option file, which may hold passwords."""
+
+    text: str = ""
+
+    @property
+    def loose_text(self) -> str:
+        """The same options for a program that may not know them all, and is to ignore those."""
+        return _NOT_LOOSE.sub("loose-", self.text)
+
+    def hint(self, said: str, overridden: Collection[str]) -> str:
+        """Return which files set which options, if these may have caused the error that a program has `said`.
+
+        The `overridden` options are given on the command line, so they matter only if they are invalid.
+        """
+        if _BEHIND_WRAPPER.search(said):
+            return (
+                "a wrapper gives the client programs options of its own: put the real programs first on the"
+                " PATH, and their login into an option file"
+            )
+        if _BAD_OPTION.search(said):
+            sources = self._sources(without=())
+        elif _NO_CONNECTION.search(said):
+            sources = self._sources(without=overridden)
+        else:
+            return ""
+        return f"check the option files: {'; '.join(sources)}" if sources else ""
+
+    def _sources(self, *, without: Collection[str]) -> list[str]:
+        names_by_file: dict[str, set[str]] = {}
+        for option in _OPTION.finditer(self.text):
+            if option["name"] not in without:
+                names_by_file.setdefault(option["file"], set()).add(option["name"])
+        sources = [f"{file} sets {', '.join(sorted(names))}" for file, names in names_by_file.items()]
+        if login_file := _LOGIN_FILE.search(self.text):
+            sources.append(f"MySQL's programs also read {login_file[1]}")
+        return sources
+
+
+def without_passwords(said: str) -> str:
+    """Return a client's message without a password from an option file."""
+    return _QUOTED_PASSWORD.sub(r"\1***'", said)
