@@ -15,6 +15,7 @@ from hasteward_sql.postgresql.collect import programs
 from hasteward_sql.postgresql.dump import dump_program
 from hasteward_sql.postgresql.restore.server import swap
 from hasteward_standalone.collect.connection import credentials as servers
+from hasteward_standalone.files.collect import listing, tar
 
 SHELLS = [shell for shell in ("dash", "bash") if shutil.which(shell)]
 #: Sends the signal that the wrapper would, and ends late. The swap's second psql is left out.
@@ -40,6 +41,9 @@ sleep .2
         pytest.param(dump_program._IN_SNAPSHOT, ["psql", "", "true"], "psql", id="catalog"),
         pytest.param(dump_program._IN_SNAPSHOT, ["echo snapshot >&5", "", "pg_dump"], "pg_dump", id="dump"),
         pytest.param(swap._SCRIPT, ["db", "sql", "ender", "-W"], "psql", id="swap"),
+        pytest.param(tar.READ, ["."], "tar", id="tar"),
+        pytest.param(tar._SPECIAL, ["."], "find", id="sparse files"),
+        pytest.param(listing._FIND, ["."], "find", id="listing"),
     ],
 )
 def test_a_terminated_script_waits_for_its_children(
@@ -48,13 +52,19 @@ def test_a_terminated_script_waits_for_its_children(
     (tmp_path / program).write_text(SLOW, encoding="ascii")
     (tmp_path / program).chmod(0o755)
 
+    # The connection has ended, so a shell that reports a child's death gets SIGPIPE.
+    reader, broken = os.pipe()
+    os.close(reader)
+
     subprocess.run(
         [shell, "-c", script, "sh", *arguments],
         env={"PATH": f"{tmp_path}:{os.environ['PATH']}", "SOME_FILE": "file"},
         stdin=subprocess.DEVNULL,
+        stderr=broken,
         start_new_session=True,
         check=False,
         timeout=60,
     )
+    os.close(broken)
 
     assert (tmp_path / f"{program}.ended").exists()

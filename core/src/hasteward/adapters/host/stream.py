@@ -37,7 +37,7 @@ def _enlarge(pipe: int) -> bool:
 
 
 def _signal_group(child: subprocess.Popen[bytes], how: signal.Signals) -> None:
-    """Signal the child's process group. Behind sudo we may not, but the closed input ends it too."""
+    """Signal the child's process group. If it is another user's, only its closed input can end it."""
     with contextlib.suppress(ProcessLookupError, PermissionError):
         os.killpg(child.pid, how)
 

@@ -16,7 +16,8 @@ from hasteward_standalone.files.collect.outline import SERVER_FILES, Outline
 from hasteward_standalone.files.collect.shell import PREFIX
 
 #: Prints the directories, an empty name, then all other entries. Unreadable entries are not reported here.
-_FIND = f"""cd -- "$1" && find . -prune -print0 || exit
+_FIND = f"""trap 'exit 143' TERM
+cd -- "$1" && find . -prune -print0 || exit
 find . -name '{PREFIX}*' -prune -o -type d -print0 2>/dev/null
 printf '\\0'
 find . -name '{PREFIX}*' -prune -o ! -type d -print0 2>/dev/null

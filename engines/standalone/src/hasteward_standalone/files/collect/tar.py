@@ -30,7 +30,8 @@ _CREATE = (
 )
 _KIND = "tar --help 2>&1 | grep -q -- --xattrs-include && echo gnu; exit 0"
 #: prints whether a directory has content that only GNU tar can extract: sparse files, long names, huge files
-_SPECIAL = r"""cd -- "$1" && find . -type f -printf '%b %s %P\n' 2>/dev/null | LC_ALL=C awk '
+_SPECIAL = r"""trap 'exit 143' TERM PIPE
+cd -- "$1" && find . -type f -printf '%b %s %P\n' 2>/dev/null | LC_ALL=C awk '
 $1 * 512 < $2 && $2 > 65536 { s = 1 } length($0) > 90 || $2 > 8000000000 { s = 1 } END { print s + 0 }'"""
 #: For scripts: $x are the options that keep attributes, $c those to create such an archive. Options from the
 #: environment could leave files out or rename them.
@@ -45,15 +46,15 @@ fi
 #: A file that is removed during the backup is ignored, as is a directory whose entries change. A file that
 #: changes while it is read is named on a line ``changed: NAME``; other implementations than GNU tar do not
 #: notice, so there it is every file that was written since tar began. The locale's character set is kept, for
-#: file names.
-READ = r"""
+#: file names. With the trap, a terminated shell reaps tar, as `hasteward.streams.wrapper` demands.
+READ = r"""trap 'exit 143' TERM
 cd -- "$1" && shift || exit
 LC_CTYPE=${LC_ALL:-${LC_CTYPE:-${LANG:-}}} LC_MESSAGES=C
 export LC_CTYPE LC_MESSAGES
 unset LC_ALL LANGUAGE TAR_OPTIONS
 begun=$(date +%s)
 exec 3>&1
-said=$(tar "$@" 2>&1 >&3 3>&-)
+said=$(exec tar "$@" 2>&1 >&3 3>&-)
 status=$?
 exec 3>&-
 case $status:$said in 0:* | [12]:?*) ;; *) printf '%s\n' "$said" >&2; exit "$status" ;; esac
