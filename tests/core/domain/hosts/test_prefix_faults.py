@@ -14,19 +14,98 @@ CHANGED = Trial(Symptom.ARGUMENTS_CHANGED)
 
 
 @pytest.mark.parametrize(
+    ("prefix", "trial", "expected"),
+    [
+        (
+            "su dba -c",
+            CHANGED,
+            "via.one_word: the command prefix does not pass arguments on: su and the -c of a shell take a"
+            " command as one word, and runuser needs -- before it: use --via 'runuser -u dba --'",
+        ),
+        (
+            "autossh db1",
+            CHANGED,
+            "via.arguments: the command prefix changes the arguments of its command: a script must run its"
+            ' arguments as "$@"; a program that logs in like ssh must be called ssh, for example through a'
+            " symbolic link",
+        ),
+        (
+            "ssh db1",
+            Trial(Symptom.INPUT_RAN),
+            "via.other_shell: the command prefix starts a shell that reads its input, instead of the command:"
+            ' a script must run its arguments as "$@", and a start-up file such as ~/.bashrc may start'
+            " another shell only for interactive logins",
+        ),
+        (
+            "docker exec db",
+            Trial(Symptom.NO_INPUT),
+            "via.no_input: the command prefix passes no input to its command: give -i to the exec of docker,"
+            " podman or kubectl, and omit -n from ssh",
+        ),
+        (
+            "ssh -tt db1",
+            Trial(Symptom.TERMINAL),
+            "via.terminal: the command prefix asks for a terminal, which would change the data: omit -t, as"
+            " in --via 'docker exec -i NAME'; docker compose exec needs -T",
+        ),
+        (
+            "ssh dba@db1",
+            Trial(Symptom.ENDED, 1, "Go\naway."),
+            "via.login_shell: the login shell on dba@db1 does not start sh (Go away.): give that account a"
+            " login shell (usermod -s /bin/sh), or log in as another account:"
+            " --via 'ssh ADMIN@db1 sudo -u dba'",
+        ),
+        (
+            "true",
+            Trial(Symptom.ENDED, 0),
+            "via.no_shell: the command prefix does not start sh (it has printed nothing): sh must be"
+            ' installed where the prefix leads, and a script must run its arguments as "$@"',
+        ),
+        (
+            "sudo -u dba",
+            PASSWORD,
+            "via.sudo_refused: sudo refuses sh, through which every client program is started (a password is"
+            " required): allow it in sudoers: ACCOUNT ALL=(dba) NOPASSWD: /bin/sh; or log in to the database"
+            " with a password, and omit sudo: --via ''",
+        ),
+    ],
+)
+def test_each_fault_has_its_error(prefix: str, trial: Trial, expected: str) -> None:
+    error = explain(shlex.split(prefix), trial)
+
+    assert error is not None
+    assert f"{error.code}: {error.message}: {error.hint}" == expected
+
+
+def test_only_the_end_of_a_long_output_is_shown_without_any_part_of_a_secret() -> None:
+    prefix = ["env", "A_PASSWORD=plum", "B_PASSWORD=a-plum-tree", "wrapper"]
+
+    error = explain(prefix, Trial(Symptom.ENDED, 0, "x" * 1000 + " a-plum-tree"))
+
+    assert error is not None
+    assert error.message.endswith(f"({'x' * 296} ***)")
+
+
+@pytest.mark.parametrize(
     ("prefix", "trial", "hint"),
     [
         ("docker exec -i db su postgres -c", CHANGED, "use --via 'docker exec -u postgres -i db'"),
         ("ssh db1 sudo su - dba -c", CHANGED, "use --via 'ssh db1 sudo runuser -u dba --'"),
+        ("podman exec db su -s /bin/sh -c x dba me", CHANGED, "use --via 'podman exec -u dba db'"),
+        ("kubectl exec db su dba", CHANGED, "use --via 'kubectl exec db runuser -u dba --'"),
+        ("env 'A=b c' bash -l -c", CHANGED, r'''"env 'A=b c' bash -l -c 'exec \"\$@\"' sh"'''),
+        ("tcsh -c", CHANGED, r'''use --via "sh -lc 'exec \"\$@\"' sh"'''),
         ("su -c", CHANGED, "use --via 'runuser -u root --'"),
         ("runuser -u dba env A=b", CHANGED, "use --via 'runuser -u dba -- env A=b'"),
         ("docker exec -i db bash -lc", CHANGED, r'''"docker exec -i db bash -lc 'exec \"\$@\"' sh"'''),
         ("sudo docker exec -u dba -i db", PASSWORD, ": ACCOUNT ALL=(root) NOPASSWD: /usr/bin/docker"),
         ("sudo --user=dba A=b /opt/run", PASSWORD, ": ACCOUNT ALL=(dba) NOPASSWD: /opt/run"),
+        ("env A=b sudo -u dba --", PASSWORD, "omit sudo: --via 'env A=b'"),
         ("sudo -u dba --", PASSWORD, "omit sudo: --via ''"),
         ("ssh -p 2 -l dba db1", NO_LOGIN, "--via 'ssh -p 2 ADMIN@db1 sudo -u dba'"),
         ("ssh ssh://dba@db1:2", NO_LOGIN, "--via 'ssh ssh://ADMIN@db1:2 sudo -u dba'"),
-        ("ssh db1", Trial(Symptom.ENDED, 1), "--via 'ssh ADMIN@db1 sudo -u ACCOUNT'"),
+        ("ssh a@b@db1", NO_LOGIN, "--via 'ssh ADMIN@db1 sudo -u a@b'"),
+        ("ssh db1", Trial(Symptom.ENDED, 128), "--via 'ssh ADMIN@db1 sudo -u ACCOUNT'"),
         ("ssh me@db1 sudo -u dba", NO_LOGIN, "--via 'ssh ADMIN@db1 sudo -u dba'"),
         ("docker exec -it db", Trial(Symptom.ENDED, 1, "the input device is not a TTY"), "needs -T"),
         (
@@ -48,7 +127,10 @@ def test_the_hint_fits_the_prefix(prefix: str, trial: Trial, hint: str) -> None:
     [
         ("ssh db1", 255, "Connection refused"),
         ("ssh db1 su dba -c", 255, "Connection refused"),
-        ("ssh db1", 137, ""),
+        ("ssh db1", 129, ""),
+        ("sshpass -f file ssh db1", 5, "Permission denied, please try again."),
+        ("wrapper", 1, "sudo: a password is required"),
+        ("wrapper", 1, "This account is currently not available."),
         ("ssh db1 docker exec -i db", 1, "container db is not running"),
         ("ssh db1 dokcer exec -i db", 127, "sh: 1: dokcer: not found"),
         ("sudo docker exec -i db", 1, "sudo: unable to resolve host\nNo such container: db"),

@@ -13,6 +13,7 @@ from hasteward.domain.hosts.quoting import as_lines, quoted
         ("--table=a.b%", "--table=a.b%"),
         ("", "''"),
         ("=ls", "'=ls'"),
+        ("!a", r"\!'a'"),
         ("it's", "'it'\"'\"'s'"),
         ("a\\\\b!", r"'a'\\\\'b'\!"),
     ],

@@ -60,7 +60,7 @@ def explain(prefix: Sequence[str], trial: Trial) -> InvalidInput | None:
 
     Return None if the failure may pass, like a host that is down or a container that is stopped.
     """
-    if (trial.exit_status or 0) > _HIGHEST_COMMAND_STATUS:
+    if trial.exit_status is not None and trial.exit_status > _HIGHEST_COMMAND_STATUS:
         return None
     words = masked_words(prefix)
     if corrected := _without_su(words) or _with_arguments_passed(words):
@@ -105,7 +105,9 @@ def _explain_end(words: Sequence[str], trial: Trial, output: str) -> InvalidInpu
     refusal = _SUDO_REFUSAL.search(trial.output)
     if sudo is not None and refusal:
         return _sudo_refusal(words[:sudo], words[sudo + 1 :], refusal[0])
-    if has_ssh(words) and (words[-1] == ssh_destination(words) or _NO_LOGIN.search(trial.output)):
+    # A program before or after ssh, such as sshpass or docker, may have failed by itself.
+    is_only_ssh = has_ssh(words) and not has_ssh(words[1:]) and words[-1] == ssh_destination(words)
+    if is_only_ssh or (has_ssh(words) and _NO_LOGIN.search(trial.output)):
         return InvalidInput(
             f"the login shell on {ssh_destination(words)} does not start sh ({output})",
             hint="give that account a login shell (usermod -s /bin/sh), or log in as another account:"
@@ -147,7 +149,7 @@ def _without_su(words: tuple[str, ...]) -> list[str] | None:
     if options[:1] == ("-u",):
         return [*before, words[position], *options[:2], "--", *options[2:]]
     user = "root"
-    for previous, word in pairwise(["", *options]):
+    for previous, word in pairwise(words[position:]):
         if not word.startswith("-") and previous not in _SU_VALUE_OPTIONS:
             user = word
             break
@@ -177,7 +179,7 @@ def _with_other_login(words: Sequence[str]) -> list[str]:
     position = words.index(destination)
     before, after = list(words[:position]), words[position + 1 :]
     account, _, host = destination.removeprefix("ssh://").rpartition("@")
-    if "-l" in before[:-1]:
+    if "-l" in before:
         option = before.index("-l")
         account = before[option + 1]
         del before[option : option + 2]
