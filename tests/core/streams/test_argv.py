@@ -163,3 +163,8 @@ def test_a_coprocess_keeps_its_input_and_reads_a_fed_text_apart_from_it() -> Non
 
     assert spoken(plain, b"text\n.\ndata\n", close=True) == b"text\n.\ndata\n"
     assert spoken(fed, b"text\n.\ndata\n", close=True) == b"data\ntext\n"
+
+
+@pytest.mark.parametrize("make", [wrapper.download_argv, wrapper.upload_argv])
+def test_the_shells_of_a_pipeline_outlive_a_broken_stderr(make: Callable[..., list[str]]) -> None:
+    assert "{ { trap : TERM PIPE; { trap : TERM PIPE; " in make([], run="r", nonce="n")[2]

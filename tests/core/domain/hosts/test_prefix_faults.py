@@ -19,54 +19,71 @@ CHANGED = Trial(Symptom.ARGUMENTS_CHANGED)
         (
             "su dba -c",
             CHANGED,
-            "via.one_word: the command prefix does not pass arguments on: su and the -c of a shell take a"
-            " command as one word, and runuser needs -- before it: use --via 'runuser -u dba --'",
+            (
+                "via.one_word: the command prefix does not pass arguments on: su and the -c of a shell"
+                " take a command as one word, and runuser needs -- before it: use --via 'runuser -u dba"
+                " --'"
+            ),
         ),
         (
             "autossh db1",
             CHANGED,
-            "via.arguments: the command prefix changes the arguments of its command: a script must run its"
-            ' arguments as "$@"; a program that logs in like ssh must be called ssh, for example through a'
-            " symbolic link",
+            (
+                "via.arguments: the command prefix changes the arguments of its command: a script must"
+                ' run its arguments as "$@"; a program that logs in like ssh must be called ssh, for'
+                " example through a symbolic link"
+            ),
         ),
         (
             "ssh db1",
             Trial(Symptom.INPUT_RAN),
-            "via.other_shell: the command prefix starts a shell that reads its input, instead of the command:"
-            ' a script must run its arguments as "$@", and a start-up file such as ~/.bashrc may start'
-            " another shell only for interactive logins",
+            (
+                "via.other_shell: the command prefix starts a shell that reads its input, instead of"
+                ' the command: a script must run its arguments as "$@", and a start-up file such as'
+                " ~/.bashrc may start another shell only for interactive logins"
+            ),
         ),
         (
             "docker exec db",
             Trial(Symptom.NO_INPUT),
-            "via.no_input: the command prefix passes no input to its command: give -i to the exec of docker,"
-            " podman or kubectl, and omit -n from ssh",
+            (
+                "via.no_input: the command prefix passes no input to its command: give -i to the exec"
+                " of docker, podman or kubectl, and omit -n from ssh"
+            ),
         ),
         (
             "ssh -tt db1",
             Trial(Symptom.TERMINAL),
-            "via.terminal: the command prefix asks for a terminal, which would change the data: omit -t, as"
-            " in --via 'docker exec -i NAME'; docker compose exec needs -T",
+            (
+                "via.terminal: the command prefix asks for a terminal, which would change the data:"
+                " omit -t, as in --via 'docker exec -i NAME'; docker compose exec needs -T"
+            ),
         ),
         (
             "ssh dba@db1",
             Trial(Symptom.ENDED, 1, "Go\naway."),
-            "via.login_shell: the login shell on dba@db1 does not start sh (Go away.): give that account a"
-            " login shell (usermod -s /bin/sh), or log in as another account:"
-            " --via 'ssh ADMIN@db1 sudo -u dba'",
+            (
+                "via.login_shell: the login shell on dba@db1 does not start sh (Go away.): give that"
+                " account a login shell (usermod -s /bin/sh), or log in as another account: --via 'ssh"
+                " ADMIN@db1 sudo -u dba'"
+            ),
         ),
         (
             "true",
             Trial(Symptom.ENDED, 0),
-            "via.no_shell: the command prefix does not start sh (it has printed nothing): sh must be"
-            ' installed where the prefix leads, and a script must run its arguments as "$@"',
+            (
+                "via.no_shell: the command prefix does not start sh (it has printed nothing): sh must"
+                ' be installed where the prefix leads, and a script must run its arguments as "$@"'
+            ),
         ),
         (
             "sudo -u dba",
             PASSWORD,
-            "via.sudo_refused: sudo refuses sh, through which every client program is started (a password is"
-            " required): allow it in sudoers: ACCOUNT ALL=(dba) NOPASSWD: /bin/sh; or log in to the database"
-            " with a password, and omit sudo: --via ''",
+            (
+                "via.sudo_refused: sudo refuses sh, through which every client program is started (a"
+                " password is required): allow it in sudoers: ACCOUNT ALL=(dba) NOPASSWD: /bin/sh; or"
+                " log in to the database with a password, and omit sudo: --via ''"
+            ),
         ),
     ],
 )
@@ -98,11 +115,11 @@ def test_only_the_end_of_a_long_output_is_shown_without_any_part_of_a_secret() -
         ("su -c", CHANGED, "use --via 'runuser -u root --'"),
         ("runuser -u dba env A=b", CHANGED, "use --via 'runuser -u dba -- env A=b'"),
         ("docker exec -i db bash -lc", CHANGED, r'''"docker exec -i db bash -lc 'exec \"\$@\"' sh"'''),
-        ("sudo docker exec -u dba -i db", PASSWORD, ": ACCOUNT ALL=(root) NOPASSWD: /usr/bin/docker"),
+        ("sudo -n docker exec -u dba -i db", PASSWORD, ": ACCOUNT ALL=(root) NOPASSWD: /usr/bin/docker"),
         ("sudo --user=dba A=b /opt/run", PASSWORD, ": ACCOUNT ALL=(dba) NOPASSWD: /opt/run"),
-        ("env A=b sudo -u dba --", PASSWORD, "omit sudo: --via 'env A=b'"),
+        ("env A=~b sudo -u dba --", PASSWORD, "omit sudo: --via 'env A=~b'"),
         ("sudo -u dba --", PASSWORD, "omit sudo: --via ''"),
-        ("ssh -p 2 -l dba db1", NO_LOGIN, "--via 'ssh -p 2 ADMIN@db1 sudo -u dba'"),
+        ("ssh -l dba -p 2 db1", NO_LOGIN, "--via 'ssh -p 2 ADMIN@db1 sudo -u dba'"),
         ("ssh ssh://dba@db1:2", NO_LOGIN, "--via 'ssh ssh://ADMIN@db1:2 sudo -u dba'"),
         ("ssh a@b@db1", NO_LOGIN, "--via 'ssh ADMIN@db1 sudo -u a@b'"),
         ("ssh db1", Trial(Symptom.ENDED, 128), "--via 'ssh ADMIN@db1 sudo -u ACCOUNT'"),
@@ -129,6 +146,7 @@ def test_the_hint_fits_the_prefix(prefix: str, trial: Trial, hint: str) -> None:
         ("ssh db1 su dba -c", 255, "Connection refused"),
         ("ssh db1", 129, ""),
         ("sshpass -f file ssh db1", 5, "Permission denied, please try again."),
+        ("tsh ssh db1", 1, "ERROR: failed to connect"),
         ("wrapper", 1, "sudo: a password is required"),
         ("wrapper", 1, "This account is currently not available."),
         ("ssh db1 docker exec -i db", 1, "container db is not running"),

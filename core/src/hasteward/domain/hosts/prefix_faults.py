@@ -22,7 +22,7 @@ _POSIX_SHELLS = frozenset({"sh", "ash", "bash", "dash", "ksh", "zsh"})
 _SHELLS = _POSIX_SHELLS | {"fish", "csh", "tcsh"}
 _SU_VALUE_OPTIONS = frozenset({"-s", "--shell", "-g", "--group", "-G", "-w", "-c", "--command"})
 _SUDO_USER = re.compile(r" (?:-[A-Za-z]*?u ?|--user[= ])(\S+)")
-_SUDO_OPTIONS = re.compile(r"( -[A-Za-z]*?[ug] ?\S+| --(user|group) \S+| -\S+| \w+=\S*)*")
+_SUDO_OPTIONS = re.compile(r"^( -[A-Za-z]*?[ug] ?\S+| --(user|group) \S+| -\S+| \w+=\S*)*")
 _SUDO_REFUSAL = re.compile(
     r"a (password|terminal) is required|no tty present|not allowed to (execute|run)|not in the sudoers file"
 )
@@ -126,7 +126,7 @@ def _explain_end(words: Sequence[str], trial: Trial, output: str) -> InvalidInpu
 def _sudo_refusal(before: Sequence[str], after: Sequence[str], reason: str) -> InvalidInput:
     """Return the error for a sudo that refuses. `before` and `after` are the words around it."""
     text = "".join(f" {word}" for word in after)
-    command = _SUDO_OPTIONS.sub("", text, count=1)
+    command = _SUDO_OPTIONS.sub("", text)
     named_user = _SUDO_USER.search(text.removesuffix(command))
     user = named_user[1] if named_user else "root"
     program = PurePosixPath("/usr/bin", command.split()[0] if command else "/bin/sh")
