@@ -80,9 +80,12 @@ def test_no_volume_is_overwritten_that_a_recovery_pod_has_open(stage: Stage) -> 
 def test_the_client_is_found_under_either_name(tmp_path: Path, name: str) -> None:
     """MariaDB 12 ships no ``mysql`` any more, and old ones no ``mariadb``."""
     client = tmp_path / name
-    client.write_text('#!/bin/sh\ncat >/dev/null\nprintf "called as %s\\n" "${0##*/}"\n')
+    client.write_text(
+        '#!/bin/sh\ncase $* in *--help) echo "Default options are read from:"; exit ;; esac\n'
+        'cat >/dev/null\nprintf "called as %s\\n" "${0##*/}"\n'
+    )
     client.chmod(0o755)
-    for tool in ("sh", "env", "cat", "df", "tail"):
+    for tool in ("sh", "env", "cat", "df", "tail", "grep"):
         (tmp_path / tool).symlink_to(shutil.which(tool) or tool)
 
     done = subprocess.run(

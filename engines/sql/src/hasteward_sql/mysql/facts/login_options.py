@@ -69,14 +69,14 @@ LOGIN_OPTIONS: Final = rf"""option_lines() {{
   done <"$1"
 }}
 is_read() {{ case $groups in *" $1 "*) ;; *) echo "$groups" | grep -iqF " $(echo $1) " ;; esac; }}
-listed() {{ "$@" --help </dev/null 2>&1 | sed -n '/^Default options are read/{{n;N;p;}}'; }}
+listed() {{ "$@" --help </dev/null 2>&1 | grep -A2 '^Default options are read'; }}
 login_options() (
   set +eu; LC_ALL=C safe= s=$MYSQL_GROUP_SUFFIX
   "$1" --print-defaults </dev/null >/dev/null || exit
   h=$(listed "$1" --no-defaults)
   [ -n "$h" ] || h=$(listed "$1")
   [ -n "$h" ] || {{ echo "$1 does not list its option files" >&2; exit 1; }}
-  groups="${{h##*:}} mysqldump mariadb-dump mysqldump$s mariadb-dump$s "
+  h=${{h#*:?}} groups="${{h##*:}} mysqldump mariadb-dump mysqldump$s mariadb-dump$s "
   while case $h in *.cnf*) ;; *) false ;; esac; do
     f=${{h%%.cnf*}}.cnf h=${{h#*.cnf}}
     option_lines "${{f# }}"
