@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from hasteward import HostRef, RunFailed
+from hasteward import HostRef, Refused, RunFailed
 from hasteward.streams.wrapper import READ_MARK, download_argv
 from hasteward_galera.facts import shell
 from hasteward_sql.mysql.facts.login_options import LOGIN_OPTIONS, LoginOptions
@@ -222,21 +222,27 @@ def test_an_error_that_an_option_file_causes_names_it(
     assert PASSWORD not in said
 
 
-def test_a_wrapper_may_name_a_further_file_but_gives_no_other_options(site: Site, tmp_path: Path) -> None:
+def test_a_wrapper_works_unless_it_lets_other_options_in(site: Site, tmp_path: Path) -> None:
     steward = site.steward(tmp_path, "")
     login = tmp_path / "login.cnf"
     login.write_text(f'[client]\npassword="{PASSWORD}"\n')
     (tmp_path / ".my.cnf").write_text(f"[client]\nsocket={site.server.socket}\n")
     steward.via = HostRef(("env", f"HOME={tmp_path}", f"PATH={tmp_path}:/usr/bin:/bin"))
 
-    def wrap(option: str) -> None:
+    def wrap(option: str, *, name: str = "*") -> None:
         for program in {*site.programs, *RELEASES["MariaDB"]}:
-            (tmp_path / program.name).write_text(f'#!/bin/sh\nexec {program} {option} "$@"\n')
+            words = option if program.match(name) else ""
+            (tmp_path / program.name).write_text(f'#!/bin/sh\nexec {program} {words} "$@"\n')
             (tmp_path / program.name).chmod(0o700)
 
     wrap(f"--defaults-extra-file={login}")
     steward.backup()
-    wrap("--raw")
-    with pytest.raises(RunFailed) as failed:
+    files = f'[client]\nsocket={site.server.socket}\npassword="{PASSWORD}"\n[mysqldump]\nquick\n'
+    (tmp_path / ".my.cnf").write_text(files)
+    for name in ("*dump", "*"):
+        wrap("--max-allowed-packet=64M", name=name)
+        assert steward.backup().sections
+
+    (tmp_path / ".my.cnf").write_text(f"{files}no-data\n")
+    with pytest.raises(Refused, match=f"{tmp_path}/.my.cnf sets no-data"):
         steward.backup()
-    assert "a wrapper gives the client programs options" in failed.value.hint

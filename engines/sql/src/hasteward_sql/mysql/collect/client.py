@@ -30,7 +30,13 @@ from hasteward import (
 )
 from hasteward_sql.address import Address, Tls
 from hasteward_sql.login import connection_hint
-from hasteward_sql.mysql.facts.login_options import LOGIN_OPTIONS, LoginOptions, without_passwords
+from hasteward_sql.mysql.facts.login_options import (
+    ALL_OPTIONS,
+    LOGIN_OPTIONS,
+    LoginOptions,
+    shows_wrapper,
+    without_passwords,
+)
 from hasteward_sql.mysql.facts.privileges import Privileges, with_quoted_grantee
 from hasteward_sql.mysql.facts.quoting import account, option_file, script
 from hasteward_sql.mysql.facts.rejections import Omissions
@@ -50,14 +56,12 @@ from hasteward_sql.mysql.facts.session_settings import (
 #: program, all in one exec to save round trips. A line "@@" follows the options and the answer. The input is
 #: the option file with our password, which comes last and so wins. If both kinds are installed, a MySQL
 #: server (no "MariaDB" in its version, here in hexadecimal) is dumped with the MySQL programs.
-FIND_PROGRAMS = (
-    LOGIN_OPTIONS
-    + r"""have() { command -v "$1" >/dev/null 2>&1; }
+_FIND_PROGRAMS = r"""have() { command -v "$1" >/dev/null 2>&1; }
 c= d=
 for n in mariadb mysql; do have "$n" && { c=$n; break; }; done
 for n in mariadb-dump mysqldump; do have "$n" && { d=$n; break; }; done
 [ -n "$c" ] && [ -n "$d" ] || { echo "${c:--} ${d:--}"; exit 0; }
-o=$(login_options "$c") && a=$({ printf '%s\n' "$o"; cat; } | "$c" --defaults-file=/dev/stdin "$@")
+o=$(login_options "$c") && a=$(run "$c" "$@")
 r=$?
 case $r$a in
   0*4D617269614442*) ;;
@@ -69,9 +73,16 @@ esac
 printf '%s\n' "$c $d" "$o" @@
 [ "$r" = 0 ] || exit "$r"
 printf '%s\n' "$a" @@
-printf '%s\n' "$o" | "$d" --defaults-file=/dev/stdin --help || "$d" --no-defaults --help </dev/null
+run "$d" --help </dev/null || "$d" --no-defaults --help </dev/null
 exit 0"""
-)
+_RUN_WITH_OPTIONS = r"""run() {
+  p=$1; shift
+  { printf '%s\n' "$o"; cat; } | "$p" --defaults-file=/dev/stdin "$@"
+}
+"""
+FIND_PROGRAMS = LOGIN_OPTIONS + _RUN_WITH_OPTIONS + _FIND_PROGRAMS
+#: A program accepts an option file only as its first option, so not from us if a wrapper gives it others.
+_FIND_WRAPPERS = ALL_OPTIONS + 'run() { "$@"; }\n' + _FIND_PROGRAMS
 #: MariaDB and MySQL both accept these statements and return the variables that they have
 _SERVER_FACTS = (
     "SELECT {}, {}, {}, {}; SHOW GLOBAL VARIABLES LIKE 'wsrep_on';"
@@ -255,6 +266,8 @@ class Server:
 
     def _file_options(self, path: str) -> list[str]:
         """Return the option that makes a client read `feed` at `path`, and none of the user's files."""
+        if self.login_options and self.login_options.has_wrapper:
+            return []
         if self.login_options is None and not self.option_files:
             return [f"--defaults-extra-file={path}"] if self.password else []
         return [f"--defaults-file={path}" if self.feed else "--no-defaults"]
@@ -571,7 +584,12 @@ def connect(
         address=address or Address(),
     )
     requires_tls = blank.address.tls in {Tls.REQUIRE, Tls.VERIFY}
-    answer = _find_programs(context, blank, _facts_sql(requires_tls=requires_tls))
+    sql = _facts_sql(requires_tls=requires_tls)
+    answer = _find_programs(context, blank, FIND_PROGRAMS, sql)
+    # Our password cannot get past a wrapper, so with one the first answer explains the failure.
+    has_wrapper = shows_wrapper(answer.stderr) and not password
+    if has_wrapper:
+        answer = _find_programs(context, blank, _FIND_WRAPPERS, sql)
     programs, _, output = answer.stdout.partition(b"\n")
     options_text, _, output = output.partition(b"\n@@\n")
     client, _, dumper = programs.decode().partition(" ")
@@ -581,7 +599,8 @@ def connect(
             hint="install mariadb and mariadb-dump, or mysql and mysqldump, there",
             code="sql.no_client",
         )
-    login_options = LoginOptions(options_text.decode(errors="surrogateescape"))
+    options = options_text.decode(errors="surrogateescape")
+    login_options = LoginOptions.behind_wrapper(options) if has_wrapper else LoginOptions(options)
     blank = replace(
         blank, client=client, dumper=dumper, algorithm=answer.algorithm, login_options=login_options
     )
@@ -640,15 +659,15 @@ def _with_facts(blank: Server, output: bytes, *, requires_tls: bool) -> Server:
     )
 
 
-def _find_programs(context: EngineContext, blank: Server, sql: str) -> Captured:
-    """Run `FIND_PROGRAMS` with the first query, `sql`."""
+def _find_programs(context: EngineContext, blank: Server, finder: str, sql: str) -> Captured:
+    """Run the script `finder`, such as `FIND_PROGRAMS`, with the first query, `sql`."""
     # The script gives the client its option file, so `words` is to add none.
     question = replace(blank, password="")._query_command(sql)  # noqa: SLF001  its own
     argv = list(question.argv)
     if blank.address:
         # the client would otherwise wait minutes for a host that drops packets
         argv.append("--connect-timeout=10")
-    return capture(context, blank.place, ["sh", "-c", FIND_PROGRAMS, *argv], feed=blank.feed)
+    return capture(context, blank.place, ["sh", "-c", finder, *argv], feed=blank.feed)
 
 
 def _read_grants(context: EngineContext, server: Server) -> tuple[str, ...]:

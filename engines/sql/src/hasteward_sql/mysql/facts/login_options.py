@@ -12,7 +12,10 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from typing import Final
+
+from hasteward import Refused
 
 #: The beginnings of the allowed options, as shell patterns, in which "?" stands for "-" or "_". MariaDB
 #: accepts an abbreviation such as "pass", so the common ones are as short as they can be.
@@ -31,7 +34,23 @@ _LOGIN = (
 _TLS = ("ssl", "tls")
 #: Compression changes no content, and a server can demand it.
 _TRANSPORT = ("compres", "zstd")
-_ALLOWED = "|".join(f"{beginning}*" for beginning in (*_ADDRESS, *_LOGIN, *_TLS, *_TRANSPORT))
+_ALLOWED = tuple(f"{beginning}*" for beginning in (*_ADDRESS, *_LOGIN, *_TLS, *_TRANSPORT))
+#: Behind a wrapper, the programs read the files themselves. These options are then tolerated too: we give
+#: them on the command line, or they concern only a terminal or a buffer.
+_HARMLESS = (
+    "user",
+    "default?character?set",
+    "max?allowed?packet",
+    "net?buffer?length",
+    "connect?timeout",
+    "quick",
+    "quote?names",
+    "single?transaction",
+    "column?statistics",
+    "no?tablespaces",
+    "prompt",
+    "*auto?rehash",
+)
 
 #: Defines the shell function ``login_options CLIENT``, which prints the allowed options of the files and
 #: groups that the client's --help lists, and of the dump program's groups. Each option takes three lines:
@@ -46,7 +65,7 @@ _ALLOWED = "|".join(f"{beginning}*" for beginning in (*_ADDRESS, *_LOGIN, *_TLS,
 #: without a value is left out, because the client would prompt for it.
 #: A last comment names MySQL's login file, if there is one.
 #: ``option_lines FILE LEVELS`` keeps the current group in $3, which recursion does not overwrite.
-LOGIN_OPTIONS: Final = rf"""option_lines() {{
+_FUNCTIONS = r"""option_lines() {{
   case $1 in '~/'*) set -- ~/"${{1#??}}" "$2" ;; esac
   [ -f "$1" ] && [ -r "$1" ] && [ ${{#2}} -le 10 ] || return 0
   while read -r l || [ -n "$l" ]; do
@@ -56,7 +75,7 @@ LOGIN_OPTIONS: Final = rf"""option_lines() {{
     case ${{n#enable?}} in
       \[*) l=${{l#?}}; set -- "$1" "$2" "${{l%%]*}}"; continue ;;
       '!include'*) ;;
-      {_ALLOWED}) is_read "$3" || continue ;;
+      {wanted}) is_read "$3" || continue ;;
       *) continue ;;
     esac
     [ "$safe" = "$1" ] || case $(ls -lLd "$1") in ????????w*) return 0 ;; *) safe=$1 ;; esac
@@ -72,7 +91,7 @@ is_read() {{ case $groups in *" $1 "*) ;; *) echo "$groups" | grep -iqF " $(echo
 listed() {{ "$@" --help </dev/null 2>&1 | grep -A2 '^Default options are read'; }}
 login_options() (
   set +eu; LC_ALL=C safe= s=$MYSQL_GROUP_SUFFIX
-  "$1" --print-defaults </dev/null >/dev/null || exit
+  {check}
   h=$(listed "$1" --no-defaults)
   [ -n "$h" ] || h=$(listed "$1")
   [ -n "$h" ] || {{ echo "$1 does not list its option files" >&2; exit 1; }}
@@ -84,8 +103,14 @@ login_options() (
   [ ! -f ~/.mylogin.cnf ] || printf '#%s\n' ~/.mylogin.cnf
 )
 """
+LOGIN_OPTIONS: Final = _FUNCTIONS.format(
+    wanted="|".join(_ALLOWED), check='"$1" --print-defaults </dev/null >/dev/null || exit'
+)
+#: The same function for programs behind a wrapper, which prints all options; see `behind_wrapper`.
+ALL_OPTIONS: Final = _FUNCTIONS.format(wanted="[a-z]*", check="")
 
-_OPTION = re.compile(r"^#(?P<file>.*)\n\[.*\n(?:loose[-_])?(?P<name>[\w-]+)", re.MULTILINE)
+_OPTION = re.compile(r"^#(?P<file>.*)\n\[.*\n(?:loose[-_])?(?P<name>[\w-]+).*\n?", re.MULTILINE)
+_SWITCH = re.compile(r"^(?:skip|disable|enable)[-_]")
 _LOGIN_FILE = re.compile(r"^#(.*/\.mylogin\.cnf)$", re.MULTILINE)
 _NOT_LOOSE = re.compile(r"^(?!loose[-_])(?=[a-z])", re.MULTILINE)
 #: a client quotes an option that it does not know, such as MariaDB's "pass" in MySQL, with its value
@@ -103,9 +128,27 @@ _NO_CONNECTION = re.compile(
 
 @dataclass(frozen=True, slots=True, repr=False)
 class LoginOptions:
-    """What `LOGIN_OPTIONS` has printed: the `text` of an option file, which may hold passwords."""
+    """What `LOGIN_OPTIONS` has printed: the `text` of an option file, which may hold passwords.
+
+    With `has_wrapper`, the client and the dump program cannot be given that file, and read the user's own.
+    """
 
     text: str = ""
+    has_wrapper: bool = False
+
+    @classmethod
+    def behind_wrapper(cls, all_options: str) -> LoginOptions:
+        """Return the login in what `ALL_OPTIONS` has printed. Raise Refused if others could do harm."""
+        for option in _OPTION.finditer(all_options):
+            if not _is_allowed(option) and not any(fnmatchcase(option["name"], name) for name in _HARMLESS):
+                raise Refused(
+                    f"{option['file']} sets {option['name']}, which could change what is read or written,"
+                    " and a wrapper around the client programs makes them read that file",
+                    hint="put the real programs first on the PATH, or remove that option",
+                    code="sql.wrapper",
+                )
+        login = _OPTION.sub(lambda option: option[0] if _is_allowed(option) else "", all_options)
+        return cls(login, has_wrapper=True)
 
     @property
     def loose_text(self) -> str:
@@ -117,7 +160,7 @@ class LoginOptions:
 
         The `overridden` options are given on the command line, so they matter only if they are invalid.
         """
-        if _BEHIND_WRAPPER.search(said):
+        if shows_wrapper(said):
             return (
                 "a wrapper gives the client programs options of its own: put the real programs first on the"
                 " PATH, and their login into an option file"
@@ -139,6 +182,16 @@ class LoginOptions:
         if login_file := _LOGIN_FILE.search(self.text):
             sources.append(f"MySQL's programs also read {login_file[1]}")
         return sources
+
+
+def _is_allowed(option: re.Match[str]) -> bool:
+    name = _SWITCH.sub("", option["name"])
+    return any(fnmatchcase(name, pattern) for pattern in _ALLOWED)
+
+
+def shows_wrapper(said: str) -> bool:
+    """Return whether a program has rejected our first option, because a wrapper has put others before it."""
+    return bool(_BEHIND_WRAPPER.search(said))
 
 
 def without_passwords(said: str) -> str:
