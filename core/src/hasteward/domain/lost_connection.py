@@ -10,6 +10,8 @@ from collections.abc import Sequence
 
 from hasteward.domain.errors import RunFailed
 
+#: the error code of a backup that has lost its connection in a table, and is retried
+CONNECTION_LOST = "dump.connection_lost"
 #: the error code of a backup that has met the same table twice, and is therefore not retried
 SERVER_GONE = "dump.server_gone"
 #: of the tables at which backups were lost since the last success, so many are remembered
@@ -33,7 +35,7 @@ class ConnectionLost(RunFailed):
         super().__init__(
             f"the connection was lost while {self._what} was read, and nothing was saved: {reason}",
             hint="run the backup again when the server answers",
-            code="dump.connection_lost",
+            code=CONNECTION_LOST,
         )
 
     def blamed(self) -> RunFailed:

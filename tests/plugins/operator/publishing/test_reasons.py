@@ -75,6 +75,22 @@ def test_the_retry_of_a_lost_backup_is_told_the_table_also_by_a_new_leader() -> 
     assert ["--lost-at=0123abcd" in args for args in arguments if args[0] == "backup"] == [False, True, False]
 
 
+def test_a_backup_that_the_log_job_has_lost_is_retried_as_a_backup_that_knows_the_table() -> None:
+    site = FastOperator(backupSchedule="1 * * * *", logsSchedule="*/5 * * * *", has_logs=True)
+    jobs(site)
+    site.wait(4)
+    jobs(site, logs=Fate(1, facts={"logsBackupLostAt": "0123abcd"}))
+    site.wait(3)
+    jobs(site)
+
+    site.wait(30)
+
+    arguments = [job["spec"]["template"]["spec"]["containers"][0]["args"] for job in site.jobs]
+    backups = [args for args in arguments if args[0] == "backup" and "--method=logs" not in args]
+    assert ["--lost-at=0123abcd" in args for args in backups] == [False, True]
+    assert "--lost-at=0123abcd" not in arguments[-1]
+
+
 def test_a_backup_that_may_have_crashed_its_server_waits_for_its_schedule() -> None:
     site = FastOperator(backupSchedule="1 * * * *")
     jobs(site, backup=Fate(1, ExitCode.FAILED, "dump.server_gone"))

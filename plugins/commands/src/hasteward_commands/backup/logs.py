@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 from hasteward.app import permissions
 from hasteward.app.output.results import ClusterData
@@ -13,6 +13,7 @@ from hasteward.app.storage.space import after_writing
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import StepDone
+from hasteward.domain.lost_connection import ConnectionLost
 from hasteward.domain.snapshots.listing import SnapshotType, data_path
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN
 from hasteward.domain.snapshots.selection import WHOLE, Selection
@@ -24,6 +25,13 @@ from hasteward_commands.backup.request import BackupData, BackupRequest, BrokenL
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+
+
+class _ChainBackup(NamedTuple):
+    """The backup that starts a new chain: its `snapshot`, or the table at which it was lost."""
+
+    snapshot: str = ""
+    lost_at: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +63,7 @@ class LogsRequest:
             result = self._save(run, replace(options, last_piece=self.last_piece))
         except NeedsListing:
             result = self._save(run, options)
-        backup = self._back_up(run, result.backup) if result.backup is not None else ""
+        backup, lost_at = self._back_up(run, result.backup) if result.backup is not None else _ChainBackup()
         if backup:
             result = _in_sum(result, self._save(run, replace(options, may_back_up=False)))
         cluster = self.cluster.cluster
@@ -89,7 +97,7 @@ class LogsRequest:
             shrunk_from=None,
             native=None,
             plan=run.recorder.plan,
-            logs=LogsData(result.until, result.pieces, broken, result.has_crashed, backup),
+            logs=LogsData(result.until, result.pieces, broken, result.has_crashed, backup, lost_at),
         )
 
     def _save(self, run: Execution, options: LogsOptions) -> LogsResult:
@@ -110,15 +118,15 @@ class LogsRequest:
             after_writing(run, self.repository, repository, result.added)
         return result
 
-    def _back_up(self, run: Execution, selection: Selection) -> str:
-        """Make the backup that starts a new chain, and return its id; "" if none was saved.
+    def _back_up(self, run: Execution, selection: Selection) -> _ChainBackup:
+        """Make the backup that starts a new chain.
 
         Its failure is only a warning, because the result of the run is the break.
         """
         if LostConnections(self.cluster.cluster, selection, run.clock, self.lost_at).forbids_extra_backup():
             text = "no backup is made now, because the last one may have crashed the server"
             run.warn("logs.backup_skipped", text)
-            return ""
+            return _ChainBackup()
         run.recorder.emit(StepDone("logs", "making a backup, from which the logs are complete again"))
         request = BackupRequest(
             self.cluster,
@@ -129,13 +137,13 @@ class LogsRequest:
             reason=NEW_CHAIN,
         )
         try:
-            return request.perform(run).snapshot
+            return _ChainBackup(request.perform(run).snapshot)
         except HastewardError as error:
             run.warn(
                 "logs.backup_failed",
                 f"that backup has failed, and is tried again in an hour: {error.message}",
             )
-            return ""
+            return _ChainBackup(lost_at=error.table_id if isinstance(error, ConnectionLost) else "")
 
 
 def _broken_data(broken: BrokenChain) -> BrokenLogsData:

@@ -90,7 +90,8 @@ class LogsData(Result):
     The repository has every commit before `until`, by the server's clock; it is null while no chain goes on.
     The run has saved so many `pieces`. `broken` is null unless the run has found a break, or an earlier break
     is still open (exit status 5). `hasCrashed` means that no backup has followed a crash of the server.
-    `backup` is the id of a backup that the run has made to start a new chain.
+    `backup` is the id of a backup that the run has made to start a new chain. If that has lost its connection
+    in a table, `lostAt` is for ``--lost-at`` of the next backup.
     """
 
     until: datetime | None
@@ -98,6 +99,7 @@ class LogsData(Result):
     broken: BrokenLogsData | None
     has_crashed: bool
     backup: str
+    lost_at: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -257,6 +259,7 @@ class BackupData(Result):
             optional["logsUntil"] = stamp(self.logs.until)
         if self.logs:
             optional["logsBackup"] = self.logs.backup
+            optional["logsBackupLostAt"] = self.logs.lost_at
         return {key: value for key, value in optional.items() if value} | {
             "snapshot": self.snapshot,
             "native": self.native.name if self.native else "",

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 
 from hasteward.app.output.gaps import gaps_of
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.lost_connection import with_loss
+from hasteward.domain.lost_connection import CONNECTION_LOST, with_loss
 from hasteward.domain.snapshots.gaps import NOT_RETRIED
 from hasteward.scheduling.attention import attention_reasons
 from hasteward.scheduling.census import VANISHED, Census, reconcile
@@ -137,6 +137,8 @@ class Ledger:
         self._last_due.setdefault(task.subject, {})[task.promise] = task.due
         if outcome.facts.get("logsBackup") and not outcome.published:
             self._forget_baseline(task)
+        if outcome.facts.get("logsBackupLostAt") and not outcome.published:
+            self._record_lost_backup(task, outcome)
         return self._update_record(task, outcome, begun=begun, now=now)
 
     def _forget_baseline(self, logs: Task) -> None:
@@ -145,6 +147,19 @@ class Ledger:
         backup = Promise(TaskKind.BACKUP, logs.repository)
         if backup in records:
             records[backup] = replace(records[backup], baseline="")
+
+    def _record_lost_backup(self, logs: Task, outcome: Outcome) -> None:
+        """Count the backup that `logs` has lost in a table as a failure of the scheduled backup.
+
+        That is then retried, and knows the table. Otherwise `logs` could crash the server every hour.
+        """
+        records = self._records_of(logs.subject)
+        backup = Promise(TaskKind.BACKUP, logs.repository)
+        if record := records.get(backup):
+            lost_at = with_loss(record.lost_at, str(outcome.facts["logsBackupLostAt"]))
+            text = "the backup for a new chain of logs has lost its connection"
+            ended = outcome.ended.replace(microsecond=0)
+            records[backup] = replace(record, lost_at=lost_at).after_failure(ended, CONNECTION_LOST, text)
 
     def _update_record(self, task: Task, outcome: Outcome, *, begun: datetime, now: datetime) -> bool:
         """Add a success or failure to the record of a task's promise; return False if it is not new.
