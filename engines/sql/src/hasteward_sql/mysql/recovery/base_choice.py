@@ -71,7 +71,11 @@ def choose_base(
     bases = (base for base in usable_dumps(logs, options) if base.snapshot_id not in tried)
     first = next(bases, None)
     if first is None:
-        raise Refused("no other backup can serve as a base for the binary logs", code="recovery.no_base")
+        raise Refused(
+            "no other backup can serve as a base for the binary logs",
+            hint="for the data of a backup itself, omit --at and --before",
+            code="recovery.no_base",
+        )
     best = _assess_base(logs, first, options)
     with suppress(Refused):  # older logs need not be whole
         while any(best.flaws):
