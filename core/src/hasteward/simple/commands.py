@@ -70,7 +70,7 @@ def script_for(
 ) -> Script:
     """Return the program that runs `command` with the engine's variables. A further argument becomes $1."""
     # With this trap, a stopped script waits for its programs, and runs its own trap for EXIT.
-    setup = "trap 'exit 143' TERM; "
+    setup = "trap 'exit 143' TERM PIPE; "
     feed = ""
     for option in engine.variables:
         value = context.options.get(option.name, option.default)

@@ -40,7 +40,7 @@ _RECORD = re.compile(r"(\S+) (\S+) (\w+) (\w*) (loading|whole)")
 #: Begins every script. $1 identifies the cluster, and $2 is --upload-dir. It sets $home to the folder of the
 #: record and the lock, and $uploads to that of the dumps; "" if there can be none. $home ignores TMPDIR and
 #: prefers the usual places, because a timer must find what a run in a terminal has recorded.
-_FOLDERS = r"""trap 'exit 143' TERM
+_FOLDERS = r"""trap 'exit 143' TERM PIPE
 name=hasteward-$(id -u).$1
 is_ours() { [ -d "$1" ] && [ -O "$1" ] && [ ! -L "$1" ]; }
 choose() {
@@ -113,8 +113,8 @@ rm -rf "$uploads"/upload.*{COPY_SUFFIX}
 }
 trap 'rm -rf "$folder"' EXIT
 exec 3>&1
-failures=$( trap : TERM; {
-  { trap : TERM
+failures=$( trap : TERM PIPE; {
+  { trap : TERM PIPE
     { trap : TERM; "$@" 3>&- 4>&- 5>&- || echo "$?" >&4; } | tee /dev/fd/5 >&3 4>&- || echo "$?" >&4
   } 5>&1 | { trap : TERM; write_copy || rm -rf "$folder"; cat; } >/dev/null 2>&1 3>&- 4>&-
 } 4>&1 )

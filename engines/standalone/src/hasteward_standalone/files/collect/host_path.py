@@ -9,6 +9,7 @@ from pathlib import Path
 
 from hasteward import EngineContext, HostRef, Place, capture
 from hasteward_standalone.files.collect.mounts import unescaped
+from hasteward_standalone.files.collect.scripts import reading_argv
 from hasteward_standalone.files.collect.search import BOOT_ID_FILE
 
 _MOUNTS = "/proc/self/mountinfo"
@@ -24,7 +25,7 @@ def host_path(context: EngineContext, where: Place, path: str) -> str | None:
     if not isinstance(where, HostRef):
         return None
     folder, _, name = path.rpartition("/")
-    answer = capture(context, where, ["sh", "-c", _DESCRIBE, "sh", folder, name])
+    answer = capture(context, where, reading_argv(_DESCRIBE, folder, name))
     if answer.exit_status != 0:
         return None
     identity, real, mounts = os.fsdecode(answer.stdout).split("\0", 2)

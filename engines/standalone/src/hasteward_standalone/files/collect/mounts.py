@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 
 from hasteward import EngineContext, Place, RunFailed, capture
+from hasteward_standalone.files.collect.scripts import reading_argv
 from hasteward_standalone.files.collect.shell import PREFIX
 
 #: It belongs to the file system. If the user cannot read it, it stays in place like a mount.
@@ -78,7 +79,7 @@ def find_parts(
     if not mounts:
         return DirectoryParts(folder, (DirectoryPart(folder, "", volume=False),))
     paths = [str(PurePosixPath(folder, mount)) for mount in mounts]
-    kinds = capture(context, where, ["sh", "-c", _KINDS, "sh", *paths]).stdout.decode().split()
+    kinds = capture(context, where, reading_argv(_KINDS, *paths)).stdout.decode().split()
     if len(kinds) != len(mounts):
         raise RunFailed(f"the mounts in {folder} could not be read", code="files.unread")
     writable = {mount for mount, kind in zip(mounts, kinds, strict=True) if kind == "folder"}
@@ -92,7 +93,7 @@ def _read_mounts(context: EngineContext, where: Place, folder: str, staying: Seq
     A mount inside a path that the restore leaves alone (`staying`) is represented by that path. Mounts in
     hasteward's own folders are ignored.
     """
-    answer = capture(context, where, ["sh", "-c", _LIST, "sh", folder])
+    answer = capture(context, where, reading_argv(_LIST, folder))
     real, *lines = answer.stdout.decode("utf-8", "surrogateescape").splitlines() or [""]
     mounts = set()
     for mount in _mount_points_below(real, lines):

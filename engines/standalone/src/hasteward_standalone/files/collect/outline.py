@@ -9,6 +9,7 @@ from pathlib import PurePosixPath
 
 from hasteward import Algorithm, EngineContext, Place, download
 from hasteward_standalone.facts.patterns import Patterns
+from hasteward_standalone.files.collect.scripts import reading_argv
 from hasteward_standalone.files.collect.shell import PREFIX, filter_paths
 
 #: a file that every data directory has, and the ``--db-type`` of its server
@@ -65,7 +66,7 @@ def read_outline(
         }
 
     output = bytearray()
-    argv = ["sh", "-c", _LIST, "sh", folder]
+    argv = reading_argv(_LIST, folder)
     download(context, where, argv, output.extend, what=f"the folders of {folder}", algorithm=algorithm)
     time, directories, server_files = output.decode("utf-8", "surrogateescape").split("\0")
     return Outline(int(time or 0), inodes_by_path(directories), set(inodes_by_path(server_files)))

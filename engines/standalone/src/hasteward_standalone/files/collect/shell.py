@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from hasteward import EngineContext, Place, RunFailed, capture
+from hasteward_standalone.files.collect.scripts import changing_argv, reading_argv
 
 #: prefix of all names that hasteward creates in a saved directory
 PREFIX = ".hasteward-"
@@ -51,7 +52,7 @@ _MEASURE = """[ -d "$1" ] || { echo absent; exit 0; }
 [ -e "$1/$2" ] && { echo swapping; exit 0; }
 l=$(ls -A -- "$1") || exit 1
 [ -n "$(printf '%s\\n' "$l" | LC_ALL=C grep -v -e "^$3" -e '^lost+found$')" ] || { echo empty; exit 0; }
-[ -z "$4" ] || { du -sk -- "$1/" | cut -f1; exit; }
+[ -z "$4" ] || { trap 'exit 143' TERM PIPE; du -sk -- "$1/" | cut -f1; exit; }
 echo 0"""
 _RESOLVE = r"""for p; do printf '%s\0' "$(readlink -f "$p" || readlink "$p")"; done 2>/dev/null"""
 #: the number of paths that fit into the URL of a Kubernetes exec request
@@ -83,7 +84,7 @@ def script_output(context: EngineContext, where: Place, script: str, folder: str
 
     Raise RunFailed if the script fails.
     """
-    answer = capture(context, where, ["sh", "-c", script, "sh", folder, *words])
+    answer = capture(context, where, reading_argv(script, folder, *words))
     if answer.exit_status != 0:
         raise RunFailed(f"{folder} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread")
     return answer.stdout.decode("utf-8", "surrogateescape")
@@ -131,7 +132,7 @@ def require_readable(context: EngineContext, where: Place, folders: Sequence[str
 
 def wipe_command(folder: str) -> list[str]:
     """Return the command that deletes one of hasteward's folders, unless something is mounted in it."""
-    return ["sh", "-c", WIPE + 'wipe "$1"', "sh", folder]
+    return changing_argv(WIPE + 'wipe "$1"', folder)
 
 
 class Measurement(NamedTuple):
@@ -145,7 +146,7 @@ class Measurement(NamedTuple):
 def measure(context: EngineContext, where: Place, folder: str, *, sized: bool = True) -> Measurement:
     """Find out whether a directory can be saved, and its size. Without `sized`, the size is 0."""
     size_flag = "sized" if sized else ""
-    answer = capture(context, where, ["sh", "-c", _MEASURE, "sh", folder, SWAP_MARKER, PREFIX, size_flag])
+    answer = capture(context, where, reading_argv(_MEASURE, folder, SWAP_MARKER, PREFIX, size_flag))
     output = answer.stdout.decode().strip()
     if output in {"absent", "swapping", "empty"}:
         return Measurement(size=0, obstacle=output)

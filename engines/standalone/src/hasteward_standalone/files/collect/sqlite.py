@@ -16,6 +16,7 @@ from pathlib import Path
 
 from hasteward import EngineContext, Place, RunFailed, capture
 from hasteward_standalone.collect.location import is_here
+from hasteward_standalone.files.collect.scripts import reading_argv
 from hasteward_standalone.files.collect.shell import PREFIX, filter_paths
 
 #: the size of every database is a multiple of this
@@ -165,7 +166,7 @@ def find_databases(context: EngineContext, where: Place, folder: str) -> list[st
 
     Raise RunFailed if `where` lacks the programs for the search.
     """
-    answer = capture(context, where, ["sh", "-c", _FIND, "sh", folder])
+    answer = capture(context, where, reading_argv(_FIND, folder))
     if answer.exit_status != 0:
         raise RunFailed(answer.stderr.strip(), code="files.unread")
     return sorted(line[2:] for line in answer.stdout.decode("utf-8", "surrogateescape").split("\n") if line)

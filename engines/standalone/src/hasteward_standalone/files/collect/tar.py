@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from hasteward import Algorithm, EngineContext, Place, Refused, capture
 from hasteward_standalone.facts.patterns import Patterns, escaped
+from hasteward_standalone.files.collect.scripts import reading_argv
 
 #: recorded in the catalog of a backup
 GNU, PLAIN = "gnu", "plain"
@@ -138,7 +139,7 @@ def _exclusion_line(path: str) -> str:
 
 def find_tar(context: EngineContext, where: Place) -> Tar:
     """Detect whether the tar in `where` is GNU tar."""
-    answer = capture(context, where, ["sh", "-c", _KIND])
+    answer = capture(context, where, reading_argv(_KIND))
     return Tar(answer.stdout.strip() == b"gnu", answer.algorithm)
 
 

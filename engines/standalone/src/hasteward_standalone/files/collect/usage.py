@@ -9,6 +9,7 @@ from collections.abc import Iterable
 
 from hasteward import EngineContext, Place, download
 from hasteward_standalone.facts.patterns import Patterns
+from hasteward_standalone.files.collect.scripts import reading_argv
 from hasteward_standalone.files.collect.shell import PREFIX, printable_name
 from hasteward_standalone.files.collect.tar import Tar
 
@@ -104,6 +105,6 @@ def measure_stream(
         for line in lines:
             count(line.decode("utf-8", "surrogateescape"))
 
-    argv = ["sh", "-c", _LIST, "sh", folder]
+    argv = reading_argv(_LIST, folder)
     listing = download(context, where, argv, write, what=f"the sizes in {folder}", algorithm=tar.algorithm)
     return usage if listing.length > len("\n") else None

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from hasteward import EngineContext, KeptData, KeptKind, Place, Refused, RunFailed, Unproven, require_listed
+from hasteward_standalone.files.collect.scripts import changing_argv
 from hasteward_standalone.files.collect.search import search
 from hasteward_standalone.files.collect.shell import (
     PREFIX,
@@ -129,6 +130,6 @@ def require_unneeded(context: EngineContext, where: Place, folder: str) -> None:
 def delete(context: EngineContext, where: Place, folder: str) -> None:
     """Delete a folder of ours. It follows no link, and fails if something is mounted in it."""
     context.check_lease()
-    argv = ["sh", "-c", _DELETE, "sh", folder]
+    argv = changing_argv(_DELETE, folder)
     failure = f"{folder} in {where} could not be deleted completely"
     run_restore_command(context, where, argv, failure, "remove the cause, then run hasteward discard")

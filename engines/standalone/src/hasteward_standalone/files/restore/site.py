@@ -24,6 +24,7 @@ from hasteward import (
 )
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.mounts import DirectoryPart, DirectoryParts, find_parts
+from hasteward_standalone.files.collect.scripts import changing_argv
 from hasteward_standalone.files.collect.search import search
 from hasteward_standalone.files.collect.shell import (
     LOCK_PREFIX,
@@ -237,7 +238,7 @@ def record_line(context: EngineContext, record: Restores) -> str:
 def store_records(context: EngineContext, where: Place, records: Mapping[str, Restores]) -> None:
     """Write the record of restores into each directory. A directory that is not writable is skipped."""
     context.check_lease()
-    argv = ["sh", "-c", _STORE_ALL, "sh"]
+    argv = changing_argv(_STORE_ALL)
     for path, record in records.items():
         argv += [path, record_line(context, record)]
     failure = f"the record of restores cannot be written in {where}"

@@ -12,6 +12,7 @@ from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.backup import Chunks, DirectoryBackup
 from hasteward_standalone.files.collect.listing import Finder
 from hasteward_standalone.files.collect.mounts import DirectoryParts
+from hasteward_standalone.files.collect.scripts import changing_argv
 from hasteward_standalone.files.collect.search import search
 from hasteward_standalone.files.collect.shell import (
     NEW_PREFIX,
@@ -51,7 +52,8 @@ _TAKE = """if [ -d "$1/$2" ]; then mv -- "$1/$2" "$3"; else mkdir -- "$3"; fi ||
 """
 #: for scripts: runs a command while $1, which may have been saved read-only, can be written
 _OPENED = """opened() {
-  if [ -w "$1" ]; then shift; "$@"; else chmod u+w -- "$1" && (shift; "$@") && chmod u-w -- "$1"; fi
+  if [ -w "$1" ]; then shift; "$@"; return; fi
+  chmod u+w -- "$1" && (trap 'exit 143' TERM; shift; "$@") && chmod u-w -- "$1"
 }
 """
 #: Replaces the content of the database $2 in the folder $1 with its copy; owner, mode and times stay. It is
@@ -138,7 +140,7 @@ class Stage:
         for name, chunks, digest in self._uploads([*by_folder, *databases], by_folder):
             self.context.check_lease()
             if name in databases:
-                argv = ["sh", "-c", _DATABASE, "sh", *databases[name]]
+                argv = changing_argv(_DATABASE, *databases[name])
             else:
                 argv = ["sh", "-c", _EXTRACT, "sh", f"{by_folder[name].path}/{self.name}", *self.tar.extract]
             length = self._upload(argv, chunks, f"the files of {name}", digest)
@@ -180,7 +182,7 @@ class Stage:
         self.saved.tree.restore_path(place, into, include=target.wanted.extracted.relative)
         # restic's folder is still closed to other users, so none of them can put a link in the way
         self.ownership.apply(Path(into, PurePosixPath(place).name))
-        self._run(["sh", "-c", _TAKE, "sh", into, PurePosixPath(place).name, f"{target.path}/{self.name}"])
+        self._run(changing_argv(_TAKE, into, PurePosixPath(place).name, f"{target.path}/{self.name}"))
         return f"{target.folder}: every piece of every file verified by restic"
 
     def arrange(self, targets: Sequence[DirectoryTarget], include: Sequence[str]) -> list[StagedDirectory]:
@@ -256,7 +258,7 @@ class Stage:
         unwanted = (path for path in extracted if path not in staged)
         outermost = [path for path in unwanted if "/" not in path or staged.get(parent(path))]
         if outermost:
-            argv = ["sh", "-c", _DROP, "sh", f"{target.path}/{self.name}"]
+            argv = changing_argv(_DROP, f"{target.path}/{self.name}")
             self._upload(argv, [path_lines(outermost)], f"leaving out files of {target.folder}")
 
     def _limit_swaps(

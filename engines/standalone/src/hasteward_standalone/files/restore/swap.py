@@ -35,6 +35,7 @@ from hasteward import (
     upload,
 )
 from hasteward_standalone.files.collect.mounts import DirectoryPart
+from hasteward_standalone.files.collect.scripts import changing_argv
 from hasteward_standalone.files.collect.shell import (
     NEXT_PATH,
     WIPE,
@@ -64,7 +65,7 @@ done
 """
 #: Counts the files of a folder, without SQLite's sidecars: they vanish when somebody merely opens a database.
 _COUNT = r"""count() {
-  (cd -- "$1" && find . -xdev -name '.hasteward-*' -prune -o ! -type d \
+  (trap 'exit 143' TERM PIPE; cd -- "$1" && find . -xdev -name '.hasteward-*' -prune -o ! -type d \
     ! -name '*-wal' ! -name '*-shm' ! -name '*-journal' -print 2>/dev/null | wc -l)
 }
 """
@@ -77,7 +78,7 @@ cd -- "$1" || exit 9
 stay=/
 there() { [ -e "$1" ] || [ -L "$1" ]; }
 folder() { [ -d "$1" ] && [ ! -L "$1" ]; }
-database() { [ -f "$1" ] && [ "$(head -c 15 "$1" | tr -d '\000')" = 'SQLite format 3' ]; }
+database() { [ -f "$1" ] && [ "$(trap : TERM; head -c 15 "$1" | tr -d '\000')" = 'SQLite format 3' ]; }
 flush() { sync -f . 2>/dev/null || sync; }
 say() {
   echo "$1 $from $old $mark" >.hasteward-swap.tmp && flush &&
@@ -368,7 +369,7 @@ def _run_script(context: EngineContext, where: Place, script: str, *words: str) 
     """
     context.check_lease()
     feed = f"{{\n{SHELL}{WIPE}{NEXT_PATH}{STORE}{_COUNT}{_MOVES}{script}}}"
-    return capture(context, where, ["sh", "-c", 'eval "$(cat)"; exit 9', "sh", *words], feed=feed)
+    return capture(context, where, changing_argv('eval "$(cat)"; exit 9', *words), feed=feed)
 
 
 def _require_success(answer: Captured, doing: str) -> None:
@@ -385,7 +386,7 @@ def limit_swap(
 ) -> None:
     """Write `scope` into the folder `source`, so that this run's swap moves only these paths."""
     head = json.dumps([scope.complete, scope.exclude, scope.below]).encode()
-    argv = ["sh", "-c", 'cat >"$1"', "sh", f"{source}/.hasteward-next-{context.run.id}"]
+    argv = changing_argv('cat >"$1"', f"{source}/.hasteward-next-{context.run.id}")
     chunks = [head + b"\n" + path_lines(scope.paths)]
     upload(context, where, argv, chunks, what=f"the list of files for {source}", algorithm=algorithm)
 

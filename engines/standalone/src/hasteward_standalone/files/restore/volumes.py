@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from hasteward import EngineContext, Place
 from hasteward_standalone.files.collect.mounts import DirectoryParts
+from hasteward_standalone.files.collect.scripts import changing_argv
 from hasteward_standalone.files.collect.shell import WIPE, run_restore_command, wipe_command
 from hasteward_standalone.files.collect.tar import SHELL
 
@@ -52,7 +53,7 @@ def distribute_to_parts(
             continue
         kind = "volume" if part.volume else "folder"
         words = [f"{root}/{part.below}", f"{part.path}/{new}", kind]
-        if _run(context, where, ["sh", "-c", _SPREAD, "sh", *words], part.path) == "absent":
+        if _run(context, where, changing_argv(_SPREAD, *words), part.path) == "absent":
             not_in_snapshot.add(part)
     return replace(parts, parts=tuple(part for part in parts.parts if part not in not_in_snapshot))
 
