@@ -20,7 +20,14 @@ PREFIXES = ("dump.", "backup.")
 CALLS = {"gap": "Gaps", "warned": "Warnings", "warn": "Warnings"}
 CODE = r"[a-z]+\.[a-z_]+"
 #: core finds these gaps itself, and prints them as warnings
-OF_CORE = {"backup.shrunk", "backup.incomplete", "backup.not_compared", "backup.more_gaps", "backup.forked"}
+OF_CORE = {
+    "backup.shrunk",
+    "backup.incomplete",
+    "backup.not_compared",
+    "backup.more_gaps",
+    "backup.forked",
+    "dump.rejected",
+}
 #: the operator opens this gap without a backup
 OF_OPERATOR = {"backup.vanished"}
 

@@ -106,9 +106,9 @@ _LIFELINE = """(
 ) >/dev/null 2>&1 3>&- &
 l=$!
 """
-#: A trapped signal interrupts `wait`.
+#: bash would report the death later, unless `wait` names the process. A trapped signal interrupts `wait`.
 _END_LIFELINE = """
-{ kill -KILL "$l"; until wait; do :; done; } 2>/dev/null"""
+{ kill -KILL "$l"; wait "$l"; until wait; do :; done; } 2>/dev/null"""
 
 #: After a TERM there is no trailer: nobody reads it, and the write could block forever. If the copy to the
 #: digest failed, data and digest may lack the same bytes, so there is no digest.

@@ -45,7 +45,7 @@ def test_no_killed_program_is_an_orphan(tmp_path: Path, command: str, tool: str,
     run_id = tmp_path / "pid"
     (tools / tool).write_text(
         f'#!/bin/sh\ncase "$*" in {arguments})\n'
-        f"  mkdir {tmp_path}/once && kill -INT $(cat {run_id}) && exec sleep 2\n"
+        f"  mkdir {tmp_path}/once && kill $(cat {run_id}) && exec sleep 2\n"
         f'esac 2>/dev/null\nPATH={os.defpath} exec {tool} "$@"\n'
     )
     (tools / tool).chmod(0o755)
