@@ -78,7 +78,7 @@ def test_of_all_options_in_the_programs_help_exactly_those_of_the_login_pass(
     spellings = {
         f"{prefix}{spelled}=1": name
         for name in names
-        for spelled in (name, name.replace("-", "_"))
+        for spelled in (name, name.replace("-", "_"), name.title())
         for prefix in ("", "loose-", "skip-")
     }
     (tmp_path / ".my.cnf").write_text("\n".join(["[client]", *spellings]))
@@ -239,8 +239,13 @@ def test_a_wrapper_works_unless_it_lets_other_options_in(site: Site, tmp_path: P
     steward.backup()
     files = f'[client]\nsocket={site.server.socket}\npassword="{PASSWORD}"\n[mysqldump]\nquick\n'
     (tmp_path / ".my.cnf").write_text(files)
-    for name in ("*dump", "*"):
-        wrap("--max-allowed-packet=64M", name=name)
+    # The last wrapper closes a descriptor, as sudo does.
+    for option, name in (
+        ("--max-allowed-packet=64M", "*dump"),
+        ("--max-allowed-packet=64M", "*"),
+        ("7<&-", "*"),
+    ):
+        wrap(option, name=name)
         assert steward.backup().sections
 
     (tmp_path / ".my.cnf").write_text(f"{files}no-data\n")

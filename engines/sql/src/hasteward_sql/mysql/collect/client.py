@@ -75,13 +75,14 @@ printf '%s\n' "$c $d" "$o" @@
 printf '%s\n' "$a" @@
 run "$d" --help </dev/null || "$d" --no-defaults --help </dev/null
 exit 0"""
+#: A load gets its option file on descriptor 7, so a wrapper that closes it has to show here.
 _RUN_WITH_OPTIONS = r"""run() {
   p=$1; shift
-  { printf '%s\n' "$o"; cat; } | "$p" --defaults-file=/dev/stdin "$@"
+  { printf '%s\n' "$o"; cat; } | "$p" --defaults-file=/dev/fd/7 "$@" 7<&0 </dev/null
 }
 """
 FIND_PROGRAMS = LOGIN_OPTIONS + _RUN_WITH_OPTIONS + _FIND_PROGRAMS
-#: A program accepts an option file only as its first option, so not from us if a wrapper gives it others.
+#: the same for programs whose wrapper keeps our option file from them
 _FIND_WRAPPERS = ALL_OPTIONS + 'run() { "$@"; }\n' + _FIND_PROGRAMS
 #: MariaDB and MySQL both accept these statements and return the variables that they have
 _SERVER_FACTS = (

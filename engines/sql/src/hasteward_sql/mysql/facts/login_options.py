@@ -62,14 +62,17 @@ _HARMLESS = (
 #: It fails with the client's own message if a file is malformed. The help is printed with --no-defaults,
 #: unless a wrapper prevents that, because the client would act on an option such as "tee" first. Like the
 #: clients, the function ignores a file that everybody can write, and includes beyond ten levels. A password
-#: without a value is left out, because the client would prompt for it.
+#: without a value is left out, because the client would prompt for it. MariaDB ignores the case of a name.
 #: A last comment names MySQL's login file, if there is one.
 #: ``option_lines FILE LEVELS`` keeps the current group in $3, which recursion does not overwrite.
 _FUNCTIONS = r"""option_lines() {{
   case $1 in '~/'*) set -- ~/"${{1#??}}" "$2" ;; esac
   [ -f "$1" ] && [ -r "$1" ] && [ ${{#2}} -le 10 ] || return 0
   while read -r l || [ -n "$l" ]; do
-    n=${{l#loose?}}
+    case $l in '#'*) continue ;; esac
+    n=$l
+    case ${{l%%=*}} in *[A-Z]*) n=$(printf %s "$l" | tr A-Z a-z) ;; esac
+    n=${{n#loose?}}
     case $n in pas*=*) ;; pas*) continue ;; esac
     n=${{n#skip?}}; n=${{n#disable?}}
     case ${{n#enable?}} in
@@ -103,20 +106,26 @@ login_options() (
   [ ! -f ~/.mylogin.cnf ] || printf '#%s\n' ~/.mylogin.cnf
 )
 """
-LOGIN_OPTIONS: Final = _FUNCTIONS.format(
+#: In a pod, a script is sent in a URL, whose length is limited.
+_UNINDENTED = re.sub("(?m)^ +", "", _FUNCTIONS)
+LOGIN_OPTIONS: Final = _UNINDENTED.format(
     wanted="|".join(_ALLOWED), check='"$1" --print-defaults </dev/null >/dev/null || exit'
 )
 #: The same function for programs behind a wrapper, which prints all options; see `behind_wrapper`.
-ALL_OPTIONS: Final = _FUNCTIONS.format(wanted="[a-z]*", check="")
+ALL_OPTIONS: Final = _UNINDENTED.format(wanted="[a-z]*", check="")
 
-_OPTION = re.compile(r"^#(?P<file>.*)\n\[.*\n(?:loose[-_])?(?P<name>[\w-]+).*\n?", re.MULTILINE)
+_OPTION = re.compile(
+    r"^#(?P<file>.*)\n\[(?P<group>.*)\]\n(?:loose[-_])?(?P<name>[\w-]+).*\n?", re.MULTILINE | re.IGNORECASE
+)
 _SWITCH = re.compile(r"^(?:skip|disable|enable)[-_]")
 _LOGIN_FILE = re.compile(r"^#(.*/\.mylogin\.cnf)$", re.MULTILINE)
-_NOT_LOOSE = re.compile(r"^(?!loose[-_])(?=[a-z])", re.MULTILINE)
+_NOT_LOOSE = re.compile(r"^(?!loose[-_])(?=[a-z])", re.MULTILINE | re.IGNORECASE)
 #: a client quotes an option that it does not know, such as MariaDB's "pass" in MySQL, with its value
-_QUOTED_PASSWORD = re.compile(r"(unknown variable '(?:loose[-_])?pas\w*=).*")
-#: The programs accept our option file only as their first option.
-_BEHIND_WRAPPER = re.compile(r"unknown (?:option '--(?:no|print)-defaults|variable 'defaults-file)")
+_QUOTED_PASSWORD = re.compile(r"(unknown variable '(?:loose[-_])?pas\w*=).*", re.IGNORECASE)
+#: The programs accept our option file only as their first option, and sudo closes its descriptor.
+_BEHIND_WRAPPER = re.compile(
+    r"unknown (?:option '--(?:no|print)-defaults|variable 'defaults-file)|required defaults file: /dev/fd/"
+)
 _BAD_OPTION = re.compile(
     r"[Uu]nknown (?:option|variable|suffix)|ambiguous option|requires an argument|while setting value"
     r"|Incorrect (?:unsigned )?integer value"
@@ -140,7 +149,8 @@ class LoginOptions:
     def behind_wrapper(cls, all_options: str) -> LoginOptions:
         """Return the login in what `ALL_OPTIONS` has printed. Raise Refused if others could do harm."""
         for option in _OPTION.finditer(all_options):
-            if not _is_allowed(option) and not any(fnmatchcase(option["name"], name) for name in _HARMLESS):
+            is_harmless = any(fnmatchcase(option["name"].lower(), pattern) for pattern in _HARMLESS)
+            if not is_harmless and not _is_allowed(option):
                 raise Refused(
                     f"{option['file']} sets {option['name']}, which could change what is read or written,"
                     " and a wrapper around the client programs makes them read that file",
@@ -162,8 +172,8 @@ class LoginOptions:
         """
         if shows_wrapper(said):
             return (
-                "a wrapper gives the client programs options of its own: put the real programs first on the"
-                " PATH, and their login into an option file"
+                "a wrapper around the client programs keeps the password from them: put the real programs"
+                " first on the PATH, or the password into an option file"
             )
         if _BAD_OPTION.search(said):
             sources = self._sources(without=())
@@ -176,8 +186,10 @@ class LoginOptions:
     def _sources(self, *, without: Collection[str]) -> list[str]:
         names_by_file: dict[str, set[str]] = {}
         for option in _OPTION.finditer(self.text):
-            if option["name"] not in without:
-                names_by_file.setdefault(option["file"], set()).add(option["name"])
+            name = option["name"].lower()
+            if name not in without:
+                only_for = f" (only for [{option['group']}])" if "dump" in option["group"] else ""
+                names_by_file.setdefault(option["file"], set()).add(name + only_for)
         sources = [f"{file} sets {', '.join(sorted(names))}" for file, names in names_by_file.items()]
         if login_file := _LOGIN_FILE.search(self.text):
             sources.append(f"MySQL's programs also read {login_file[1]}")
@@ -185,12 +197,12 @@ class LoginOptions:
 
 
 def _is_allowed(option: re.Match[str]) -> bool:
-    name = _SWITCH.sub("", option["name"])
+    name = _SWITCH.sub("", option["name"].lower())
     return any(fnmatchcase(name, pattern) for pattern in _ALLOWED)
 
 
 def shows_wrapper(said: str) -> bool:
-    """Return whether a program has rejected our first option, because a wrapper has put others before it."""
+    """Return whether a program has not got our option file, because of a wrapper around it."""
     return bool(_BEHIND_WRAPPER.search(said))
 
 
