@@ -10,6 +10,7 @@ import pytest
 
 from hasteward import PODS, CheckStatus, Json, Policy, Refused, RunFailed
 from hasteward.domain.backups.history import open_gaps
+from hasteward.pipelines.backup.gaps import record_acceptance
 from hasteward.simple.room import rooms_in_pod
 from hasteward.testing import Killed, World
 from hasteward_commands.prune.rules import decide, snapshots_of
@@ -54,6 +55,17 @@ def test_a_rejected_dump_is_saved_but_is_not_latest_and_pushes_out_nothing(world
     world.damage()
     world.restore(engine())
     assert world.content() == SAVED
+
+
+def test_after_an_acceptance_the_last_valid_dump_still_outlives_every_policy(world: World) -> None:
+    good = back_up(world)
+    (gap,) = back_up(world, dump_command=CUT).gaps
+    record_acceptance(world.repository, world.cluster, [gap.id], world.clock.now(), 60)
+
+    decisions = decide(world.proven(), Policy(within="1d"), world.clock.now() + timedelta(90))
+
+    assert open_gaps(world.proven()) == []
+    assert good.snapshot in {snapshot.id for snapshot in snapshots_of(decisions, kept=True)}
 
 
 def test_a_valid_dump_closes_the_gap(world: World) -> None:

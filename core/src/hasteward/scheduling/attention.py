@@ -562,6 +562,9 @@ def _gap_reasons(fact: Gaps) -> Iterator[Reason]:
         hint = "\n".join(filter(None, (*further, gap.hint, accept_hint)))
         if gap.code == FORKED and not fact.accept:
             hint = gap.hint  # It offers both branches, and the newest backup may be the stale one.
+        if gap.code == REJECTED:
+            # An acceptance would not make the dump valid.
+            first, hint = _command_line("backup", fact.flags), gap.hint
         yield Reason(
             about=GAP,
             repository=fact.repository,

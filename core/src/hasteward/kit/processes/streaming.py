@@ -247,10 +247,15 @@ def require_trailer(
                 f"{what} in {where} failed: {status.message}{ending.stderr_suffix()}", code="exec.failed"
             )
         reason = ending.broken.message if ending.broken else "the server reported success"
+        hint = "nothing was kept; run the same command again"
+        if isinstance(where, HostRef) and where.prefix and status is not None:
+            hint += (
+                "; if a script in --via or a login's EXIT trap prints after the command, send that to stderr"
+            )
         raise Unproven(
             f"{what} from {where} stopped after {length} bytes, before the program reported its exit status"
             f" ({reason}){ending.stderr_suffix()}",
-            hint="nothing was kept; run the same command again",
+            hint=hint,
             code="proof.no_trailer",
         ) from ending.broken
     if trailer.exit_status != 0:

@@ -78,6 +78,7 @@ class PrunedData(Result):
     reasons: tuple[str, ...]
     damaged: bool = False
     selection: tuple[str, ...] = ()
+    rejected: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -702,4 +703,5 @@ def _snapshot_rows(decisions: Iterable[PruneDecision]) -> Iterator[PrunedData]:
                 reasons=decision.reasons,
                 damaged=entry.damaged,
                 selection=snapshot.selection,
+                rejected=snapshot.is_rejected,
             )

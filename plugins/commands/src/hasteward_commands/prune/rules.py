@@ -7,9 +7,9 @@ have one. These rules are different:
 - Each cluster is counted separately, even if another has the same name. After a change (a major upgrade, a
   new resource) a cluster continues its count; a copy that is backed up at the same time does not.
 - Each selection of a cluster is a series of its own.
-- A worse backup never displaces a better one. Damaged and unproven snapshots, those that a drill found to
-  differ, those of an empty successor and those that may share known damage count as worse. Each is counted
-  only with those that are at least as good.
+- A worse backup never displaces a better one. Damaged, unproven and rejected snapshots, those that a drill
+  found to differ, those of an empty successor and those that may share known damage count as worse. Each is
+  counted only with those that are at least as good.
 - A doubtful date and an incomplete database are flaws that cannot be ranked: the backup may still be the best
   one of another database, and the clock that is wrong may be ours. Such a backup displaces only backups
   that have the same flaws.
@@ -224,10 +224,11 @@ def _group_into_jobs(backups: Sequence[SnapshotEntry], now: datetime) -> Iterato
 
 def _rank(entry: SnapshotEntry) -> _DefectRank:
     """Return the defects of a backup as a sort key, by which the best backup comes first."""
+    has_failed_test = entry.verdict is not None and entry.verdict.result is VerdictResult.DIFFERS
     return _DefectRank(
         is_damaged=entry.damaged,
         is_unproven=not entry.proven,
-        differs=entry.verdict is not None and entry.verdict.result is VerdictResult.DIFFERS,
+        differs=has_failed_test or entry.snapshot.is_rejected,
         is_of_empty_successor=entry.predecessor is not None,
         may_share_damage=entry.suspect,
     )

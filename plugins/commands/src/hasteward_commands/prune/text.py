@@ -96,6 +96,8 @@ def _row(snapshot: PrunedData, action: str) -> tuple[str, ...]:
 def _proof_cell(snapshot: PrunedData) -> str:
     if snapshot.damaged:
         return "damaged"
+    if snapshot.rejected:
+        return "rejected"
     if snapshot.verified:
         return "verified"
     return "proven" if snapshot.proven else "unproven"
