@@ -83,6 +83,7 @@ def test_json_has_the_same_lists(days: Any) -> None:
         "reasons": ["older than the policy reaches"],
         "damaged": False,
         "selection": [],
+        "rejected": False,
     }
 
 
