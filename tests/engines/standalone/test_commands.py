@@ -69,7 +69,7 @@ def test_the_questions_of_a_backup_share_their_logins(tool: Tool) -> None:
     login = tool.folder / "login"
     login.write_text(
         f"""#!/bin/sh
-for word; do case $word in hasteward-*:*) echo "${{word%%:*}}" >>{log} ;; esac; done
+for word; do case $word in *hasteward-read:*) echo login >>{log} ;; esac; done
 exec "$@"
 """
     )
@@ -79,7 +79,7 @@ exec "$@"
     tool.json("backup", *tool.server)
 
     # A slow machine lets a shell expire now and then.
-    assert 1 <= log.read_text().split().count("hasteward-read") <= 5
+    assert 1 <= log.read_text().split().count("login") <= 5
 
 
 def test_no_command_shows_or_leaves_a_secret(shop: Any, tool: Tool, word: str) -> None:

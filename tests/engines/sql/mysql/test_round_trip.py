@@ -229,7 +229,9 @@ def test_wrong_names_are_said_with_the_right_ones(shop: Any, steward: Any) -> No
         steward.backup(secret_file="/dev/zero")
     with pytest.raises(RunFailed, match=r"ERROR 1045 .*Access denied") as caught:
         steward.backup(secret_file=None)
-    assert caught.value.hint == "give the password with --secret-file FILE; --db-user NAME is its user"
+    advice, option_files = caught.value.hint.splitlines()
+    assert advice == "give the password with --secret-file FILE; --db-user NAME is its user"
+    assert f"{shop.folder}/.my.cnf sets socket" in option_files
 
 
 def test_the_password_is_in_no_process_while_a_dump_and_a_restore_run(

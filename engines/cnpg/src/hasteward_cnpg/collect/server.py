@@ -20,11 +20,10 @@ from hasteward import EngineContext, PodRef
 from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.evidence import ServerFacts
 from hasteward_cnpg.facts.server import parse_server
-from hasteward_sql.postgresql.collect.client import Query, json_query
+from hasteward_sql.postgresql.collect.client import Query, json_query, one_line
 from hasteward_sql.postgresql.facts.marks import KEPT_OF_D
 
-#: everything that triage asks a running server
-STATUS_SQL = r"""
+_STATUS_LINES = r"""
 SELECT json_build_object(
  'version', current_setting('server_version'),
  'version_number', current_setting('server_version_num')::int,
@@ -84,7 +83,9 @@ SELECT json_build_object(
    'size', pg_database_size(oid), 'connectable', datallowconn AND datconnlimit <> -2,
    'comment', shobj_description(oid, 'pg_database'), 'kept', $kept)
    ORDER BY datname), '[]') FROM pg_database d))
-""".replace("$kept", KEPT_OF_D)
+"""
+#: Everything that triage asks a running server. It can be part of an exec's URL, which proxies limit to 8 KB.
+STATUS_SQL = one_line(_STATUS_LINES).replace("$kept", KEPT_OF_D)
 
 
 def server_query(context: EngineContext, pod: PodRef) -> Query[ServerFacts]:

@@ -24,6 +24,12 @@ from tests.engines.standalone.support.standalone_kit import CLUSTER, PASSWORD
 
 pytestmark = pytest.mark.servers
 
+#: As a command prefix, this lets a user's time zone reach pg_dump. Stored backups can have any zone.
+SET_OTHER_ZONE = """
+for word; do shift; [ "$word" = PGTZ=default ] && word=PGTZ=America/St_Johns; set -- "$@" "$word"; done
+exec "$@"
+"""
+
 ORDERS = """
 CREATE TABLE customers (id serial PRIMARY KEY, name text UNIQUE, city text, extra json);
 CREATE TABLE orders (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, item text,
@@ -117,7 +123,8 @@ def test_every_type_returns_exactly_whatever_the_settings_of_dump_and_session(sh
         for row, value in enumerate(values):
             content += f"UPDATE t SET v{number} = {literal(value)} WHERE id % 6 = {row};"
     shop.create(content)
-    in_other_zone = replace(shop.keeper, via=HostRef((*shop.server.prefix, "PGTZ=America/St_Johns")))
+    prefix = (*shop.server.prefix, "sh", "-c", SET_OTHER_ZONE, "sh")
+    in_other_zone = replace(shop.keeper, via=HostRef(prefix))
     backup = replace(shop, keeper=in_other_zone).backup()
     assert b"-03:30" in backup.data
     shop.sql("ALTER DATABASE shop RESET ALL")
