@@ -85,6 +85,7 @@ def test_a_restart_continues_the_chain_and_a_crash_also_asks_for_a_backup(mysql:
             "broken": None,
             "hasCrashed": False,
             "backup": "",
+            "lostAt": "",
         }
         site.sql("FLUSH ENGINE LOGS")
         site.restart(*LOGGING, crash=True)
@@ -193,6 +194,7 @@ def test_a_backup_after_the_last_log_run_is_the_latest(site: LoggedSite) -> None
 def test_a_piece_that_the_repository_has_lost_is_a_break_and_is_not_crossed(site: LoggedSite) -> None:
     insert(site, 2)
     site.sql("FLUSH BINARY LOGS")
+    moment()  # Saved logs cover whole seconds, so the row's second must be over.
     site.save_logs()
     before_the_hole = moment()
     site.sql("FLUSH BINARY LOGS")
