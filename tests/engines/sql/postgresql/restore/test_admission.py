@@ -137,7 +137,7 @@ def test_the_database_comes_back_if_that_load_ends_early(
 
     def interrupt(argv: Sequence[str]) -> None:
         nonlocal is_dead
-        if is_dead or ("dbname='shop'" in argv and keeper.approval.plans):
+        if is_dead or ("dbname='shop'" in " ".join(argv) and keeper.approval.plans):
             is_dead = is_killed
             raise Death
 
@@ -187,7 +187,7 @@ class TestKilledBeforeThatLoad:
 
     def test_nor_after_a_second_killed_restore(self, keeper: Any) -> None:
         keeper.approval.plans.clear()
-        kill_restore(keeper, lambda argv: "dbname='shop'" in argv and bool(keeper.approval.plans))
+        kill_restore(keeper, lambda argv: "dbname='shop'" in " ".join(argv) and bool(keeper.approval.plans))
 
         with pytest.raises(Refused, match="needed to undo the unfinished restore of shop"):
             keeper.discard()

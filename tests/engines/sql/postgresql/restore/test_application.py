@@ -126,7 +126,7 @@ def test_a_superusers_application_cannot_write_during_the_load(app: Postgres, ke
         return done.stderr
 
     def during_load(argv: Sequence[str]) -> None:
-        if "dbname='app'" in argv and "hasteward_load_" in " ".join(argv):
+        if "dbname='app'" in " ".join(argv) and "hasteward_load_" in " ".join(argv):
             answers.append(write())
 
     keeper.host = Watched(keeper.host, during_load)

@@ -276,7 +276,7 @@ def test_a_small_database_costs_a_restore_two_streams(app: Postgres, keeper: Any
 
     def watch(argv: Sequence[str]) -> None:
         # not the questions to the whole server, of which some are repeated until a session has ended
-        if not ("dbname='postgres'" in argv and "read_only=on" in " ".join(argv)):
+        if not ("dbname='postgres'" in " ".join(argv) and "read_only=on" in " ".join(argv)):
             streams.append(argv)
 
     keeper.host = Watched(keeper.host, watch)
