@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from hasteward import HastewardError, Refused, RunFailed, Unproven, Warned
+from hasteward import HastewardError, HostRef, Refused, RunFailed, Unproven, Warned
 from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_standalone.plugin import plugin
 
@@ -179,6 +179,8 @@ def test_a_fill_that_is_disturbed_commits_nothing(rented: Postgres, keeper: Any)
     keeper.backup()
     rented.psql(EMPTY)
     host = keeper.host
+    # Local pipes change nothing, so only a prefix with an unknown program gets a digest at its other end.
+    keeper.via = HostRef(("nice", *rented.prefix))
 
     def fails(error: type[HastewardError], text: str, mark: bytes, change: Callable[[bytes], bytes]) -> str:
         keeper.host = Interfering(host, lambda data: change(data) if mark in data else data)
