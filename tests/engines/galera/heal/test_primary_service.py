@@ -87,7 +87,14 @@ def test_an_update_that_the_operator_reports_does_not_keep_the_clients_waiting()
     assert truth.reached == ("db-1",)
 
 
-@pytest.mark.parametrize("settings", [{"fails_over": False}, {"spec": {"maxScaleRef": {"name": "proxy"}}}])
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"fails_over": False},
+        {"fails_over": False, "failover_field": "automaticFailover"},
+        {"spec": {"maxScaleRef": {"name": "proxy"}}},
+    ],
+)
 def test_a_primary_that_may_not_fail_over_is_kept(settings: dict[str, Any]) -> None:
     truth = SlowProbes(primary="db-0", **settings)
 

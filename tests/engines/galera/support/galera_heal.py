@@ -62,6 +62,8 @@ class Truth(World):
     #: how many polls the operator takes to notice that it is suspended
     busy: int = 2
     fails_over: bool = True
+    #: the operator's name for that setting
+    failover_field: str = "autoFailover"
     ran: list[str] = field(default_factory=list)
     sources: dict[str, str] = field(default_factory=dict)
     api: FakeKubernetes = field(default_factory=FakeKubernetes)
@@ -80,7 +82,7 @@ class Truth(World):
         status = self.api.objects[_MARIADB]["status"]
         status["currentPrimaryPodIndex"] = int(self.primary[-1])
         spec = self.api.objects[_MARIADB]["spec"]
-        spec["galera"]["primary"] = {"podIndex": int(self.primary[-1]), "autoFailover": self.fails_over}
+        spec["galera"]["primary"] = {"podIndex": int(self.primary[-1]), self.failover_field: self.fails_over}
         self.api.objects[_SET] |= {"apiVersion": "apps/v1", "kind": "StatefulSet"}
         self.api.add(SERVICES, {"metadata": {"name": SERVICE[2], "namespace": "db"}, "spec": {}})
         self._select(self.primary)

@@ -32,6 +32,8 @@ from hasteward_galera.resources import POD_NAME_LABEL, SERVICES
 
 #: the field of a Service that makes pods endpoints before their probes succeed; the operator never sets it
 _PUBLISH = "publishNotReadyAddresses"
+#: the field of `spec.galera.primary` that allows a failover, and its name up to mariadb-operator 25.8
+_FAILOVER_FIELDS = ("autoFailover", "automaticFailover")
 
 
 class RouteClients(ClusterStep):
@@ -100,7 +102,8 @@ def may_switch(context: EngineContext, client: ClusterClient) -> bool:
     """
     mariadb = client.mariadb(context)
     settings = mapping(galera_spec(mariadb).get("primary"))
-    return settings.get("autoFailover") is not False and not mariadb["spec"].get("maxScaleRef")
+    is_turned_off = any(settings.get(name) is False for name in _FAILOVER_FIELDS)
+    return not is_turned_off and not mariadb["spec"].get("maxScaleRef")
 
 
 def patch_service(context: EngineContext, client: ClusterClient, spec: Json) -> None:
