@@ -262,6 +262,21 @@ def test_an_incremental_transfer_continues_the_chain_and_a_full_one_breaks_it(si
     assert site.recovered_number(*LATEST) == saved
 
 
+def test_the_log_job_waits_for_its_member_while_that_is_a_donor(site: LoggedSite) -> None:
+    assert site.tool is not None
+    site.sql("db-2", "SET GLOBAL wsrep_desync = ON")
+    site.write("db-0")
+
+    run = site.tool.start("backup", "--method", "logs", *site.where, HASTEWARD_CONTEXT="backup")
+    assert run.stderr is not None
+    assert any("waiting for a state transfer to end: db-2 is Donor/Desynced" in line for line in run.stderr)
+    site.sql("db-2", "SET GLOBAL wsrep_desync = OFF")
+    said = run.communicate(timeout=site.tool.patience)
+
+    assert run.returncode == 0, said
+    assert site.save_logs()["data"]["member"] == "db-2"
+
+
 @pytest.mark.long
 def test_the_chain_starts_again_on_another_member_if_its_own_stays_away(site: LoggedSite) -> None:
     site.lab.chaos.isolate("db-2")

@@ -50,7 +50,7 @@ def find_saved_commits(members: LogMembers, gtid: str, until: datetime, *, is_sa
     """
     context = members.context
     findings = set()
-    for name in members.synced_names:
+    for name in members.each_synced():
         server = members.connect(name).server
         # Under another UUID, a server that has not restarted is of a second cluster.
         if _has_run_since(context, server, until):

@@ -23,7 +23,8 @@ from hasteward_sql.mysql.recovery.scratch_site import choose_site
 
 def window(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> RecoveryWindow | None:
     """Return the period that the log of the chain's member covers, or else that of the newest backup's."""
-    members = LogMembers(context, cluster)
+    # A triage reports the state of this moment, and must not be held up by a transfer.
+    members = LogMembers(context, cluster, waits=False)
     _require_logging(short(context), members)
     member = members.connect(next(members_with_bases(options)))
     site = choose_site(context, options, partial(describe_scratch_pod, context, cluster, options.scratch))
