@@ -13,6 +13,7 @@ from typing import Any
 
 import costs
 import coverage
+import denials
 import pytest
 import sweeps
 from hypothesis import HealthCheck, settings
@@ -50,6 +51,18 @@ def home_of_shared_fixtures() -> Iterator[None]:
 def home_of_the_test() -> Iterator[None]:
     with empty_home():
         yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def denial_log() -> Iterator[denials.DenialLog]:
+    with denials.log_of_all_labs() as log:
+        yield log
+
+
+@pytest.fixture(autouse=True)
+def no_unexpected_denials(denial_log: denials.DenialLog, request: pytest.FixtureRequest) -> Iterator[None]:
+    yield
+    denial_log.require_expected(request.node.iter_markers("denied"))
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -164,6 +164,7 @@ def test_an_access_review_says_what_the_call_would_meet(faults: Lab) -> None:
     assert not allowed("create")
 
 
+@pytest.mark.denied("hasteward-repair", "get persistentvolumeclaims")
 def test_the_audit_tells_who_did_what(lab: Lab) -> None:
     lab.clear_audit()
     tokens = lab.state.load_config().tokens

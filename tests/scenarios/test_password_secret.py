@@ -54,6 +54,7 @@ def grant(lab: Lab, hasteward: Any) -> Iterator[Callable[[], None]]:
         lab.client.call("DELETE", path)
 
 
+@pytest.mark.denied("hasteward-view", "get secrets")
 def test_the_role_of_the_page_is_what_it_takes(hasteward: Any, grant: Callable[[], None]) -> None:
     del hasteward.environment["RESTIC_PASSWORD_FILE"]
 

@@ -105,6 +105,7 @@ def test_a_pod_or_container_that_is_not_there_is_refused(side: Any) -> None:
     assert caught.value.code == "kubernetes.exec_refused"
 
 
+@pytest.mark.denied("hasteward-view", "get pods/exec")
 def test_exec_without_the_right_is_refused(side: Any) -> None:
     with pytest.raises(ApiForbidden), side.limited().exec(POD, ["true"], stdin=False, stall_seconds=5):
         pass

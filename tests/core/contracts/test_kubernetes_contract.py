@@ -212,6 +212,7 @@ def test_a_watch_from_an_expired_version_must_restart(side: Any, named: Any) -> 
     assert caught.value.code == "kubernetes.expired"
 
 
+@pytest.mark.denied("hasteward-view")
 def test_a_forbidden_call_is_predicted_and_refused(side: Any, named: Any) -> None:
     limited = side.limited()
 

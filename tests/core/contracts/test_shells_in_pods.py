@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -56,6 +57,46 @@ def test_many_questions_take_one_exec(lab: Lab, context: EngineContext) -> None:
     answers = [capture(context, POD, ["cat"], feed=str(number)).stdout for number in range(10)]
 
     assert answers == [b"%d\n" % number for number in range(10)]
+    assert execs(lab) == 1
+
+
+@pytest.fixture
+def older_role(lab: Lab) -> Iterator[KubernetesApi]:
+    """An account that may list pods and exec in them, but not get them, as with the roles of 0.2.2."""
+    group = "rbac.authorization.k8s.io"
+    path = f"/apis/{group}/v1/namespaces/db"
+    rule = {"apiGroups": [""], "resources": ["pods/exec"], "verbs": ["get", "create"]}
+    binding = {
+        "roleRef": {"apiGroup": group, "kind": "Role", "name": "older"},
+        "subjects": [{"kind": "ServiceAccount", "name": "hasteward-view", "namespace": "db"}],
+    }
+    lab.client.call("POST", f"{path}/roles", {"metadata": {"name": "older"}, "rules": [rule]})
+    lab.client.call("POST", f"{path}/rolebindings", {"metadata": {"name": "older"}, **binding})
+    yield KubernetesApi(load(lab.kubeconfig, "view").configuration)
+    for plural in ("rolebindings", "roles"):
+        lab.client.call("DELETE", f"{path}/{plural}/older")
+
+
+@pytest.mark.denied("hasteward-view", "get pods")
+def test_an_older_role_gets_its_answers_and_is_denied_once(
+    lab: Lab, context: EngineContext, older_role: KubernetesApi
+) -> None:
+    limited = replace(context, kubernetes=older_role)
+    lab.add_fault("delay", verb="get", resource="pods", nth=1, seconds=0.3)
+
+    with ThreadPoolExecutor(3) as pool:
+        answers = list(pool.map(lambda word: capture(limited, POD, ["echo", word]).stdout, "abcd"))
+
+    assert answers == [b"a\n", b"b\n", b"c\n", b"d\n"]
+    assert [row["verb"] for row in lab.audit() if row["code"] == 403] == ["get"]
+
+
+def test_the_backup_role_is_enough_to_share_an_exec(lab: Lab, context: EngineContext) -> None:
+    limited = replace(context, kubernetes=KubernetesApi(load(lab.kubeconfig, "backup").configuration))
+
+    for _ in range(3):
+        capture(limited, POD, ["true"])
+
     assert execs(lab) == 1
 
 

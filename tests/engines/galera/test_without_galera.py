@@ -127,6 +127,7 @@ def pair(request: pytest.FixtureRequest) -> Iterator[Lab]:
 
 @pytest.mark.servers
 @pytest.mark.timeout(900)
+@pytest.mark.denied("hasteward-view")
 def test_the_primary_is_backed_up_and_restored_and_the_replica_follows(pair: Lab, tmp_path: Path) -> None:
     hasteward = Hasteward.on(pair, tmp_path)
     cheap_repository(hasteward.repository)

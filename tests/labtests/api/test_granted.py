@@ -89,10 +89,9 @@ def story(lab: Lab, tool: Tool) -> Story:
 
 
 #: Permissions that triage tries but can do without, by the roles that lack them.
-TRIED = {
-    "view": {"get pods/exec", "create pods/exec", "get pods/log", "get configmaps"},
-    "backup": {"get configmaps"},
-}
+TRIED = {"view": {"get pods", "get pods/exec", "create pods/exec", "get pods/log", "get configmaps"}}
+#: The roles have these, but the lab binds them in one namespace.
+CLUSTER_WIDE = ("list backuppolicies", "list backuprepositories")
 #: Only needed for a full primary, a promotion and a DatabaseRestore, which other tests run under this role.
 RARE = {
     "create persistentvolumeclaims",
@@ -105,6 +104,9 @@ RARE = {
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
+@pytest.mark.denied("hasteward-view")
+@pytest.mark.denied("hasteward-backup", *CLUSTER_WIDE)
+@pytest.mark.denied("hasteward-repair", *CLUSTER_WIDE)
 def test_the_three_roles_are_what_is_used_and_no_more(
     story: Story, environment: dict[str, str], tmp_path: Path
 ) -> None:
@@ -158,6 +160,9 @@ def test_the_three_roles_are_what_is_used_and_no_more(
 
 
 @pytest.mark.long
+@pytest.mark.denied(
+    "hasteward-backup", "list clusters", "list mariadbs", "list statefulsets", "list standalonedatabases"
+)
 def test_doctor_and_get_status_find_the_cluster_with_the_backup_role(lab: Lab, tool: Tool) -> None:
     doctor = tool("backup", "doctor", "-n", lab.namespace)
     status = tool("backup", "get", "status", "-n", lab.namespace)

@@ -55,6 +55,7 @@ def test_a_cluster_is_read_in_every_format(old_kubectl: Any) -> None:
     assert "database system is ready" in kubectl("logs", "pg-1")
 
 
+@pytest.mark.denied("hasteward-view")
 def test_exec_passes_input_output_and_exit_codes(old_kubectl: Any) -> None:
     kubectl = old_kubectl
     assert kubectl("exec", "pg-1", "--", "sh", "-c", "echo out; echo err >&2") == "out\nerr\n"

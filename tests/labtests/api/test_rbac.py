@@ -118,6 +118,9 @@ def test_granted_and_used_permissions_are_compared(tmp_path: Path) -> None:
 
 
 @pytest.mark.servers
+@pytest.mark.denied("hasteward-view")
+@pytest.mark.denied("hasteward-backup")
+@pytest.mark.denied("hasteward-repair")
 def test_every_shipped_right_is_enforced_and_nothing_else(lab: Lab) -> None:
     tokens = lab.state.load_config().tokens
     paths = {
@@ -138,6 +141,7 @@ def test_every_shipped_right_is_enforced_and_nothing_else(lab: Lab) -> None:
 
 
 @pytest.mark.servers
+@pytest.mark.denied("hasteward-view", "get pods/exec")
 def test_an_exec_needs_the_role_that_has_it(lab: Lab) -> None:
     async def run(identity: str) -> int:
         try:

@@ -189,6 +189,7 @@ def test_auth_can_i_answers_for_every_role(kubectl: Any, lab: Lab) -> None:
     assert kubectl("get", "pods", "-o", "name", context="certificate").count("pod/") >= 3
 
 
+@pytest.mark.denied("hasteward-view")
 def test_a_forbidden_call_names_what_is_missing(kubectl: Any) -> None:
     told = kubectl("get", "secrets", context="view", code=1)
     assert told == (

@@ -6,9 +6,10 @@ metadata:
   labels:
     app.kubernetes.io/name: hasteward
 rules:
+  # With get, short queries share one exec. Without it, each query takes its own.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [list]
+    verbs: [get, list]
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list]
@@ -30,6 +31,10 @@ rules:
   # Triage reads the log of a server that does not start.
   - apiGroups: [""]
     resources: [pods/log]
+    verbs: [get]
+  # Triage reports a repair that was interrupted, from its journal.
+  - apiGroups: [""]
+    resources: [configmaps]
     verbs: [get]
   # The Lease that prevents two runs at the same time.
   - apiGroups: [coordination.k8s.io]

@@ -82,6 +82,7 @@ def follow(tool: Hasteward, remedy: str) -> None:
         assert done.returncode == 0, done.stdout
 
 
+@pytest.mark.denied("hasteward-view")
 def test_a_quota_that_refuses_a_claim_is_named_and_then_the_job_that_it_has_left(
     lab: Lab, tool: Hasteward
 ) -> None:

@@ -28,6 +28,7 @@ def states_until(tool: Hasteward, is_done: Callable[[tuple[str, int]], bool]) ->
         assert time.monotonic() < deadline, tool("triage", *WHERE).stdout
 
 
+@pytest.mark.denied("hasteward-view")
 def test_scaling_down_and_up_again_behind_a_quota(tmp_path: Path) -> None:
     with hand.well(time_scale=1.0) as lab, Hasteward.on(lab, tmp_path) as tool:
         lab.client.call("PATCH", lab.cluster_path, {"spec": {"replicas": 2, "replicasAllowEvenNumber": True}})

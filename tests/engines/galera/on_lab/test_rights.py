@@ -25,6 +25,7 @@ def site(galera_lab: Site, tmp_path: Path) -> Site:
 
 
 @pytest.mark.long
+@pytest.mark.denied("hasteward-view")
 def test_the_roles_that_are_shipped_are_what_is_used_and_no_more(site: Site) -> None:
     """Compared in both directions with the audit log; the other tests here run under these roles too."""
     site.lab.clear_audit()

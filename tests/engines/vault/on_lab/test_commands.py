@@ -111,6 +111,7 @@ def changes(bao: Bao) -> list[str]:
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=() if name in QUICK else pytest.mark.long) for name in BAD]
 )
+@pytest.mark.denied("hasteward-repair", "get secrets")
 def test_bad_input_is_one_clear_error_and_touches_nothing(bao: Bao, tool: Hasteward, name: str) -> None:
     flags, status, words = BAD[name]
     restore = name in {"no such snapshot", "a database of what has none"}

@@ -87,7 +87,8 @@ async def _serve(state: StateDir, config: LabConfig, listening: int, progress: _
     bootstrap.install(store, config.namespace, state.ca.read_text(encoding="ascii"))
     install.install_named(store)
     users = {token: user(identity, config.namespace) for identity, token in config.tokens.items()}
-    context = ApiContext(store, kubelet, users, config.lab_token)
+    denials_file = os.environ.get("LAB_DENIALS_FILE", "")
+    context = ApiContext(store, kubelet, users, config.lab_token, denials_file=denials_file)
     kubelet.issue = lambda namespace, account: context.authenticator.issue(namespace, account, _YEAR, [])[0]
     chaos = ChaosServer(
         store, kubelet, volumes, folder=state.world / "chaos", programs=Path(config.postgres_bin)

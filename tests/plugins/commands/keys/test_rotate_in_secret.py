@@ -93,6 +93,7 @@ def rotating(cluster: Cluster, backend: Backend, environment: dict[str, str], tm
     return start
 
 
+@pytest.mark.denied("hasteward-backup", "list backuprepositories", "update secrets")
 def test_the_role_to_read_a_password_does_not_replace_it_and_with_update_it_does(
     cluster: Cluster, rotating: Any, location: Path, open_at: Callable[..., ResticRepository]
 ) -> None:

@@ -25,10 +25,12 @@ from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef, HostWithShells, Place, is_local
 from hasteward.ports.kubernetes import (
     AdjustableStream,
+    ApiForbidden,
     Channel,
     ExitStatus,
     KubernetesWithShells,
     Output,
+    PodRef,
     StreamBroken,
 )
 from hasteward.ports.optional import provides
@@ -215,6 +217,34 @@ class _Shell:
         raise AssertionError("no bytes are no trailer")
 
 
+class _PodUids:
+    """Reads the uids of pods, except in a namespace where that was denied. Several threads may use it."""
+
+    def __init__(self) -> None:
+        self._first_read = threading.Lock()
+        #: for each namespace where a read was tried, whether it was denied
+        self._is_denied: dict[str, bool] = {}
+
+    def read(self, kubernetes: KubernetesWithShells, pod: PodRef) -> str | None:
+        """Return the uid of the pod that has this name now, or None if it cannot be read."""
+        # Members are queried side by side. They wait for the first answer, so that only one is denied.
+        with self._first_read:
+            if pod.namespace not in self._is_denied:
+                uid = self._try(kubernetes, pod)
+                self._is_denied.setdefault(pod.namespace, False)
+                return uid
+        return None if self._is_denied[pod.namespace] else self._try(kubernetes, pod)
+
+    def _try(self, kubernetes: KubernetesWithShells, pod: PodRef) -> str | None:
+        try:
+            return kubernetes.pod_uid(pod) or None
+        except ApiForbidden:  # the roles before 0.2.3 may only list pods
+            self._is_denied[pod.namespace] = True
+            return None
+        except HastewardError:
+            return None  # An exec may work all the same, and otherwise has the error that callers know.
+
+
 class ResidentShells:
     """Implements `hasteward.ports.context.Shells`. Several threads may use it."""
 
@@ -222,6 +252,7 @@ class ResidentShells:
         self._lock = threading.Lock()
         self._idle: list[_Shell] = []
         self._unsuitable: set[Place] = set()
+        self._pod_uids = _PodUids()
         #: counts the calls of `close`, after which a shell that was busy is not kept either
         self._generation = 0
 
@@ -261,7 +292,7 @@ class ResidentShells:
         self, context: EngineContext, place: Place, command: ShortCommand, what: str, mark: str
     ) -> _Shell | None:
         """Return a shell in `place` that has just answered a ping, or None if it cannot have one."""
-        uid = None if place in self._unsuitable else _uid_of(context, place)
+        uid = None if place in self._unsuitable else self._uid_of(context, place)
         if uid is None:
             return None
         address = _Address(place, uid, is_local(place), mark, context.run.id, _working_directory())
@@ -281,6 +312,18 @@ class ResidentShells:
         self._unsuitable.add(place)
         return None
 
+    def _uid_of(self, context: EngineContext, place: Place) -> str | None:
+        """Return the uid of the pod that has the name of `place` now, "" for a host, and None for no shell.
+
+        A pod that was deleted by force may still run, and answer, while another has its name. The uid is read
+        before a shell starts, so a shell is never older than its uid says.
+        """
+        if isinstance(place, HostRef):
+            return "" if provides(context.host, HostWithShells) else None
+        if not provides(context.kubernetes, KubernetesWithShells):
+            return None
+        return self._pod_uids.read(context.kubernetes, place)
+
     def _take_idle(self, address: _Address) -> _Shell | None:
         """Take the idle shell for `address` that was used last, if there is one. Close all stale shells."""
         with self._lock:
@@ -299,19 +342,3 @@ def _working_directory() -> str:
         return os.getcwd()  # noqa: PTH109 - only compared
     except OSError:
         return ""
-
-
-def _uid_of(context: EngineContext, place: Place) -> str | None:
-    """Return the uid of the pod that has the name of `place` now, "" for a host, and None for no shell.
-
-    A pod that was deleted by force may still run, and answer, while another has its name. The uid is read
-    before a shell starts, so a shell is never older than its uid says.
-    """
-    if isinstance(place, HostRef):
-        return "" if provides(context.host, HostWithShells) else None
-    if not provides(context.kubernetes, KubernetesWithShells):
-        return None
-    try:
-        return context.kubernetes.pod_uid(place) or None
-    except HastewardError:
-        return None  # An exec may work all the same, and otherwise has the error that callers know.

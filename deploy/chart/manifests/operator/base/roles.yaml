@@ -33,9 +33,10 @@ rules:
   - apiGroups: [clinic.hasteward.prplanit.com]
     resources: [databasebackups/status, databaserestores/status]
     verbs: [patch]
+  # With get, short queries share one exec. Without it, each query takes its own.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [list]
+    verbs: [get, list]
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list]

@@ -100,6 +100,7 @@ def _authorize(target: Target, call: Call, request: web.Request, context: ApiCon
     wanted = target.attributes(user)
     allowed, reason = allows(context, wanted)
     if not allowed:
+        _note_if_roles_deny(wanted, request, context)
         raise forbidden(
             user.name,
             wanted.verb,
@@ -110,10 +111,18 @@ def _authorize(target: Target, call: Call, request: web.Request, context: ApiCon
             reason=reason,
         )
     if target.subresource in _STREAMING_SUBRESOURCES and request.method == "GET":
-        allowed, reason = allows(context, replace(wanted, verb="create"))
+        wanted = replace(wanted, verb="create")
+        allowed, reason = allows(context, wanted)
         if not allowed:
+            _note_if_roles_deny(wanted, request, context)
             details = {"name": target.name, "kind": "pods"}
             raise ApiError(403, f'pods "{target.name}" is forbidden: {reason}', details=details)
+
+
+def _note_if_roles_deny(wanted: Attributes, request: web.Request, context: ApiContext) -> None:
+    """Record a denial, unless only an injected fault has caused it."""
+    if not context.authorizer.decide(wanted).allowed:
+        context.record_denial(replace(request["audit"], code=403))
 
 
 async def _serve_resource(request: web.Request, target: Target, context: ApiContext) -> web.StreamResponse:

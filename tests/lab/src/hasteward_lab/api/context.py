@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hasteward_lab.api.auth.identity import Authenticator
@@ -51,6 +53,8 @@ class ApiContext:
     lab_token: str
     faults: FaultTable = field(default_factory=FaultTable)
     audit: list[AuditRecord] = field(default_factory=list)
+    # A file that also gets the audit records of the calls that RBAC denies, as lines of JSON; "" for none.
+    denials_file: str = ""
     # True during a simulated restart: connections are aborted.
     away: bool = False
     # Additional endpoints under `/lab/`, by path; each maps a request body to a response body.
@@ -67,3 +71,9 @@ class ApiContext:
         self.authenticator = Authenticator(self.store, self.tokens, self.lab_token)
         self.authorizer = Authorizer(self.store)
         self.catalog = Catalog(self.store)
+
+    def record_denial(self, record: AuditRecord) -> None:
+        """Append the record to the file of denials, which outlasts the audit log and the lab."""
+        if self.denials_file:
+            with Path(self.denials_file).open("a", encoding="utf-8") as file:
+                file.write(json.dumps(record.to_json()) + "\n")
