@@ -45,8 +45,7 @@ def kept(lab: Lab) -> list[tuple[str, object]]:
 
 
 def test_the_password_the_claim_and_the_custom_resources_outlive_a_release(lab: Lab) -> None:
-    # The lab has the roles of deploy/rbac already, as an installation by kustomize has.
-    run(lab, "helm", "install", *RELEASE, "--create-namespace", "--take-ownership")
+    run(lab, "helm", "install", *RELEASE, "--create-namespace")
     first = kept(lab)
     counted = ("--subresource=status", "--type=merge", "-p", '{"status": {"snapshotCount": 0}}')
     run(lab, "kubectl", "patch", "br/local-backups", *counted)

@@ -35,6 +35,21 @@ labels: {clinic.hasteward.prplanit.com/operator: {{ quote .Release.Namespace }}}
 {{- if lookup "v1" "Namespace" "" "default" }}true{{ end -}}
 {{- end }}
 
+{{/* Not empty if an object exists, is not of this release, and has all the rules that it needs. Takes (list $ OBJECT). */}}
+{{- define "hasteward.provided" -}}
+{{- $release := (index . 0).Release }}
+{{- $object := index . 1 }}
+{{- with $live := lookup $object.apiVersion $object.kind ($object.metadata.namespace | default "") $object.metadata.name }}
+  {{- $notes := $live.metadata.annotations | default dict }}
+  {{- $owner := list (get $notes "meta.helm.sh/release-name") (get $notes "meta.helm.sh/release-namespace") }}
+  {{- $isProvided := not (deepEqual $owner (list $release.Name $release.Namespace)) }}
+  {{- range $object.rules }}
+    {{- if not (has . ($live.rules | default list)) }}{{ $isProvided = false }}{{ end }}
+  {{- end }}
+  {{- if $isProvided }}true{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* Sets the fields of a dict for which a value is given. Takes (list DICT FIELDS). */}}
 {{- define "hasteward.set" -}}
 {{- range $field, $value := index . 1 }}

@@ -13,6 +13,16 @@
 {{- /* After --reuse-values, a release from before this value lacks it. */}}
 {{- $rights := .Values.engineRights | default dict }}
 
+{{- /*
+Helm refuses an object that it has not made, so the chart leaves out the roles and the namespace that kustomize has.
+An upgrade deletes what a release no longer has, so it leaves out only what is on record as left out before.
+Whoever installs over an existing operator has told Helm to take everything.
+*/}}
+{{- $recordName := "hasteward-left-out" }}
+{{- $leftOutBefore := dig "data" dict (lookup "v1" "ConfigMap" .Release.Namespace $recordName) }}
+{{- $isNew := and .Release.IsInstall (not (lookup "apps/v1" "Deployment" .Release.Namespace "hasteward-operator")) }}
+{{- $leftOut := dict }}
+
 {{- range $path, $_ := .Files.Glob $files }}
 {{- range splitList "\n---\n" ($.Files.Get $path) }}
   {{- $object := fromYaml . }}
@@ -30,10 +40,13 @@
     {{- $_ := set $object.roleRef "name" (print $object.roleRef.name $suffix) }}
   {{- end }}
 
-  {{- if eq $object.kind "Namespace" }}
-    {{- /* Others may run their drills there, too. */}}
+  {{- $isShared := or (eq $object.kind "ClusterRole") (contains "verify/" $path) }}
+  {{- if or (eq $object.kind "Namespace") (and $isShared (not $suffix)) }}
+    {{- /* Others may run their drills there, or have bound the role. */}}
     {{- $_ := set $object.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
-  {{- else if and (eq $object.kind "ClusterRole") (hasKey $forEngines $name) }}
+  {{- end }}
+
+  {{- if and (eq $object.kind "ClusterRole") (hasKey $forEngines $name) }}
     {{- $role := get $forEngines $name }}
     {{- $rules := $object.rules }}
     {{- range $rights.clusters }}{{ $rules = append $rules (merge (pick $role "verbs") .) }}{{ end }}
@@ -61,7 +74,18 @@
     {{- range $key, $value := $.Values.jobAnnotations }}{{ $args = append $args (printf "--job-annotation=%s=%s" $key $value) }}{{ end }}
     {{- $_ := set $container "args" (concat $args $.Values.args) }}
   {{- end }}
+
+  {{- $key := print $object.kind "." $object.metadata.name }}
+  {{- if and $isShared (or $isNew (hasKey $leftOutBefore $key)) (include "hasteward.provided" (list $ $object)) }}
+    {{- $_ := set $leftOut $key "" }}
+  {{- else }}
 ---
 {{ toYaml $object }}
+  {{- end }}
 {{- end }}
+{{- end }}
+
+{{- with $leftOut }}
+---
+{{ toYaml (dict "apiVersion" "v1" "kind" "ConfigMap" "metadata" (dict "name" $recordName "namespace" $.Release.Namespace) "data" .) }}
 {{- end }}
