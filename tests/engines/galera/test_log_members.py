@@ -17,7 +17,10 @@ DONOR = "Donor/Desynced"
 
 @dataclass
 class Transfer:
-    """A cluster whose `donors` go through the `phases`: states, by the second at which they end."""
+    """A cluster whose `donors` go through the `phases`: states, by the second at which they end.
+
+    There is one commit in each second.
+    """
 
     phases: dict[float, str]
     donors: tuple[str, ...] = ("db-2",)
@@ -33,6 +36,7 @@ class Transfer:
         return self.context.clock.monotonic() - self._begun
 
     def _set_state(self, server: Server) -> None:
+        server.seqno = 100 + int(self.seconds)
         if server.name in self.donors:
             server.state = next((state for end, state in self.phases.items() if self.seconds < end), "Synced")
 
@@ -55,7 +59,7 @@ def test_a_member_that_begins_to_donate_after_the_login_is_waited_for() -> None:
 
     state = members.require_unchanged(member)
 
-    assert (state and state.state, transfer.seconds) == ("Synced", 4)
+    assert (state and state.seqno, transfer.seconds) == (101, 4)
 
 
 @pytest.mark.parametrize(

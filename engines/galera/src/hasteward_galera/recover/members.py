@@ -118,9 +118,10 @@ class LogMembers:
                 raise self._away_error(name)
 
     def require_unchanged(self, member: LogMember) -> ServerFacts | None:
-        """Return the member's Galera state as it is now; None without Galera.
+        """Return the member's Galera state as it is at the call; None without Galera.
 
-        Raise Refused if the member has lost its role since the login: it would look idle.
+        Raise Refused if the member has lost its role since the login: it would look idle. The position is
+        from before any wait for a donor, or it would count commits that the caller has not seen.
         """
         if member.state is None:
             primary = named_primary(self.cluster, read_cluster(self.context, self.cluster))
@@ -128,12 +129,13 @@ class LogMembers:
                 raise self._unusable_error(member.name, f"{primary} has replaced it as the primary")
             return None
         self._states = self._read_states()
+        at_call = self._states.get(member.name)
         now = self._await_synced([member.name]).get(member.name)
-        if now is None:
+        if now is None or not isinstance(at_call, Known):
             raise self._away_error(member.name)
         if (now.uuid, now.node) != (member.state.uuid, member.state.node):
             raise self._unusable_error(member.name, "it has just rejoined the cluster")
-        return now
+        return at_call.value
 
     def _await_synced(self, wanted: list[str]) -> dict[str, ServerFacts]:
         """Return the Synced members, after waiting for a donor if none of the `wanted` is Synced."""
