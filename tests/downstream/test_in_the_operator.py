@@ -91,6 +91,7 @@ def lab(toy: Path, wheel_of: Callable[[Path, Path], Path], tmp_path: Path) -> It
     ("scope", "namespace", "policy"),
     [("cluster", "hasteward", "default"), ("namespace", "db", "default-in-db")],
 )
+@pytest.mark.denied("hasteward-operator", "list stores")
 def test_the_operator_names_the_missing_value_and_with_it_triages_and_backs_up(
     lab: Lab, scope: str, namespace: str, policy: str
 ) -> None:

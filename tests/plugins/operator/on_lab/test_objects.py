@@ -91,6 +91,7 @@ def tenant() -> Iterator[Tenant]:
         yield tenant
 
 
+@pytest.mark.denied("hasteward-view", "update databaserestores/status")
 def test_a_tenant_restores_after_an_accident_and_kubectl_shows_it(tenant: Tenant) -> None:
     here = ("-n", tenant.lab.namespace)
     tenant.sql("DELETE FROM orders")
