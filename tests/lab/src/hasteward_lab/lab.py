@@ -11,7 +11,10 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
+import yaml
+
 from hasteward_lab import launch
+from hasteward_lab.balancer import Balancer
 from hasteward_lab.chaos.client import Chaos
 from hasteward_lab.client import Client
 from hasteward_lab.faults import Fault
@@ -297,6 +300,29 @@ class Lab:
     def restart_api(self, seconds: float = 1.0) -> None:
         """Restart the API server: all connections drop, and it is unavailable for `seconds`."""
         self.client.lab("POST", "restart", {"seconds": seconds})
+
+    def balancer(self, *, idle_seconds: float) -> Balancer:
+        """Return a relay to the API server that cuts idle connections. Use it in a `with` block."""
+        return Balancer(self.state.load_config().port, idle_seconds=idle_seconds)
+
+    def new_token(self, identity: str = "admin") -> str:
+        """Return a token for one of the kubeconfig's identities, which is valid until `expire_tokens`."""
+        static_token = self.state.load_config().tokens[identity]
+        return str(self.client.lab("POST", "logins", {"token": static_token})["token"])
+
+    def expire_tokens(self) -> None:
+        """Let the API server answer 401 to all tokens that `new_token` has given so far."""
+        self.client.lab("DELETE", "logins")
+
+    def write_kubeconfig(self, file: Path, *, port: int = 0, user: Mapping[str, Any] | None = None) -> Path:
+        """Write a copy of the kubeconfig with the `port` of a balancer, or another `user` for `admin`."""
+        document = yaml.safe_load(self.kubeconfig.read_text(encoding="utf-8"))
+        if port:
+            document["clusters"][0]["cluster"]["server"] = f"https://127.0.0.1:{port}"
+        if user is not None:
+            document["users"] = [{"name": "admin", "user": dict(user)}]
+        file.write_text(yaml.safe_dump(document), encoding="utf-8")
+        return file
 
     def api_answers(self) -> bool:
         """Return whether the API server is available."""

@@ -57,6 +57,8 @@ async def serve(request: web.Request, context: ApiContext, hands: Hands) -> web.
     if action == "compact":
         context.store.compact()
         return web.json_response({})
+    if action == "logins":
+        return web.json_response(_handle_logins(request.method, body, context))
     if action in context.extra:
         return web.json_response(await context.extra[action](body))
     return web.json_response(await _handle_pod_action(action, body, hands))
@@ -72,6 +74,14 @@ def _handle_faults(method: str, body: Json, context: ApiContext) -> Any:
         except (ValueError, TypeError) as error:
             raise ApiError(400, str(error)) from None
     return context.faults.listing()
+
+
+def _handle_logins(method: str, body: Json, context: ApiContext) -> Json:
+    """Give out a token that can expire (POST), or let all such tokens expire (DELETE)."""
+    if method == "DELETE":
+        context.authenticator.expire_logins()
+        return {}
+    return {"token": context.authenticator.log_in(body["token"])}
 
 
 async def _handle_pod_action(action: str, body: Json, kubelet: Hands) -> Any:

@@ -6,6 +6,7 @@ import base64
 import hashlib
 import hmac
 import json
+import secrets
 import time
 from dataclasses import dataclass
 from typing import Any
@@ -18,6 +19,7 @@ from hasteward_lab.api.store import Store
 
 Object = dict[str, Any]
 
+_DAY = 24 * 3600
 _ACCOUNT_PREFIX = "system:serviceaccount:"
 ISSUER = "https://kubernetes.default.svc.cluster.local"
 
@@ -60,6 +62,8 @@ class Authenticator:
         self._store = store
         self._tokens = dict(tokens)
         self._key = key.encode()
+        #: the tokens from `log_in` that have not expired
+        self._logins: dict[str, User] = {}
 
     def user(self, request: web.Request) -> User:
         """Authenticate by token, then by client certificate; 401 for an unknown token."""
@@ -75,11 +79,29 @@ class Authenticator:
     def by_token(self, token: str) -> User | None:
         """Return the user of a token, or None if the token is invalid.
 
-        A token is static, issued by TokenRequest, or kept in a Secret.
+        A token is static, from `log_in`, issued by TokenRequest, or kept in a Secret.
         """
         if token in self._tokens:
             return self._tokens[token]
+        if token in self._logins:
+            return self._logins[token]
         return self._user_of_issued_token(token) or self._user_of_secret_token(token)
+
+    def log_in(self, static_token: str) -> str:
+        """Return a new JWT for the user of a static token. It is valid until `expire_logins`.
+
+        It claims to last a day, so that only a 401 tells a client that it has expired.
+        """
+        user = self._tokens[static_token]
+        claims = {"sub": user.name, "exp": int(time.time()) + _DAY}
+        parts = (b'{"alg": "RS256"}', json.dumps(claims).encode(), secrets.token_bytes(16))
+        token = ".".join(map(_base64url, parts))
+        self._logins[token] = user
+        return token
+
+    def expire_logins(self) -> None:
+        """Reject all tokens that `log_in` has given so far. Open streams go on, as on a real server."""
+        self._logins.clear()
 
     def issue(self, namespace: str, name: str, seconds: int, audiences: list[str]) -> tuple[str, int]:
         """Issue a service account token; returns it with its expiry time."""
