@@ -5,7 +5,14 @@ from __future__ import annotations
 import pytest
 
 from hasteward import Absent, Algorithm, Captured, Known, Reading, RunFailed, Unread
-from hasteward_sql.parallel import MIB, Machine, choose_session_count, machine_of, sort_memory, with_oom_kill
+from hasteward_sql.parallel import (
+    MIB,
+    Machine,
+    choose_session_count,
+    machine_of,
+    sort_memory,
+    with_likely_cause,
+)
 
 HOST = "cores 8\nMemAvailable:   4096 kB\n"
 
@@ -88,4 +95,4 @@ def test_the_sessions_fit_into_a_container_beside_full_buffers(
     [("exited with 137: ", True), ("failed: exit code 137", True), ("exited with 3: line 137", False)],
 )
 def test_an_oom_kill_is_named(message: str, killed: bool) -> None:
-    assert ("OOM kill" in with_oom_kill(RunFailed(message)).message) == killed
+    assert ("OOM kill" in with_likely_cause(RunFailed(message)).message) == killed

@@ -335,7 +335,7 @@ MOVED_NAMES = {
         "Belongings": "TableAttachments",
         "read_belongings": "read_attachments",
     },
-    "parallel": {"sessions": "choose_session_count"},
+    "parallel": {"sessions": "choose_session_count", "with_oom_kill": "with_likely_cause"},
     "postgresql.collect.catalog": {"Globals": "ServerGlobals", "of_users": "user_defined"},
     "postgresql.collect.lock_diagnosis": {"with_what_it_waited_for": "explain_timeout"},
     "postgresql.collect.ownership": {"statements": "ownership_queries"},

@@ -21,6 +21,7 @@ from hasteward import (
     Unread,
 )
 from hasteward_sql.formatting import size_of
+from hasteward_sql.shutdowns import with_shutdown
 
 MIB = 1024 * 1024
 #: more sessions wait for the one stream from the repository, and for the server's log
@@ -206,8 +207,14 @@ def sort_memory(machine: Machine, count: int) -> int:
     return min(1024 * MIB, (machine.memory or 0) // 4 // count)
 
 
-def with_oom_kill(error: HastewardError) -> HastewardError:
-    """Return `error`, adding lack of memory as the likely cause if a program of the load got SIGKILL."""
+def with_likely_cause(error: HastewardError) -> HastewardError:
+    """Return a load's `error` with its cause: a shutdown, or else lack of memory if a program got SIGKILL.
+
+    The shutdown comes first, because a container that stops kills the programs in it.
+    """
+    shut_down = with_shutdown(error)
+    if shut_down is not error:
+        return shut_down
     if not isinstance(error, RunFailed) or not _SIGKILL.search(error.message):
         return error
     return RunFailed(

@@ -39,6 +39,7 @@ from hasteward_sql.mysql.dump.snapshot_position import SnapshotSearch
 from hasteward_sql.mysql.dump.source import DumpSource, read_source, why_separately
 from hasteward_sql.mysql.facts.manifest import BinlogPosition, Catalog, SpansEntry
 from hasteward_sql.mysql.facts.row_sizes import RowSizes
+from hasteward_sql.shutdowns import with_shutdown
 
 #: an optional callback that receives names of schemas
 SchemasCallback = Callable[[Sequence[str]], None] | None
@@ -354,7 +355,7 @@ class DumpAttempts:
                 self._check_server(error, stream.current, stream.splitter.last_table, begun, is_certain=False)
             elif isinstance(error, RunFailed) and _MIGRATION_ERROR.search(error.message):
                 raise _ChangedError([stream.current], one_line(error.message)) from error
-            raise
+            raise with_shutdown(error) from error.__cause__
         return stream
 
     def _raise_if_new_damage(self, schema: str, failure: TableFailure) -> None:

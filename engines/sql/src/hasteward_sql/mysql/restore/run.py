@@ -61,7 +61,7 @@ from hasteward_sql.mysql.restore.swap.single_table import add_table
 from hasteward_sql.mysql.restore.table.damaged_tables import damage_marks, take_out
 from hasteward_sql.mysql.restore.table.dropped_table import TableAttachments, warn_of_incoming
 from hasteward_sql.mysql.restore.table.row_replacement.run import replace_rows
-from hasteward_sql.parallel import with_oom_kill
+from hasteward_sql.parallel import with_likely_cause
 
 
 def restore(
@@ -257,7 +257,7 @@ class _Restore:
         try:
             load(context, server, self.source, target.items, loading)
         except RunFailed as error:
-            raise with_oom_kill(error) from error.__cause__
+            raise with_likely_cause(error) from error.__cause__
         if not server.scratch:  # A restore test compares the server with the dump, counters included.
             self._raise_counters(loading)
         if group is not None:

@@ -9,6 +9,7 @@ from hasteward_sql.postgresql.collect.client import Login, one_line, without_pro
 from hasteward_sql.postgresql.dump.dump_program import CHANGED
 from hasteward_sql.postgresql.facts.damage import is_row_too_large
 from hasteward_sql.postgresql.facts.quoting import conninfo
+from hasteward_sql.shutdowns import with_shutdown
 
 _COPIED = re.compile(r"COPY (.+) \((.+)\) TO stdout")
 _CHANGED = re.compile(f"{CHANGED}.*")
@@ -81,4 +82,4 @@ def explain_dump_failure(
             hint=f"{listing}   (lists the rows; split them, or store them as large objects)",
             code="dump.row_too_large",
         )
-    return without_prompt(error)
+    return with_shutdown(without_prompt(error))

@@ -50,7 +50,7 @@ _HINTS: Final = (
     (r"\b53100: |No space left on device", "give the server more disk space"),
     (
         r"server closed the connection unexpectedly",
-        "the server may have been killed: see whether it lacks memory",
+        "see in the server's log whether it was shut down, or was killed because it lacks memory",
     ),
     (r"\b53200: |Cannot allocate memory", "give the server more memory, or {set} maintenance_work_mem=LESS"),
 )

@@ -25,7 +25,7 @@ from hasteward import (
     StepDone,
     Warned,
 )
-from hasteward_sql.parallel import with_oom_kill
+from hasteward_sql.parallel import with_likely_cause
 from hasteward_sql.postgresql.collect.catalog import read_databases
 from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.collect.lock_diagnosis import explain_timeout
@@ -421,10 +421,10 @@ def _resume_timescale_jobs(
 def _explain_failure(
     context: EngineContext, destination: Destination, error: HastewardError
 ) -> HastewardError:
-    """Add the likely cause to a load's error: an OOM kill, something the server lacks, or a blocked wait."""
-    killed = with_oom_kill(error)
-    if killed is not error:
-        return killed
+    """Add the likely cause to a load's error: a shutdown, an OOM kill, something missing, or a lock."""
+    stopped = with_likely_cause(error)
+    if stopped is not error:
+        return stopped
     hint = what_to_provide(error.message, destination.texts.setting)
     if hint and isinstance(error, RunFailed) and not error.hint:
         return RunFailed(error.message, hint=hint, code=error.code)

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from hasteward import HastewardError, RestoreSource, RunFailed, Warned
-from hasteward_sql.parallel import with_oom_kill
+from hasteward_sql.parallel import with_likely_cause
 from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.collect.client import NO_TRIGGERS, feed_section, query
 from hasteward_sql.postgresql.facts.errors import is_privilege_error, sqlstate
@@ -101,7 +101,7 @@ class TableLoad:
             if not isinstance(error, HastewardError):
                 raise
             if not is_live:
-                raise with_oom_kill(error) from error.__cause__
+                raise with_likely_cause(error) from error.__cause__
             return []
 
     def _begin(self, added: AddedTable) -> None:
