@@ -140,7 +140,7 @@ def _fail(world: World, where: tuple[str, ...], snapshot: str) -> None:
     world.run(4, "triage", *where, "--verbose", "--kubeconfig", str(lost))
     world.lab.add_fault("cut", command="pg_dump --no-owner --no-privileges", after=300)
     try:
-        world.run(22, "backup", *where, "--verbose", "--report", str(folder / "failed"), **by_env)
+        world.run(4, "backup", *where, "--verbose", "--report", str(folder / "failed"), **by_env)
     finally:
         world.lab.clear_faults()
 

@@ -42,11 +42,11 @@ def assert_one_clear_error(done: subprocess.CompletedProcess[str], exit_code: in
 #: Matches only the dump of database app, not other commands that read it.
 DUMP = {"command": "pg_dump --no-owner --no-privileges --encoding=UTF8 -d dbname='app'"}
 STREAM_FAULTS: dict[str, tuple[dict[str, Any], int]] = {
-    "cut at the first byte": ({"kind": "cut", "after": 1}, 22),
-    "cut in the middle": ({"kind": "cut", "after": 3_000_000}, 22),
+    "cut at the first byte": ({"kind": "cut", "after": 1}, 4),
+    "cut in the middle": ({"kind": "cut", "after": 3_000_000}, 4),
     "stall in the middle": ({"kind": "stall", "after": 3_000_000}, 22),
     "false Success with truncated data": ({"kind": "false-success", "after": 3_000_000}, 22),
-    "no Status": ({"kind": "no-status"}, 22),
+    "no Status": ({"kind": "no-status"}, 4),
     "one byte flipped": ({"kind": "flip", "after": 3_000_000}, 22),
 }
 
@@ -89,7 +89,7 @@ def test_a_cut_after_the_rows_makes_no_backup(lab: Any, hasteward: Any, where: t
 
     done = hasteward("backup", *where)
 
-    assert done.returncode == 22, done.stderr
+    assert done.returncode == 4, done.stderr
     assert [entry["id"] for entry in hasteward.backups()] == [first["snapshot"]]
 
 
@@ -112,7 +112,7 @@ def test_a_pod_deleted_in_mid_dump_makes_no_backup(lab: Any, hasteward: Any, whe
     out, err = process.communicate(timeout=60)
 
     done = subprocess.CompletedProcess(process.args, process.returncode, out, err)
-    assert done.returncode in {1, 22}, err
+    assert done.returncode in {1, 4, 22}, err
     assert_no_backup_and_one_clear_error(hasteward, done, done.returncode)
     lab.clear_faults()
     lab.wait_ready()

@@ -21,6 +21,7 @@ RAISED: list[tuple[HastewardError, ExitCode, str]] = [
     (errors.WrongPassword("no"), ExitCode.WRONG_PASSWORD, "environment"),
     (errors.Refused("no", hint="do this"), ExitCode.REFUSED, "safety"),
     (errors.Unproven("not proven"), ExitCode.UNPROVEN, "proof"),
+    (errors.ExecLost("cut"), ExitCode.DEPENDENCY, "dependency"),
     (errors.Interrupted("stopped"), ExitCode.INTERRUPTED, "interrupted"),
     (StreamStalled("still"), ExitCode.FAILED, "failed"),
 ]

@@ -165,25 +165,25 @@ def test_a_consumer_that_fails_says_so(side: Any, context: EngineContext) -> Non
 
 DOWN = "head -c 10240 /dev/zero"
 LOSSES = [
-    (Loss.CUT, 0, "proof.no_trailer"),
-    (Loss.CUT, 5000, "proof.no_trailer"),
-    (Loss.FALSE_SUCCESS, 5000, "proof.no_trailer"),
-    (Loss.FLIP, 5000, "proof.digest"),
-    (Loss.NO_STATUS, 0, "proof.no_status"),
-    (Loss.STALL, 5000, "proof.no_trailer"),
+    (Loss.CUT, 0, ("proof.no_trailer", 4)),
+    (Loss.CUT, 5000, ("proof.no_trailer", 4)),
+    (Loss.FALSE_SUCCESS, 5000, ("proof.no_trailer", 22)),
+    (Loss.FLIP, 5000, ("proof.digest", 22)),
+    (Loss.NO_STATUS, 0, ("proof.no_status", 4)),
+    (Loss.STALL, 5000, ("proof.no_trailer", 22)),
 ]
 
 
-@pytest.mark.parametrize(("loss", "at", "code"), LOSSES, ids=[f"{loss.name}-{at}" for loss, at, _ in LOSSES])
+@pytest.mark.parametrize(("loss", "at", "error"), LOSSES, ids=[f"{loss.name}-{at}" for loss, at, _ in LOSSES])
 def test_a_lost_download_is_unproven_on_both_sides(
-    side: Any, context: EngineContext, loss: Loss, at: int, code: str
+    side: Any, context: EngineContext, loss: Loss, at: int, error: tuple[str, int]
 ) -> None:
     side.lose(loss, at, DOWN)
 
     with pytest.raises(HastewardError) as caught:
         download(context, POD, DOWN.split(), lambda _: None, what="x", algorithm=Algorithm.SHA256)
 
-    assert (caught.value.code, int(caught.value.exit_code)) == (code, 22)
+    assert (caught.value.code, int(caught.value.exit_code)) == error
 
 
 @pytest.mark.parametrize(
@@ -199,7 +199,7 @@ def test_a_lost_upload_is_unproven_on_both_sides_and_leaves_the_same_files(
         upload(context, POD, ["sh", "-c", f"cat > {file}"], [DATA], what="x", algorithm=Algorithm.SHA256)
 
     side.heal()
-    assert int(caught.value.exit_code) == 22
+    assert int(caught.value.exit_code) == (4 if loss is Loss.CUT else 22)
     for _ in range(100):
         found = capture(context, POD, ["cat", file]).stdout
         if found == arrives:

@@ -14,6 +14,7 @@ from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.errors import RunFailed, Unproven
+from hasteward.kit.processes.coprocess import coprocess
 from hasteward.kit.processes.questions import capture
 from hasteward.kit.processes.shells import ResidentShells
 from hasteward.kit.processes.streaming import upload
@@ -126,6 +127,15 @@ def test_an_upload_that_is_cut_is_unproven_and_runs_whole_or_not_at_all(
 
     lab.wait(lambda: not [line for line in lab.processes(POD.name) if context.run.id in line])
     assert lab.exec(POD.name, ["cat", file]).stdout == (b"" if stream == "stdin" else b"x" * 10_000)
+
+
+def test_a_coprocess_whose_exec_is_cut_ends_as_a_lost_connection(lab: Lab, context: EngineContext) -> None:
+    lab.add_fault("cut", command="cat", after=3)
+
+    with pytest.raises(RunFailed) as caught, coprocess(context, POD, ["cat"], what="the session") as session:
+        session.ask("longer than three bytes")
+
+    assert (caught.value.code, caught.value.exit_code) == ("coprocess.ended", 4)
 
 
 def test_a_command_that_is_given_up_ends_without_a_crash_of_the_server(

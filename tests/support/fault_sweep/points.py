@@ -102,7 +102,8 @@ class Point:
 
 
 ALL_PLACES = ("first", "middle", "last")
-LOSSES = ("cut", "abort", "stall")
+CUTS = ("cut", "abort")
+LOSSES = (*CUTS, "stall")
 
 
 def _points(verb: str, injections: Iterable[Injection], *exits: int) -> Iterator[Point]:
@@ -116,23 +117,27 @@ def _frames(stream: str, channel: str, damages: Iterable[str], places: Iterable[
 def _exec_faults(verb: str, stream: str) -> Iterator[Point]:
     """Faults in the stderr, status and close frames, which every exec has."""
     for channel in ("stderr", "status"):
-        yield from _points(verb, _frames(stream, channel, LOSSES, ["middle"]), UNPROVEN)
+        yield from _points(verb, _frames(stream, channel, CUTS, ["middle"]), DEPENDENCY)
+        yield from _points(verb, _frames(stream, channel, ("stall",), ["middle"]), UNPROVEN)
     # Damage to stderr loses no data.
     yield from _points(
         verb, _frames(stream, "stderr", ("flip", "duplicate", "missing", "early", "late"), ["middle"]), 0
     )
     yield from _points(verb, _frames(stream, "stderr", ("false",), ["middle"]), UNPROVEN)
-    yield from _points(verb, _frames(stream, "status", ("flip",), ALL_PLACES), UNPROVEN)
-    yield from _points(verb, _frames(stream, "status", ("missing", "late", "early"), ["middle"]), UNPROVEN)
+    # A status that is unreadable, or comes after the close frame, is a connection that ended without one.
+    yield from _points(verb, _frames(stream, "status", ("flip",), ALL_PLACES), DEPENDENCY, UNPROVEN)
+    yield from _points(verb, _frames(stream, "status", ("missing", "late"), ["middle"]), DEPENDENCY)
+    yield from _points(verb, _frames(stream, "status", ("early",), ["middle"]), UNPROVEN)
     yield from _points(verb, _frames(stream, "status", ("duplicate", "false"), ["middle"]), 0)
     # The close frame comes after all data and the status.
     close_damages = (*LOSSES, "flip", "duplicate", "missing", "late", "false")
     yield from _points(verb, _frames(stream, "close", close_damages, ["middle"]), 0)
-    yield from _points(verb, _frames(stream, "close", ("early",), ["middle"]), UNPROVEN)
+    yield from _points(verb, _frames(stream, "close", ("early",), ["middle"]), DEPENDENCY)
 
 
 def _dump_faults() -> Iterator[Point]:
-    damages = (*LOSSES, "flip", "duplicate", "missing", "false", "late")
+    yield from _points("backup", _frames("dump", "stdout", CUTS, ALL_PLACES), DEPENDENCY)
+    damages = ("stall", "flip", "duplicate", "missing", "false", "late")
     yield from _points("backup", _frames("dump", "stdout", damages, ALL_PLACES), UNPROVEN)
     yield from _points("backup", _frames("dump", "stdout", ("early",), ALL_PLACES[1:]), UNPROVEN)
     yield from _exec_faults("backup", "dump")
@@ -142,15 +147,17 @@ def _dump_faults() -> Iterator[Point]:
 
 
 def _load_faults() -> Iterator[Point]:
-    damages = (*LOSSES, "flip", "duplicate", "missing", "false")
+    yield from _points("restore", _frames("load", "stdin", CUTS, ALL_PLACES), DEPENDENCY)
+    yield from _points("restore", _frames("load", "stdout", CUTS, ["middle"]), DEPENDENCY)
+    damages = ("stall", "flip", "duplicate", "missing", "false")
     yield from _points("restore", _frames("load", "stdin", damages, ALL_PLACES), FAILED, UNPROVEN)
-    stdout_damages = (*LOSSES, "flip", "duplicate", "missing", "late", "false")
+    stdout_damages = ("stall", "flip", "duplicate", "missing", "late", "false")
     yield from _points("restore", _frames("load", "stdout", stdout_damages, ["middle"]), UNPROVEN)
     yield from _exec_faults("restore", "load")
     # If the swap's answer is lost, the new or the old data is live; the engine may find out which.
     for channel in ("stdout", "status"):
         injections = _frames("swap", channel, (*LOSSES, "flip", "missing"), ["middle"])
-        yield from _points("restore", injections, 0, FAILED, UNPROVEN)
+        yield from _points("restore", injections, 0, FAILED, DEPENDENCY, UNPROVEN)
 
 
 def _api_faults() -> Iterator[Point]:

@@ -16,6 +16,7 @@ The tree:
         Held                 21    a fence or pause of a repair stays, because it protects data
         Overtaken            21    others have changed the cluster, so a repair is given up
       Unproven               22    data could not be proven complete; nothing was saved
+      ExecLost                4    the connection of an exec was lost before its data was proven
       SourceLost             22    the member that was dumped has left its cluster; nothing was saved
       Interrupted           130    Ctrl-C or SIGTERM
 
@@ -210,6 +211,13 @@ class Unproven(HastewardError):
 
     exit_code = ExitCode.UNPROVEN
     code = "proof.failed"
+
+
+class ExecLost(DependencyError, Unproven):
+    """The connection of an exec ended before the proof did. That says nothing about the data.
+
+    It is an `Unproven` too, so that an engine cleans up after it as after any stream that was cut off.
+    """
 
 
 class SourceLost(Unproven):

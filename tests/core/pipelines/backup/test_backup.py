@@ -167,7 +167,7 @@ def test_no_fault_of_the_stream_at_any_byte_makes_a_backup(
             continue  # everything arrived, so the Success is true
         with pytest.raises(HastewardError) as caught:
             run_backup(world, cluster)
-        assert caught.value.exit_code in {1, 22}, (loss, at, caught.value)
+        assert caught.value.exit_code in {1, 4, 22}, (loss, at, caught.value)
         assert assert_every_counted_backup_restores(world) == 0
         assert [s for s in world.repository.listed if s.tags.type == "backup"] == []
 

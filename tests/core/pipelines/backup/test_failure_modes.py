@@ -37,8 +37,8 @@ def struck(sweep_world: Callable[[], Any]) -> Callable[..., tuple[Any, Any]]:
     return run
 
 
-def assert_no_backup(world: Any, done: Any, words: str) -> None:
-    assert done.code == table.UNPROVEN, done.err
+def assert_no_backup(world: Any, done: Any, words: str, status: int = table.UNPROVEN) -> None:
+    assert done.code == status, done.err
     assert words in done.err
     assert world.repository.listed == []
 
@@ -58,7 +58,7 @@ def test_bytes_that_a_half_closed_proxy_dropped_make_no_backup(struck: Any) -> N
 def test_a_missing_status_is_not_a_success(struck: Any) -> None:
     world, done = struck("backup", table.Frame("dump", "status", "missing"))
 
-    assert_no_backup(world, done, "without a Status frame")
+    assert_no_backup(world, done, "without a Status frame", table.DEPENDENCY)
 
 
 def test_the_producers_own_status_comes_through_the_pipes_in_the_pod() -> None:
@@ -75,9 +75,9 @@ def test_the_producers_own_status_comes_through_the_pipes_in_the_pod() -> None:
 
 
 def test_a_connection_that_was_closed_while_nothing_moved_makes_no_backup(struck: Any) -> None:
-    for damage in ("cut", "stall"):
+    for damage, status in (("cut", table.DEPENDENCY), ("stall", table.UNPROVEN)):
         world, done = struck("backup", table.Frame("dump", "status", damage))
-        assert_no_backup(world, done, "without a Status frame")
+        assert_no_backup(world, done, "without a Status frame", status)
 
 
 class Endless:
@@ -155,7 +155,7 @@ def test_a_store_that_fails_ends_the_dump_with_its_reason(struck: Any) -> None:
 
 def test_a_run_after_a_failed_one_does_not_go_on_from_its_half(struck: Any) -> None:
     world, done = struck("restore", table.Frame("load", "stdin", "cut"))
-    assert (done.code, world.server.live) == (table.UNPROVEN, toy.OLD)
+    assert (done.code, world.server.live) == (table.DEPENDENCY, toy.OLD)
     assert "new" in world.server.primary, "half of it was left beside"
 
     assert world.run("restore").code == 0
@@ -179,5 +179,5 @@ def test_damage_that_the_transport_does_not_notice_makes_no_backup(struck: Any, 
 def test_a_pod_that_is_evicted_in_mid_dump_makes_no_backup(struck: Any) -> None:
     world, done = struck("backup", table.Gone("pod", "dump"))
 
-    assert_no_backup(world, done, "run the same command again")
+    assert_no_backup(world, done, "run the same command again", table.DEPENDENCY)
     assert world.run("backup").code == 0

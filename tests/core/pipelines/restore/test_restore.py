@@ -140,7 +140,7 @@ def test_no_fault_of_the_upload_at_any_byte_changes_the_live_data(
         except HastewardError as caught:
             error = caught
         if error is not None:
-            assert error.exit_code in {1, 22}, (loss, at)
+            assert error.exit_code in {1, 4, 22}, (loss, at)
             assert world.servers.live == OLD
         else:
             # The trailer of an upload is short, so a fault past its end has no effect.

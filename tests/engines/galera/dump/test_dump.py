@@ -7,9 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-from hasteward import ConnectionLost, PodRef, Refused, RunFailed, SourceLost, testing
+from hasteward import ConnectionLost, DependencyError, PodRef, Refused, RunFailed, SourceLost, testing
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.testing import Result
+from hasteward.testing.faults import asks_api, away
 from hasteward.testing.reporter import RecordingReporter
 
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE, ZERO, Server, World
@@ -51,6 +52,22 @@ def killed(server: Server) -> bytes:
 def cut_off_unnoticed(server: Server) -> bytes:
     server.primary = False
     return b""
+
+
+@pytest.mark.parametrize("output", [LOST, b""], ids=["during the dump", "after the dump"])
+def test_a_member_is_not_blamed_if_the_api_server_is_lost(output: bytes) -> None:
+    def refuse(call: str) -> None:
+        if asks_api(call):
+            raise away(call)
+
+    def lose_the_api_server(_: Server) -> bytes:
+        site.world.kubernetes.on_call = refuse
+        return output
+
+    site = Site(World(), lose_the_api_server)
+
+    with pytest.raises(DependencyError):
+        site.backup(member=1)
 
 
 @pytest.mark.parametrize("leaves", [cut_off, killed, cut_off_unnoticed])

@@ -6,8 +6,8 @@ import contextlib
 import threading
 from collections.abc import Iterator, Sequence
 
-from hasteward.domain.errors import RunFailed
-from hasteward.kit.processes.streaming import open_stream, send_feed
+from hasteward.domain.errors import DependencyError, RunFailed
+from hasteward.kit.processes.streaming import LOST_HINT, Ending, open_stream, send_feed
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import Place
 from hasteward.ports.kubernetes import Channel, ExecStream, Output, StreamBroken
@@ -16,14 +16,20 @@ from hasteward.streams.wrapper import coprocess_argv
 _STDERR_KEPT = 4096
 
 
+class _ConnectionEnded(DependencyError, RunFailed):
+    """The exec of a coprocess was cut. Callers expect a RunFailed, whatever has ended the program."""
+
+
 class Coprocess:
     """A running program that answers each line of input with a line of output.
 
     The answers are not protected by a digest, so use them for status information, never for data.
     """
 
-    def __init__(self, stream: ExecStream, what: str) -> None:
-        """Talk to the program behind `stream`. `what` names it in error messages."""
+    def __init__(self, stream: ExecStream, what: str, place: Place | None = None) -> None:
+        """Talk to the program behind `stream`, which runs in `place`. `what` names it in error messages."""
+        self._place = place
+        self._is_lost = False
         self._stream = stream
         self._what = what
         self._stdout = b""
@@ -45,6 +51,11 @@ class Coprocess:
                     self._receive()
             except StreamBroken as error:
                 self._end_reason = error.message
+                self._is_lost = self._place is not None and Ending(broken=error).is_lost_exec(self._place)
+            if self._is_lost:
+                raise _ConnectionEnded(
+                    f"{self._what} was cut: {self._end_reason}", hint=LOST_HINT, code="coprocess.ended"
+                )
             if self._end_reason:
                 reason = self._stderr.decode("utf-8", "replace").strip() or self._end_reason
                 raise RunFailed(f"{self._what} has ended: {reason}", code="coprocess.ended")
@@ -80,6 +91,6 @@ def coprocess(
     """
     with open_stream(context, place, coprocess_argv(argv, run=context.run.id, fed=bool(feed))) as stream:
         send_feed(stream, feed)
-        program = Coprocess(stream, f"{what} in {place}")
+        program = Coprocess(stream, f"{what} in {place}", place)
         yield program
         program.end()

@@ -147,7 +147,9 @@ class _Shell:
         output, self._stdout = bytes(self._stdout), bytearray()
         answer = parse_answer(output, nonce, is_local=self.address.is_local)
         if answer is None:
-            self._ending.broken = StreamBroken("a process that passes on its output has failed")
+            self._ending.broken = StreamBroken(
+                "a process that passes on its output has failed", code="stream.garbled"
+            )
             self._raise_cut_off(what)
         if not self.address.is_local:
             digest = new_digest(algorithm)

@@ -11,13 +11,14 @@ import contextlib
 import hashlib
 import os
 import platform
+import re
 import secrets
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Required, TypedDict
 
-from hasteward.domain.errors import InvalidInput, RunFailed, Unproven
+from hasteward.domain.errors import ExecLost, InvalidInput, RunFailed, Unproven
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import Host, HostRef, HostWithLockFiles, Place, is_local
 from hasteward.ports.kubernetes import (
@@ -50,6 +51,10 @@ _Write = Callable[[bytes | memoryview], None]
 _STDERR_KEPT = 4096
 #: the proof of an upload holds this many of the last bytes that its command printed
 _OUTPUT_KEPT = 64 * 1024
+#: the hint of an exec that was cut
+LOST_HINT = "check the API server, the pod's node and any proxy on the way; then run the same command again"
+#: what a client prints before it reads the password that we feed it
+_PROMPT = re.compile(r"^(?:Enter password|Password(?: for user .*)?):\s*$", re.MULTILINE)
 
 
 class WrapperArguments(TypedDict, total=False):
@@ -75,9 +80,17 @@ class Ending:
         return b"\n".join(lines)[-_STDERR_KEPT:].decode("utf-8", "replace")
 
     def stderr_suffix(self) -> str:
-        """Return the end of stderr after a colon, to append to an error message; "" if stderr is empty."""
-        text = self.stderr_tail().strip()
+        """Return the end of stderr after a colon, to append to an error message; "" if it says nothing."""
+        text = _PROMPT.sub("", self.stderr_tail()).strip()
         return f": {text}" if text else ""
+
+    def is_lost_exec(self, place: Place) -> bool:
+        """Return whether the connection to a pod was lost. A stall does not show that: it may be a lock."""
+        if isinstance(place, HostRef):
+            return False
+        if self.broken is not None:
+            return self.broken.code == StreamBroken.code
+        return self.status is None
 
 
 def _shortened(line: bytearray) -> bytearray:
@@ -142,6 +155,12 @@ def open_stream(context: EngineContext, pod: Place, wrapped: Sequence[str]) -> I
             yield stream
     except ApiNotFound as error:
         raise RunFailed(error.message, hint="run the same command again", code="pod.gone") from error
+    except StreamBroken as error:
+        if not Ending(broken=error).is_lost_exec(pod):
+            raise
+        raise ExecLost(
+            f"the exec in {pod} was cut: {error.message}", hint=LOST_HINT, code="stream.broken"
+        ) from error
 
 
 def send_feed(stream: ExecStream, feed: str) -> None:
@@ -237,7 +256,8 @@ def require_trailer(
     """Return the trailer (the command's exit status and digest) from `tail`, the last bytes of a stream.
 
     Raises RunFailed if the exec failed without a trailer, and Unproven if the trailer or a successful Status
-    frame is missing. A trailer with a non-zero exit status is returned for the caller to judge.
+    frame is missing. If a lost connection to a pod is the cause, that error is an ExecLost. A trailer with a
+    non-zero exit status is returned for the caller to judge.
     """
     trailer = parse_trailer(tail, nonce)
     status = ending.status
@@ -246,6 +266,8 @@ def require_trailer(
             raise RunFailed(
                 f"{what} in {where} failed: {status.message}{ending.stderr_suffix()}", code="exec.failed"
             )
+        if ending.is_lost_exec(where):
+            raise _lost_before_trailer(what, where, length, ending) from ending.broken
         reason = ending.broken.message if ending.broken else "the server reported success"
         hint = "nothing was kept; run the same command again"
         if isinstance(where, HostRef) and where.prefix and status is not None:
@@ -262,10 +284,27 @@ def require_trailer(
         return trailer
     if ending.broken is not None or status is None:
         reason = ending.broken.message if ending.broken else "the connection closed"
+        if ending.is_lost_exec(where):
+            raise ExecLost(
+                f"{what} from {where} ended without a Status frame ({reason})",
+                hint=LOST_HINT,
+                code="proof.no_status",
+            ) from ending.broken
         raise Unproven(f"{what} from {where} ended without a Status frame ({reason})", code="proof.no_status")
     if not status.success:
         raise Unproven(f"{what} from {where} reported {status.message}", code="proof.status")
     return trailer
+
+
+def _lost_before_trailer(what: str, pod: Place, length: int, ending: Ending) -> ExecLost:
+    """Return the error for a cut exec. Its hint does not say that nothing was kept: a script may have run."""
+    reason = ending.broken.message if ending.broken else "the connection closed"
+    return ExecLost(
+        f"{what} from {pod} stopped after {length} bytes, before the program reported its exit status"
+        f" ({reason}){ending.stderr_suffix()}",
+        hint=LOST_HINT,
+        code="proof.no_trailer",
+    )
 
 
 def download(

@@ -9,14 +9,17 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hasteward import (
+    PODS,
     Absent,
     ClusterRef,
     ConnectionLost,
+    DependencyError,
     DumpOptions,
     DumpProof,
     DumpSink,
     EngineContext,
     Gap,
+    HastewardError,
     Known,
     RunFailed,
     SourceLost,
@@ -77,6 +80,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
         if isinstance(now, Known):
             how = _membership_change(chosen.server, now.value) or refused
         else:
+            _require_api_server(context, cluster, chosen.member)
             how = "its server no longer answers"
         if not how:
             raise
@@ -88,6 +92,16 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     after = _read_state_after_dump(context, cluster, chosen, root_password)
     positions = {"uuid": before.uuid, "first": before.seqno, "last": after.seqno}
     return replace(proof, catalog=proof.catalog | {"wsrep": positions})
+
+
+def _require_api_server(context: EngineContext, cluster: ClusterRef, member: str) -> None:
+    """Raise an error if the API server is lost, so that a member is not blamed for its silence."""
+    try:
+        context.kubernetes.get(PODS, cluster.namespace, member)
+    except HastewardError as error:
+        # Any other error is an answer, for example that the pod is gone.
+        if isinstance(error, DependencyError) and error.retryable:
+            raise
 
 
 def _is_being_replaced(context: EngineContext, cluster: ClusterRef, name: str) -> bool:
@@ -148,6 +162,7 @@ def _read_state_after_dump(
     """Read the server's state after the dump. Raise SourceLost unless it has stayed in its component."""
     server = read_server(context, cluster, chosen.member, root_password)
     if not isinstance(server, Known):
+        _require_api_server(context, cluster, chosen.member)
         raise SourceLost(
             f"the position of {chosen.member} after the dump could not be read: {why_not(server)}",
             hint="nothing was saved; run the same command again",

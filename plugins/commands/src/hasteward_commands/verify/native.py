@@ -10,7 +10,7 @@ from hasteward.app import permissions
 from hasteward.app.output.results import ClusterData
 from hasteward.app.recovery import untargeted_options
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import HastewardError, Refused, Unproven, Untried
+from hasteward.domain.errors import ExecLost, HastewardError, Refused, Unproven, Untried
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.plan import Step
 from hasteward.domain.snapshots.listing import entries
@@ -51,7 +51,8 @@ class NativeVerifyRequest:
         try:
             data = self.test(run, options)
         except Unproven as error:
-            if not run.dry_run:
+            # A lost connection says nothing about the archive.
+            if not run.dry_run and not isinstance(error, ExecLost):
                 store_verdict(run, self.cluster, error, is_superseded=is_superseded(error, options))
             raise
         if data.verdict:

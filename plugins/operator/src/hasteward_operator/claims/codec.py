@@ -15,7 +15,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any
 
-from hasteward.domain.errors import DependencyError, HastewardError, Held, Overtaken, ProgramMissing
+from hasteward.domain.errors import DependencyError, ExecLost, HastewardError, Held, Overtaken, ProgramMissing
 from hasteward.domain.lost_connection import ConnectionLost
 from hasteward_operator.claims.wire_names import class_named, wire_name
 
@@ -92,12 +92,12 @@ def _released_class(error: HastewardError) -> type:
     """Return the class as which to send an error: its own, or the nearest base that every release knows.
 
     The receiver may be another release. Release 0.2.0 may lack `Held` and `Overtaken`, 0.2.2 lacks
-    `ProgramMissing` and `ConnectionLost`, and any may lack a private class or an engine's class. The error
-    keeps its own code.
+    `ProgramMissing`, `ConnectionLost` and `ExecLost`, and any may lack a private class or an engine's class.
+    The error keeps its own code.
     """
     for cls in type(error).__mro__:
         is_of_engine = wire_name(cls).startswith("hasteward_")
-        is_new = cls in {Held, Overtaken, ProgramMissing, ConnectionLost}
+        is_new = cls in {Held, Overtaken, ProgramMissing, ConnectionLost, ExecLost}
         if not (is_new or is_of_engine or cls.__name__.startswith("_")):
             return cls
     return HastewardError

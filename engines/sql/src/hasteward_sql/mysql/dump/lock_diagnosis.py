@@ -13,7 +13,7 @@ import threading
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from hasteward import EngineContext, HastewardError, RunFailed, Unproven, Warned, short
+from hasteward import DependencyError, EngineContext, HastewardError, RunFailed, Unproven, Warned, short
 from hasteward_sql.mysql.collect.client import Flavour, Row, Server, as_hex
 from hasteward_sql.mysql.facts.quoting import batches, qualified, text_literal
 
@@ -64,6 +64,8 @@ def naming_locks(context: EngineContext, server: Server) -> Iterator[None]:
     try:
         with announcing_locks(context, server):
             yield
+    except DependencyError:
+        raise  # A lost connection is no timeout, even if the dump was waiting for a lock.
     except (RunFailed, Unproven) as error:
         # A dump that has stalled ends without its trailer.
         if error.code != "proof.no_trailer" and _TIMED_OUT not in error.message:

@@ -2,7 +2,15 @@
 
 from __future__ import annotations
 
-from hasteward import ConnectionLost, EngineContext, HastewardError, RunFailed, Unproven, short
+from hasteward import (
+    ConnectionLost,
+    DependencyError,
+    EngineContext,
+    HastewardError,
+    RunFailed,
+    Unproven,
+    short,
+)
 from hasteward_sql.gaps import or_without_rows
 from hasteward_sql.mysql.collect.client import Server
 
@@ -14,6 +22,8 @@ def has_gone_away(context: EngineContext, server: Server, *, seconds: float) -> 
     """Return whether the server does not answer, or has started within the last `seconds`."""
     try:
         ((_name, uptime),) = server.table(short(context), "SHOW GLOBAL STATUS LIKE 'Uptime'")
+    except DependencyError:
+        raise  # The way to the server is lost, so nothing is known about the server.
     except (RunFailed, Unproven):
         return True
     return int(uptime) < int(seconds)
