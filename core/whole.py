@@ -7,8 +7,8 @@ pipx, ``uv tool`` and ``pip install git+URL`` take one distribution, and look fo
 public index, where a name of ours may be a stranger's. So the wheel requires none of the projects in it: it
 has their modules, entry points and third-party requirements.
 
-``--config-settings without=operator,s3`` leaves out these plugins. For the root, ``only=cnpg,vault`` takes
-only these engines, and what they require.
+``--config-settings without=operator,s3`` leaves out these plugins, and ``without=kubernetes`` the libraries
+that reach Kubernetes. For the root, ``only=cnpg,vault`` takes only these engines, and what they require.
 """
 
 from __future__ import annotations
@@ -34,6 +34,11 @@ CORE = Path(__file__).resolve().parent
 #: A source distribution has the plugins inside core.
 ROOT = CORE if (CORE / "PKG-INFO").exists() else CORE.parent
 OPTIONAL_PLUGINS = ("hosts", "notices", "operator", "s3")
+_CAN_BE_LEFT_OUT = sorted(("kubernetes", *OPTIONAL_PLUGINS))
+#: the lines of the metadata that ``without=kubernetes`` removes
+_OF_KUBERNETES = re.compile(
+    rb"^Requires-Dist: (?:kubernetes|urllib3|websocket-client|websockets)(?![\w.-]).*\n", re.MULTILINE
+)
 #: what the root adds; the project in the folder NAME is the distribution hasteward-NAME
 PARTS = {
     path.parent.name: path.parent
@@ -53,7 +58,7 @@ def build_wheel(
 ) -> str:
     """Build the wheel of each project, and merge the others into that of core."""
     del metadata_directory
-    name, files = _merged(_projects(config_settings))
+    name, files = _merged(config_settings)
     _write(Path(wheel_directory, name), files)
     return name
 
@@ -64,7 +69,7 @@ def build_editable(
     """Build the same wheel with the paths of the sources in place of the modules."""
     del metadata_directory
     projects = _projects(config_settings)
-    name, files = _merged(projects)
+    name, files = _merged(config_settings)
     metadata = {path: content for path, content in files.items() if ".dist-info/" in path}
     sources = "".join(f"{project / 'src'}\n" for project in projects)
     _write(Path(wheel_directory, name), {"hasteward.pth": sources.encode()} | metadata)
@@ -77,7 +82,7 @@ def build_sdist(sdist_directory: str, config_settings: Settings = None) -> str:
     if _is_root():
         raise NotImplementedError("build the source distributions one by one: core, engines/*")
     projects = _projects(None)
-    wheel, files = _merged(projects)
+    wheel, files = _merged(None)
     name = _distribution(wheel)
     with tempfile.TemporaryDirectory() as folder:
         top = Path(folder, name)
@@ -98,7 +103,7 @@ def _is_root() -> bool:
 
 def _projects(settings: Settings) -> list[Path]:
     """Return the folders of core and of what goes into its wheel."""
-    left_out = _names(settings, "without", OPTIONAL_PLUGINS)
+    left_out = _names(settings, "without", _CAN_BE_LEFT_OUT)
     plugins = [ROOT / "plugins" / name for name in ("commands", *OPTIONAL_PLUGINS) if name not in left_out]
     for plugin in plugins:
         if not (plugin / "pyproject.toml").exists():
@@ -130,9 +135,13 @@ def _with_requirements(parts: Collection[str]) -> list[str]:
     return sorted(set(names))
 
 
-def _merged(projects: list[Path]) -> tuple[str, Files]:
-    """Return the name and the files of the first project's wheel, with the other projects merged into it."""
+def _merged(settings: Settings) -> tuple[str, Files]:
+    """Return the name and the files of core's wheel, with the other projects merged into it."""
+    projects = _projects(settings)
     name, files = _built(projects[0])
+    if "kubernetes" in _names(settings, "without", _CAN_BE_LEFT_OUT):
+        metadata = f"{_distribution(name)}.dist-info/METADATA"
+        files[metadata] = _OF_KUBERNETES.sub(b"", files[metadata])
     others = [_built(project)[1] for project in projects[1:]]
     for file, merge in (("METADATA", _metadata_of), ("entry_points.txt", _entry_points_of)):
         texts = [

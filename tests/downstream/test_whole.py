@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -124,12 +125,60 @@ def test_core_brings_the_plugins_that_were_not_left_out_and_only_their_libraries
     assert "hasteward-cnpg==0.2.* ; extra == 'cnpg'" in (core.requires or ())
 
 
+#: the command line, in an environment that lacks the modules in its first argument
+LACKING = """
+import sys
+sys.modules.update(dict.fromkeys(sys.argv.pop(1).split()))
+from hasteward.cli.main import main
+sys.exit(main())
+"""
+
+
+def run_without_kubernetes(*argv: str) -> subprocess.CompletedProcess[str]:
+    """Run a command on a machine that has a kubeconfig, but none of the libraries for it."""
+    kubeconfig = Path.home() / ".kube" / "config"
+    kubeconfig.parent.mkdir(exist_ok=True)
+    kubeconfig.write_text("{}")
+    return subprocess.run(
+        [sys.executable, "-c", LACKING, "kubernetes urllib3 websocket websockets", *argv],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+
+def test_without_kubernetes_a_command_that_needs_it_prints_how_to_add_what_was_left_out(
+    installed: Path, tmp_path: Path
+) -> None:
+    (whole,) = metadata.distributions(path=[str(installed)])
+    (plain,) = metadata.distributions(path=[str(install(tmp_path, without="kubernetes"))])
+
+    done = run_without_kubernetes("triage", "-e", "cnpg", "-c", "pg", "-n", "db")
+    without_engine = run_without_kubernetes("triage", "-c", "pg", "-n", "db", "--context", "prod")
+
+    error, _, command = done.stderr.splitlines()
+    assert (done.returncode, error) == (4, "error: this needs the Kubernetes client, which is not installed")
+    assert (without_engine.returncode, without_engine.stderr) == (4, done.stderr)
+    added = set(map(Requirement, shlex.split(command.removeprefix("  next: pip install "))))
+    # urllib3 comes with the client
+    assert added == {line for line in required(whole) - required(plain) if line.name != "urllib3"}
+
+
+def test_without_kubernetes_a_machine_with_a_kubeconfig_is_a_plain_host() -> None:
+    doctor = run_without_kubernetes("doctor", "--output", "json")
+    status = run_without_kubernetes("get", "status")
+
+    checks = {check["name"]: check["state"] for check in json.loads(doctor.stdout)["data"]["checks"]}
+    assert checks["kubernetes"] == "skipped"
+    assert (status.returncode, status.stderr.splitlines()[0]) == (3, "error: no cluster is configured")
+
+
 def test_the_commands_cannot_be_left_out(tmp_path: Path) -> None:
     done = build(tmp_path, without="commands")
 
     assert (done.returncode, done.stderr) == (
         1,
-        "without=commands: choose from hosts, notices, operator, s3\n",
+        "without=commands: choose from hosts, kubernetes, notices, operator, s3\n",
     )
 
 

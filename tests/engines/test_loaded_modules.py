@@ -34,10 +34,13 @@ Import it in the function that needs it, before that function changes anything, 
 Code in a package's __init__.py is loaded with each of its modules: move that code to a module of its own.
 To see who imports a module: python -X importtime -m hasteward {command}"""
 #: no command of this file needs them
-NEVER = ("kubernetes", "requests", "rich", "botocore", "apprise", "prometheus_client", "asyncio")
+NEVER = ("rich", "botocore", "apprise", "prometheus_client", "asyncio")
+#: only commands that reach Kubernetes need them
+CLIENT = ("kubernetes", "requests")
 #: nor does a backup on a host need these
 NOT_FOR_A_BACKUP = (
     *NEVER,
+    *CLIENT,
     "urllib3",
     "yaml",
     "ssl",
@@ -79,7 +82,16 @@ def check_modules(
 
 
 def test_help_loads_only_the_declarations_of_commands(tmp_path: Path) -> None:
-    absent = (*NEVER, "pydantic", "yaml", "ssl", "hasteward.app", "hasteward.ports.context", "hasteward_sql")
+    absent = (
+        *NEVER,
+        *CLIENT,
+        "pydantic",
+        "yaml",
+        "ssl",
+        "hasteward.app",
+        "hasteward.ports.context",
+        "hasteward_sql",
+    )
 
     check_modules(["--help"], tmp_path, {}, limit=200, absent=absent)
 
@@ -115,7 +127,7 @@ def test_a_backup_on_a_host_loads_no_restore_and_no_other_database(
 def test_a_triage_loads_no_repair_no_backup_and_no_triage_of_another_engine(tmp_path: Path) -> None:
     absent = (
         *NEVER,
-        "pydantic",
+        "kubernetes.client.api.core_v1_api",
         "hasteward.pipelines.backup",
         "hasteward.pipelines.repair.executor",
         "hasteward_cnpg.heal",
@@ -130,4 +142,4 @@ def test_a_triage_loads_no_repair_no_backup_and_no_triage_of_another_engine(tmp_
     with Lab.up(members=1, volume_size="512Mi") as lab:
         # without -e, each engine is asked whether the cluster is its own
         command = ["triage", "-c", "pg", "-n", "db"]
-        check_modules(command, tmp_path, {"KUBECONFIG": str(lab.kubeconfig)}, limit=580, absent=absent)
+        check_modules(command, tmp_path, {"KUBECONFIG": str(lab.kubeconfig)}, limit=850, absent=absent)

@@ -223,7 +223,12 @@ In Kubernetes, `restore`, `repair`, `undo` and `discard` never default to the on
 hasteward finds the API server and the credentials as `kubectl` does. It tries `--kubeconfig`, the files in
 `KUBECONFIG`, `~/.kube/config`, and finally the pod's service account.
 If several files set the current context or define the same name, the first file wins.
-`as`, `as-groups`, `proxy-url`, token files and credential plugins are supported.
+`as`, `as-groups`, `proxy-url`, token files, credential plugins and the OIDC `auth-provider` are supported.
+If a token expires during a run, hasteward renews it after the 401, and repeats that request once.
+
+An exec that is silent for 10 seconds is pinged, so that a load balancer does not cut it as idle.
+No ping gets through while the database reads nothing of a load that has filled the connection's buffers.
+A lost connection exits with status 4.
 
 Without `-n`, hasteward uses the context's namespace. Without `-e`, hasteward asks every engine for its
 clusters. If all engines answer and exactly one has the cluster, that engine is used.

@@ -348,6 +348,7 @@ MERGED = {
 #: Modules that have moved since release 0.2.0.
 MOVED = {
     "adapters.kubernetes.answers": "adapters.kubernetes.api_errors",
+    "adapters.kubernetes.connection": "adapters.kubernetes.client",
     "adapters.restic.hold": "adapters.restic.read_lock",
     "adapters.restic.known": "adapters.restic.known_repositories",
     "app.contributed": "app.plugin_command",
@@ -586,6 +587,7 @@ MOVED_NAMES = {
         "refusal": "response_error",
         "why": "describe_connection_error",
     },
+    "adapters.kubernetes.client": {"ApiConnection": "ClientConfiguration"},
     "adapters.kubernetes.configuration": {"Access": "ClientAccess"},
     "adapters.kubernetes.frames": {"Ping": "PingFrame"},
     "adapters.kubernetes.identity": {"Plugin": "CredentialPlugin"},

@@ -163,7 +163,7 @@ class LocalSite(Site):
             }
         status = answer.data or {"clusters": [], "reasons": [], "uncovered": [], "notes": []}
         problem = answer.problem
-        if problem and problem.code == "kubeconfig.missing":
+        if problem and problem.code in {"kubeconfig.missing", "kubernetes.no_client"}:
             problem = None
         for namespace in sorted(other_namespaces):
             words = ("get", "status", *flag("namespace", namespace), *flags)

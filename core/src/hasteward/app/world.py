@@ -20,6 +20,7 @@ from hasteward.ports.kubernetes import Kubernetes
 from hasteward.ports.request import Access, RepositoryRequest
 
 if TYPE_CHECKING:
+    from hasteward.adapters.kubernetes.rest import KubernetesApi
     from hasteward.adapters.restic.known_repositories import KnownRepositories
     from hasteward.config.resolve import Settings
     from hasteward.domain.snapshots.listing import Snapshot
@@ -59,23 +60,23 @@ class Lazy:
 
 def kubernetes(access: Access) -> Kubernetes:
     """Create a client of the API server. Raises InvalidInput, DependencyError."""
-    from hasteward.adapters.kubernetes.rest import KubernetesApi
-
-    return KubernetesApi(_client_access(access).configuration)
+    return _api(access)
 
 
 def server_version(access: Access) -> str:
     """Return the version of the API server, for example ``v1.31.4``."""
-    from hasteward.adapters.kubernetes.rest import KubernetesApi
-
-    with closing(KubernetesApi(_client_access(access).configuration, read_seconds=10)) as api:
+    with closing(_api(access, read_seconds=10)) as api:
         return api.version()
 
 
-def _client_access(access: Access) -> Any:
+def _api(access: Access, **timeouts: Any) -> KubernetesApi:
     from hasteward.adapters.kubernetes.configuration import load as load_access
 
-    return load_access(access.kubeconfig, access.context or None)
+    # This comes first, because it reports the missing libraries that the next import needs.
+    configuration = load_access(access.kubeconfig, access.context or None).configuration
+    from hasteward.adapters.kubernetes.rest import KubernetesApi
+
+    return KubernetesApi(configuration, **timeouts)
 
 
 def namespace_of(access: Access) -> str:
@@ -86,10 +87,11 @@ def namespace_of(access: Access) -> str:
 
 
 def has_kubernetes() -> bool:
-    """Return whether this process runs in a pod or has a kubeconfig."""
+    """Return whether this process runs in a pod or has a kubeconfig, and has the client to use it."""
     from hasteward.adapters.kubernetes.kubeconfig import is_configured
+    from hasteward.adapters.kubernetes.libraries import has_client
 
-    return is_configured()
+    return is_configured() and has_client()
 
 
 def processes() -> Host:

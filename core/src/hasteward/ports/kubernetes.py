@@ -12,6 +12,8 @@ from hasteward.domain.errors import DependencyError, HastewardError, InvalidInpu
 
 #: An object of the Kubernetes API, as its parsed JSON.
 Json = dict[str, Any]
+#: the error codes of a machine without Kubernetes: it has no kubeconfig, or hasteward was built without it
+NO_KUBERNETES = frozenset({"kubeconfig.missing", "kubernetes.no_client"})
 
 
 @dataclass(frozen=True, slots=True)

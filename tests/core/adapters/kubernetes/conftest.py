@@ -55,12 +55,14 @@ def serve(certificates: Path) -> Iterator[Callable[..., Any]]:
 @pytest.fixture
 def api(serve: Callable[..., Any], certificates: Path) -> Callable[..., Any]:
     """A client for a new server with the given connection handler."""
-    from hasteward.adapters.kubernetes.connection import ApiConnection
+    from hasteward.adapters.kubernetes.client import ClientConfiguration
     from hasteward.adapters.kubernetes.rest import KubernetesApi
 
-    def connect(play: Any, *, tls: bool = True, **changes: Any) -> Any:
+    def connect(play: Any, *, tls: bool = True, silence: float = 10, **changes: Any) -> Any:
         server = serve(play, tls=tls, ask_client=changes.pop("ask_client", False))
-        configuration = ApiConnection(server.url, str(certificates / "ca.pem"), **changes)
-        return KubernetesApi(configuration, connect_seconds=5, sleep=lambda _: None)
+        configuration = ClientConfiguration(server.url, str(certificates / "ca.pem"))
+        for name, value in changes.items():
+            setattr(configuration, name, value)
+        return KubernetesApi(configuration, connect_seconds=5, silence_seconds=silence, sleep=lambda _: None)
 
     return connect

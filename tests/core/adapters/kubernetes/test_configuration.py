@@ -395,7 +395,7 @@ def test_a_token_file_that_vanished_is_said_plainly(tmp_path: Path) -> None:
         return (tmp_path / "token").read_text()
 
     configuration = load(write(tmp_path, "https://127.0.0.1:1", {"token": "t"})).configuration
-    configuration.authorization = refresh
+    configuration.credentials.header = refresh
     with pytest.raises(ApiUnauthorized, match=r"could not be refreshed: .*No such file"):
         KubernetesApi(configuration).get(PODS, "db", "x")
 

@@ -11,7 +11,8 @@ from typing import Any
 
 import pytest
 
-from hasteward.adapters.kubernetes.connection import ApiConnection
+from hasteward.adapters.kubernetes.client import ClientConfiguration
+from hasteward.adapters.kubernetes.credentials import Credentials
 from hasteward.adapters.kubernetes.rest import KubernetesApi, path_of
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.ports.kubernetes import (
@@ -89,9 +90,8 @@ def read_seconds() -> float:
 
 @pytest.fixture
 def client(server: Api, slept: list[float], read_seconds: float) -> Iterator[KubernetesApi]:
-    configuration = ApiConnection(
-        f"http://127.0.0.1:{server.server_port}", authorization=lambda: "Bearer tok"
-    )
+    configuration = ClientConfiguration(f"http://127.0.0.1:{server.server_port}")
+    configuration.credentials = Credentials(lambda: "Bearer tok")
     client = KubernetesApi(configuration, connect_seconds=2, read_seconds=read_seconds, sleep=slept.append)
     yield client
     client.close()
@@ -197,6 +197,15 @@ def test_an_answer_becomes_the_error_of_the_port(
         assert type(caught.value) is kind
         assert caught.value.code == code
         assert "\n" not in caught.value.message
+
+
+def test_a_redirect_is_not_followed(server: Api, client: KubernetesApi) -> None:
+    server.answers = [(307, {"Location": "/elsewhere"}, b""), ok()]
+
+    with pytest.raises(ApiUnavailable, match="redirect"):
+        client.delete(PODS, "db", "x")
+
+    assert len(server.requests) == 1
 
 
 def test_a_missing_right_names_the_rule_that_would_grant_it(server: Api, client: KubernetesApi) -> None:
@@ -402,7 +411,7 @@ def test_an_event_arrives_while_the_watch_goes_on(server: Api, client: Kubernete
 
 
 def test_a_lease_write_has_its_own_short_timeout(server: Api) -> None:
-    configuration = ApiConnection(f"http://127.0.0.1:{server.server_port}")
+    configuration = ClientConfiguration(f"http://127.0.0.1:{server.server_port}")
     late = threading.Event()
     server.answers = [lambda _handler: late.wait(30)]
     client = KubernetesApi(configuration, lease_seconds=0.1)

@@ -199,6 +199,8 @@ def describe_connection_error(error: BaseException) -> str:
         match item:
             case ssl.SSLCertVerificationError():
                 return f"its certificate was not accepted ({item.verify_message})"
+            case ssl.SSLEOFError() | ssl.SSLZeroReturnError():
+                return "the connection was closed"
             case ssl.SSLError():
                 return f"TLS failed ({item.reason or item})"
             case socket.gaierror():
@@ -212,6 +214,12 @@ def describe_connection_error(error: BaseException) -> str:
     return clip(str(error)) or type(error).__name__
 
 
+def is_tls_failure(error: BaseException) -> bool:
+    """Return whether TLS itself has failed, as opposed to a connection that was closed beneath it."""
+    causes = [item for item in _error_chain(error) if isinstance(item, ssl.SSLError)]
+    return bool(causes) and not isinstance(causes[0], ssl.SSLEOFError | ssl.SSLZeroReturnError)
+
+
 def unreachable(
     request: ApiRequest, host: str, error: BaseException, *, wrote: bool = False
 ) -> ApiUnavailable:
@@ -219,7 +227,7 @@ def unreachable(
 
     `wrote` means that the request was a write which the server may have carried out.
     """
-    is_tls_error = any(isinstance(item, ssl.SSLError) for item in _error_chain(error))
+    is_tls_error = is_tls_failure(error)
     uncertainty = "; it is not known whether it was carried out" if wrote else ""
     failure = ApiUnavailable(
         f"could not {request}: no answer from {host}: {describe_connection_error(error)}{uncertainty}",

@@ -5,13 +5,17 @@ from __future__ import annotations
 import os
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from hasteward.adapters.kubernetes import kubeconfig as files
-from hasteward.adapters.kubernetes.connection import ApiConnection
-from hasteward.adapters.kubernetes.identity import TokenFile, authorization, file_or_data, impersonation
+from hasteward.adapters.kubernetes.identity import TokenFile, credentials_of, file_or_data, impersonation
 from hasteward.adapters.kubernetes.kubeconfig import KubeconfigEntry, kubeconfig_error
+from hasteward.adapters.kubernetes.libraries import require_client
 from hasteward.domain.errors import InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.adapters.kubernetes.client import ClientConfiguration
 
 _SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _PROXIES = {"http": ("HTTP_PROXY", "http_proxy"), "https": ("HTTPS_PROXY", "https_proxy")}
@@ -25,7 +29,7 @@ class ClientAccess:
     `namespace` is the default namespace; `source` describes where the configuration comes from.
     """
 
-    configuration: ApiConnection
+    configuration: ClientConfiguration
     namespace: str
     source: str
 
@@ -34,8 +38,9 @@ def load(kubeconfig: Path | None = None, context: str | None = None) -> ClientAc
     """Read the given kubeconfig, else kubectl's default files, else the pod's service account.
 
     A `context` is searched for in kubeconfigs only. Raises InvalidInput (``kubeconfig.*``) if a file cannot
-    be used, and DependencyError (``kubeconfig.exec_plugin``) if the credential plugin fails.
+    be used, and DependencyError if the credential plugin fails or the official client is not installed.
     """
+    require_client()
     if kubeconfig is not None:
         if not kubeconfig.exists():
             raise InvalidInput(
@@ -81,8 +86,8 @@ def _from_service_account() -> ClientAccess:
         namespace = (_SERVICE_ACCOUNT / "namespace").read_text().strip()
     except OSError:
         namespace = ""
-    url = f"https://{host}:{port}"
-    configuration = ApiConnection(url, str(authority), authorization=token, proxy=_proxy_for(url, ""))
+    configuration = _configuration(f"https://{host}:{port}", str(authority), proxy="")
+    configuration.credentials = token.credentials()
     return ClientAccess(configuration, namespace or "default", "the service account of this pod")
 
 
@@ -100,19 +105,22 @@ def _from_files(merged: files.MergedKubeconfig, paths: str, context: str | None)
         certificate = file_or_data(user, "client-certificate")
         key = file_or_data(user, "client-key")
     url = _server_url(cluster, paths, secure=bool(authority or certificate or not verify))
-    configuration = ApiConnection(
-        url,
-        ssl_ca_cert=authority,
-        verify_ssl=verify,
-        tls_server_name=cluster.text("tls-server-name") or None,
-        cert_file=certificate,
-        key_file=key,
-        proxy=_proxy_for(url, cluster.text("proxy-url")),
-    )
+    configuration = _configuration(url, authority, proxy=cluster.text("proxy-url"))
+    configuration.verify_ssl = verify
+    configuration.tls_server_name = cluster.text("tls-server-name") or None
+    configuration.cert_file = certificate
+    configuration.key_file = key
     if user is not None:
         _set_credentials(configuration, user, cluster)
     namespace = chosen.text("namespace") or "default"
     return ClientAccess(configuration, namespace, f"{chosen} of {paths}")
+
+
+def _configuration(url: str, authority: str | None, *, proxy: str) -> ClientConfiguration:
+    """Return the client's configuration for the server at `url`. `proxy` is that of the kubeconfig, or ""."""
+    from hasteward.adapters.kubernetes.client import ClientConfiguration
+
+    return ClientConfiguration(url, authority, proxy=_proxy_for(url, proxy))
 
 
 def _referenced_entry(
@@ -144,7 +152,9 @@ def _server_url(cluster: KubeconfigEntry, paths: str, *, secure: bool) -> str:
     return server
 
 
-def _set_credentials(configuration: ApiConnection, user: KubeconfigEntry, cluster: KubeconfigEntry) -> None:
+def _set_credentials(
+    configuration: ClientConfiguration, user: KubeconfigEntry, cluster: KubeconfigEntry
+) -> None:
     """Set the user's credentials. Over plain HTTP, none are sent."""
     configuration.impersonation = tuple(impersonation(user))
     if urlsplit(configuration.host).scheme != "https":
@@ -153,10 +163,8 @@ def _set_credentials(configuration: ApiConnection, user: KubeconfigEntry, cluste
     def use_certificate(certificate: str, key: str) -> None:
         configuration.cert_file, configuration.key_file = certificate, key
 
-    get_header = authorization(user, cluster, use_certificate)
-    if get_header is not None:
-        get_header()  # so that unusable credentials are reported before the first request
-        configuration.authorization = get_header
+    configuration.credentials = credentials_of(user, cluster, use_certificate)
+    configuration.credentials.header()  # so that unusable credentials are reported before the first request
 
 
 def _proxy_for(url: str, configured: str) -> str:
@@ -172,17 +180,14 @@ def _proxy_for(url: str, configured: str) -> str:
 
 def _environment_proxy(url: str) -> str:
     """Return the environment's proxy for `url`; "" if NO_PROXY exempts it, or it is on this machine."""
+    from kubernetes.client.rest import should_bypass_proxies
+
     parts = urlsplit(url)
     hostname = parts.hostname or ""
     is_local = hostname in {"localhost", "::1"} or hostname.startswith("127.")
-    proxy = "" if is_local else _first_variable(_PROXIES[parts.scheme])
-    no_proxy = _first_variable(_NO_PROXY)
-    if not (proxy and no_proxy):
-        return proxy
-    from kubernetes.client import rest
-
-    is_exempt = getattr(rest, "should_bypass_proxies", None)
-    return "" if is_exempt is not None and is_exempt(url, no_proxy) else proxy
+    if is_local or should_bypass_proxies(url, _first_variable(_NO_PROXY)):
+        return ""
+    return _first_variable(_PROXIES[parts.scheme])
 
 
 def _first_variable(names: tuple[str, ...]) -> str:

@@ -1,7 +1,10 @@
 """Run processes in pods, over a WebSocket connection.
 
 One thread uses one stream. `send` also reads while it waits, so that it notices when the process answers or
-ends early. Every wait has the stall timeout. No unnecessary frame is sent: if one arrives after the status,
+ends early. Every wait has the stall timeout.
+
+A silent connection is pinged, because load balancers cut idle ones. No pong is awaited: the server reads no
+frame while its process takes no input. No other unnecessary frame is sent: if one arrives after the status,
 older API servers reset the connection, and output is lost.
 """
 
@@ -9,13 +12,16 @@ from __future__ import annotations
 
 import contextlib
 import json
+import math
+import threading
 import time
 from collections.abc import Iterator, Sequence
 
-from hasteward.adapters.kubernetes.connection import ApiConnection
+from hasteward.adapters.kubernetes.client import ClientConfiguration
 from hasteward.adapters.kubernetes.frames import Data, Decoder, Opcode, PingFrame, ProtocolError, encode
 from hasteward.adapters.kubernetes.handshake import connect
-from hasteward.adapters.kubernetes.wire import Wire
+from hasteward.adapters.kubernetes.wire import Socket, Wire
+from hasteward.adapters.system import SystemClock
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output, PodRef, StreamBroken, StreamStalled
 
 _STDIN = 0
@@ -26,6 +32,7 @@ _CLOSE_CHANNEL = 255
 _SEND_SIZE = 256 * 1024
 _STATUS_LIMIT = 1024 * 1024
 _STDERR_KEPT = 256 * 1024
+_LOOKS_PER_SILENCE = 10
 _NORMAL_CLOSURE = b"\x03\xe8"  # 1000, normal closure
 
 
@@ -36,9 +43,14 @@ class PodExec:
     KiB of stderr are kept.
     """
 
-    def __init__(self, wire: Wire, *, stall_seconds: float) -> None:
+    def __init__(self, wire: Wire, *, stall_seconds: float, silence_seconds: float = math.inf) -> None:
+        """A ping is sent after `silence_seconds` in which no byte has moved in either direction."""
         self._wire = wire
         self._stall_seconds = stall_seconds
+        self._silence_seconds = silence_seconds
+        self._silent_since = time.monotonic()
+        #: held while the connection is in use, which `keep_alive` must not disturb
+        self._lock = threading.Lock()
         self._decoder = Decoder(bulk=_STDOUT)
         self._outgoing = memoryview(b"")
         self._pong: bytes | None = None
@@ -55,6 +67,10 @@ class PodExec:
 
     def receive(self) -> Output | ExitStatus | None:
         """Return the next output or the exit status; None if the server closed the connection normally."""
+        with self._lock:
+            return self._receive()
+
+    def _receive(self) -> Output | ExitStatus | None:
         if self._stderr:
             kept, self._stderr = self._stderr, bytearray()
             return Output(Channel.STDERR, memoryview(kept))
@@ -86,13 +102,15 @@ class PodExec:
         view = memoryview(data).cast("B")
         for start in range(0, len(view), _SEND_SIZE):
             part = view[start : start + _SEND_SIZE]
-            if not self._send_frame(encode(Opcode.BINARY, part, channel=_STDIN)):
-                return False
+            with self._lock:
+                if not self._send_frame(encode(Opcode.BINARY, part, channel=_STDIN)):
+                    return False
         return True
 
     def finish_input(self) -> None:
         """Close the process's standard input. Output and exit status can still be received."""
-        self._send_frame(encode(Opcode.BINARY, bytes((_STDIN,)), channel=_CLOSE_CHANNEL), last=True)
+        with self._lock:
+            self._send_frame(encode(Opcode.BINARY, bytes((_STDIN,)), channel=_CLOSE_CHANNEL), last=True)
 
     def set_stall_timeout(self, seconds: float) -> None:
         """Change the stall timeout of all later waits."""
@@ -161,6 +179,7 @@ class PodExec:
             if not count:
                 return has_written
             has_written = True
+            self._silent_since = time.monotonic()
             self._outgoing = self._outgoing[count:]
 
     # -- in ------------------------------------------------------------------------------------------------
@@ -241,22 +260,45 @@ class PodExec:
         if count is None:
             return False
         self._decoder.filled(count)
+        self._silent_since = time.monotonic()
         return True
 
     # -- time ----------------------------------------------------------------------------------------------
+
+    def keep_alive(self) -> None:
+        """Ping a silent connection while its own thread is busy elsewhere. Another thread calls this."""
+        if not self._lock.acquire(blocking=False):
+            return  # `_wait` does it
+        try:
+            self._queue_ping_if_silent()
+            self._flush()
+        finally:
+            self._lock.release()
+
+    def _queue_ping_if_silent(self) -> None:
+        """Queue a ping if one is due, unless the exec has ended or other bytes still wait to be sent."""
+        now = time.monotonic()
+        if now - self._silent_since < self._silence_seconds:
+            return
+        self._silent_since = now
+        has_ended = self._has_status or self._closed_by_server or self._read_error or self._write_error
+        if not has_ended and not self._outgoing:
+            self._outgoing = memoryview(encode(Opcode.PING, b""))
 
     def _stall_deadline(self) -> float:
         return time.monotonic() + self._stall_seconds
 
     def _wait(self, deadline: float) -> None:
-        """Wait until the socket is ready. Raise StreamStalled if the deadline has passed."""
+        """Wait until the socket is ready or a ping is due. Raise StreamStalled after the deadline."""
         left = deadline - time.monotonic()
         if left <= 0:
             raise StreamStalled(
                 f"no data was transferred for {self._stall_seconds:g} s",
                 hint="check the server and the network; if they are only slow, raise --stall-timeout",
             )
-        self._wire.wait(left, to_write=bool(self._outgoing))
+        self._queue_ping_if_silent()
+        until_ping = self._silent_since + self._silence_seconds - time.monotonic()
+        self._wire.wait(min(left, until_ping), to_write=bool(self._outgoing))
 
 
 def parse_status(body: bytes) -> ExitStatus | None:
@@ -284,18 +326,25 @@ def parse_status(body: bytes) -> ExitStatus | None:
 
 @contextlib.contextmanager
 def open_exec(
-    configuration: ApiConnection,
+    configuration: ClientConfiguration,
     pod: PodRef,
     argv: Sequence[str],
     *,
-    authorization: str,
     stdin: bool,
     stall_seconds: float,
     connect_seconds: float,
+    silence_seconds: float,
 ) -> Iterator[PodExec]:
     """Start `argv` in the pod and yield its stream. Leaving the context closes the connection."""
-    sock = connect(
-        configuration, pod, argv, authorization=authorization, stdin=stdin, timeout=connect_seconds
-    )
-    with contextlib.closing(PodExec(Wire(sock), stall_seconds=stall_seconds)) as stream:
-        yield stream
+
+    def connect_with(header: str) -> Socket:
+        return connect(configuration, pod, argv, authorization=header, stdin=stdin, timeout=connect_seconds)
+
+    wire = Wire(configuration.credentials.authorized(connect_with))
+    stream = PodExec(wire, stall_seconds=stall_seconds, silence_seconds=silence_seconds)
+    with contextlib.closing(stream):
+        stop_pinging = SystemClock().every(silence_seconds / _LOOKS_PER_SILENCE, stream.keep_alive)
+        try:
+            yield stream
+        finally:
+            stop_pinging()

@@ -12,6 +12,9 @@ from collections.abc import Sequence
 from typing import Any
 from urllib.parse import quote, unquote, urlencode, urlsplit
 
+from kubernetes.client.rest import is_socks_proxy_url
+from kubernetes.utils.keepalive import tcp_keepalive_socket_options
+
 from hasteward.adapters.kubernetes.api_errors import (
     TRIES_OF_THROTTLED,
     ApiRequest,
@@ -20,7 +23,7 @@ from hasteward.adapters.kubernetes.api_errors import (
     throttle_delay,
     unreachable,
 )
-from hasteward.adapters.kubernetes.connection import KEEPALIVE, SOCKS_SCHEMES, ApiConnection
+from hasteward.adapters.kubernetes.client import ClientConfiguration
 from hasteward.adapters.kubernetes.tls import TlsContext, TlsSocket, client_context
 from hasteward.adapters.kubernetes.wire import Socket
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
@@ -46,7 +49,7 @@ class _Throttled(Exception):
 
 
 def connect(
-    configuration: ApiConnection,
+    configuration: ClientConfiguration,
     pod: PodRef,
     argv: Sequence[str],
     *,
@@ -99,7 +102,7 @@ def _name_pod(error: HastewardError, pod: PodRef) -> HastewardError:
 
 
 def _handshake(
-    configuration: ApiConnection,
+    configuration: ClientConfiguration,
     request: ApiRequest,
     host: str,
     path: str,
@@ -125,7 +128,7 @@ def _handshake(
         if proxy := _proxy_options(configuration):
             name = configuration.tls_server_name or urlsplit(host).hostname
             tls = {"context": TlsContext(client_context(configuration)), "server_hostname": name}
-            options |= proxy | {"sslopt": tls, "sockopt": KEEPALIVE}
+            options |= proxy | {"sslopt": tls, "sockopt": tcp_keepalive_socket_options()}
         else:
             raw = options["socket"] = _connect_directly(configuration, host, timeout)
         connection: Any = websocket.create_connection(url, timeout=timeout, **options)
@@ -170,7 +173,7 @@ def _upgrade_error(request: ApiRequest, error: Any) -> HastewardError:
     return failure
 
 
-def _connect_directly(configuration: ApiConnection, host: str, timeout: float) -> Socket:
+def _connect_directly(configuration: ClientConfiguration, host: str, timeout: float) -> Socket:
     """Open a TCP or TLS connection to the API server, without a proxy.
 
     If websocket-client opened it, it would pick a proxy from the environment by itself.
@@ -180,7 +183,7 @@ def _connect_directly(configuration: ApiConnection, host: str, timeout: float) -
     port = parts.port or (443 if secure else 80)
     raw = socket.create_connection((parts.hostname or "", port), timeout=timeout)
     try:
-        for option in KEEPALIVE:
+        for option in tcp_keepalive_socket_options():
             raw.setsockopt(*option)
         if not secure:
             return raw
@@ -191,7 +194,7 @@ def _connect_directly(configuration: ApiConnection, host: str, timeout: float) -
         raise
 
 
-def _proxy_options(configuration: ApiConnection) -> dict[str, Any]:
+def _proxy_options(configuration: ClientConfiguration) -> dict[str, Any]:
     """Return the proxy options for websocket-client, or an empty dict for a direct connection.
 
     `configuration` already reflects the environment's proxy variables.
@@ -199,7 +202,7 @@ def _proxy_options(configuration: ApiConnection) -> dict[str, Any]:
     if not configuration.proxy:
         return {}
     parts = urlsplit(configuration.proxy)
-    if parts.scheme not in {"http", *SOCKS_SCHEMES}:
+    if parts.scheme != "http" and not is_socks_proxy_url(configuration.proxy):
         raise ApiUnavailable(f"proxies of the kind {parts.scheme} are not supported for exec")
     options: dict[str, Any] = {
         "http_proxy_host": parts.hostname,

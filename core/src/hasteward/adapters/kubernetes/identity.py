@@ -7,26 +7,28 @@ from __future__ import annotations
 
 import base64
 import binascii
+import copy
 import os
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
 from hasteward.adapters.kubernetes.api_errors import clip
-from hasteward.adapters.kubernetes.kubeconfig import KubeconfigEntry, kubeconfig_error
+from hasteward.adapters.kubernetes.credentials import Credentials
+from hasteward.adapters.kubernetes.kubeconfig import KubeconfigEntry, kubeconfig_error, read
 from hasteward.adapters.memory import memory_file
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
-
-#: returns the value of the Authorization header; called before every request
-Authorization = Callable[[], str]
 
 _SKEW = timedelta(seconds=30)
 #: prefixes of variables that are not passed to a credential plugin
 _PRIVATE_PREFIXES = ("HASTEWARD_", "RESTIC_")
 #: characters that are allowed in the name of a header
 _HEADER_NAME_CHARACTERS = "!#$&'*+-.^_`|~"
+#: A JWT with the claims ``{"exp":1}``. The library refreshes only a token that says it has expired.
+_EXPIRED_JWT = "e30.eyJleHAiOjF9.e30"
 
 
 def file_or_data(entry: KubeconfigEntry, key: str) -> str | None:
@@ -73,6 +75,10 @@ class TokenFile:
             raise InvalidInput(f"the token file {self._path} is empty", code="kubeconfig.broken")
         return f"Bearer {self._token}"
 
+    def credentials(self) -> Credentials:
+        """Return credentials that are renewed simply by reading the file, as before every request."""
+        return Credentials(self, expire=lambda: None)
+
 
 class CredentialPlugin:
     """The `exec` program of a kubeconfig user, which prints a token or a client certificate."""
@@ -91,6 +97,10 @@ class CredentialPlugin:
         if self._header is None or self._expires_soon():
             self._header = self._run()
         return self._header
+
+    def expire(self) -> None:
+        """Have the plugin run again before the next request, whatever expiry it has named."""
+        self._header = None
 
     def _expires_soon(self) -> bool:
         return self._expires_at is not None and self._expires_at - _SKEW <= datetime.now(UTC)
@@ -157,26 +167,93 @@ class CredentialPlugin:
         return f"Bearer {token}" if token else ""
 
 
-def authorization(
-    user: KubeconfigEntry, cluster: KubeconfigEntry, certified: Callable[[str, str], None]
-) -> Authorization | None:
-    """Return a function that gives the user's current Authorization header.
+class AuthProvider:
+    """The `auth-provider` of a kubeconfig user, such as OIDC. The official library refreshes its tokens."""
 
-    Return None if the user has only a certificate, or no credentials. `certified` is called with the paths of
-    a client certificate and its key if a credential plugin provides them.
+    def __init__(self, user: KubeconfigEntry) -> None:
+        self._user = user
+        #: the library's configuration with the token; None after the API server has refused that
+        self._loaded: Any = self._load(user.body)
+
+    def __call__(self) -> str:
+        """Return the Authorization header."""
+        if self._loaded is None:
+            self._loaded = self._load_renewed()
+        return str(self._loaded.get_api_key_with_prefix("BearerToken") or "")
+
+    def expire(self) -> None:
+        """Have the token refreshed before the next request, whatever expiry it claims."""
+        self._loaded = None
+
+    def _load_renewed(self) -> Any:
+        """Take the tokens that another program has saved meanwhile, or else refresh ours.
+
+        A refresh token may be valid only once, so ours is useless after kubectl has used it.
+        """
+        refused = _provider_config(self._user.body).get("id-token")
+        self._user = read([self._user.file]).users.get(self._user.name, self._user)
+        body = copy.deepcopy(self._user.body)
+        config = _provider_config(body)
+        if refused and config.get("id-token") == refused:
+            config["id-token"] = _EXPIRED_JWT
+        loaded = self._load(body)
+        self._user = replace(self._user, body=body)
+        return loaded
+
+    def _load(self, body: dict[str, Any]) -> Any:
+        """Give the library a kubeconfig with only this user. It puts refreshed tokens into `body`."""
+        from kubernetes.client import Configuration
+        from kubernetes.config.kube_config import ConfigNode, KubeConfigLoader  # only it takes a persister
+
+        user = self._user
+        minimal_kubeconfig: dict[str, Any] = {
+            "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],
+            "clusters": [{"name": "it", "cluster": {"none": ""}}],
+            "users": [{"name": "it", "user": body}],
+        }
+        loaded = Configuration()
+        try:
+            KubeConfigLoader(
+                config_dict=ConfigNode(str(user.file), minimal_kubeconfig, str(user.file)),
+                active_context="it",
+                config_persister=lambda: _save_tokens(user, _provider_config(body)),
+                config_base_path=None,
+            ).load_and_set(loaded)
+            value = loaded.get_api_key_with_prefix("BearerToken")
+        except HastewardError:
+            raise
+        except Exception as error:  # noqa: BLE001 - the library lets all kinds of errors through
+            why = clip(str(error))
+            raise kubeconfig_error(user.file, f"the auth-provider of {user} failed: {why}") from None
+        if not value or _EXPIRED_JWT in value:
+            raise kubeconfig_error(user.file, f"the auth-provider of {user} gave no token; log in again")
+        return loaded
+
+
+def credentials_of(
+    user: KubeconfigEntry, cluster: KubeconfigEntry, certified: Callable[[str, str], None]
+) -> Credentials:
+    """Return the user's credentials, other than a client certificate of the kubeconfig.
+
+    `certified` is called with the paths of a client certificate and its key if a credential plugin provides
+    them.
     """
     token = user.text("token").strip()
     file = user.path("tokenFile")
     if file is not None:
-        return TokenFile(file, token)
+        return TokenFile(file, token).credentials()
     if token:
-        return lambda: f"Bearer {token}"
+        return Credentials(lambda: f"Bearer {token}")
     if name := user.text("username"):
         pair = base64.b64encode(f"{name}:{user.text('password')}".encode()).decode()
-        return lambda: f"Basic {pair}"
+        return Credentials(lambda: f"Basic {pair}")
     if user.body.get("exec"):
-        return CredentialPlugin(user, cluster, certified)
-    return _from_auth_provider(user) if user.body.get("auth-provider") else None
+        plugin = CredentialPlugin(user, cluster, certified)
+        return Credentials(plugin, expire=plugin.expire)
+    if user.body.get("auth-provider"):
+        provider = AuthProvider(user)
+        return Credentials(provider, expire=provider.expire)
+    return Credentials()
 
 
 def impersonation(user: KubeconfigEntry) -> Iterator[tuple[str, str]]:
@@ -199,43 +276,18 @@ def impersonation(user: KubeconfigEntry) -> Iterator[tuple[str, str]]:
             yield f"Impersonate-Extra-{quote(key, safe=_HEADER_NAME_CHARACTERS)}", str(value)
 
 
-def _from_auth_provider(user: KubeconfigEntry) -> Authorization:
-    """Return a function that gives the Authorization header of an `auth-provider` such as OIDC.
-
-    The official library refreshes the tokens; it is given a kubeconfig that has only this user.
-    """
-    from kubernetes.client import Configuration
-    from kubernetes.config.kube_config import ConfigNode, KubeConfigLoader  # only it takes our `_save_tokens`
-
-    minimal_kubeconfig: dict[str, Any] = {
-        "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],
-        "clusters": [{"name": "it", "cluster": {"none": ""}}],
-        "users": [{"name": "it", "user": user.body}],
-    }
-    scratch = Configuration()
-    try:
-        KubeConfigLoader(
-            config_dict=ConfigNode(str(user.file), minimal_kubeconfig, str(user.file)),
-            active_context="it",
-            config_persister=lambda: _save_tokens(user),
-            config_base_path=None,
-        ).load_and_set(scratch)
-        value = scratch.get_api_key_with_prefix("BearerToken")
-    except HastewardError:
-        raise
-    except Exception as error:  # noqa: BLE001 - the library lets all kinds of errors through
-        raise kubeconfig_error(user.file, f"the auth-provider of {user} failed: {clip(str(error))}") from None
-    if not value:
-        raise kubeconfig_error(user.file, f"the auth-provider of {user} gave no token; log in again")
-    return lambda: str(scratch.get_api_key_with_prefix("BearerToken") or "")
+def _provider_config(user_body: dict[str, Any]) -> dict[str, Any]:
+    provider = user_body.get("auth-provider") or {}
+    return provider.get("config") or {}
 
 
-def _save_tokens(user: KubeconfigEntry) -> None:
-    """Save refreshed tokens in the kubeconfig.
+def _save_tokens(user: KubeconfigEntry, config: dict[str, Any]) -> None:
+    """Save the refreshed tokens of an auth-provider's `config` in the kubeconfig.
 
     OIDC servers invalidate the old tokens, which kubectl would otherwise still use.
     """
     from hasteward.adapters.kubernetes.tokens import save
 
-    config = user.body["auth-provider"]["config"]
-    save(user, {key: str(config[key]) for key in ("id-token", "refresh-token")})
+    # The library also asks for this after a refresh that has failed.
+    if config["id-token"] != _EXPIRED_JWT:
+        save(user, {key: str(config[key]) for key in ("id-token", "refresh-token")})

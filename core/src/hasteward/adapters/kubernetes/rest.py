@@ -1,40 +1,36 @@
 """Read and write objects of the API server, as plain dicts.
 
-The official client is not used, because importing its typed classes takes a second and 90 MB.
+Requests go through the official client's `ApiClient`. Its typed classes take a second and 90 MB to load.
 """
 
 from __future__ import annotations
 
 import json
 import random
-import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlencode
 
 import urllib3
-from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, SSLError
+from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, ProtocolError, SSLError
 
 from hasteward.adapters.kubernetes.api_errors import (
     RETRY_AFTER_LIMIT,
     TRIES_OF_THROTTLED,
     ApiRequest,
-    clip,
+    is_tls_failure,
     response_error,
     retry_after,
     throttle_delay,
     unreachable,
 )
-from hasteward.adapters.kubernetes.connection import ApiConnection, connection_pool
 from hasteward.adapters.kubernetes.tls import client_context
-from hasteward.domain.errors import HastewardError
 from hasteward.ports.kubernetes import (
     LEASES,
     PODS,
     ApiConflict,
-    ApiUnauthorized,
     ApiUnavailable,
     ExecStream,
     Json,
@@ -42,6 +38,9 @@ from hasteward.ports.kubernetes import (
     PodRef,
     Resource,
 )
+
+if TYPE_CHECKING:
+    from hasteward.adapters.kubernetes.client import ClientConfiguration
 
 Items = list[Json]
 
@@ -53,6 +52,7 @@ _OK = range(200, 300)
 _WATCH_LINE_LIMIT = 64 * 1024 * 1024
 _LOG_BYTES = 4 * 1024 * 1024
 _BAD_REQUEST = 400
+_UNAUTHORIZED = 401
 _LOGS = Resource("", "v1", "pods/log")
 _VERSION = Resource("", "v1", "version")
 _REVIEWS = Resource("authorization.k8s.io", "v1", "selfsubjectaccessreviews")
@@ -78,20 +78,26 @@ class KubernetesApi:
 
     `configuration` is from `configuration.load`. Several threads may use one instance. Reads are tried up to
     three times; writes are sent once, because a lost one may have been carried out. Throttled requests are
-    repeated.
+    repeated, and so is a request after a 401, with renewed credentials.
+
+    A load balancer may cut a connection that is silent for longer than `silence_seconds`. So an exec is then
+    pinged, and a watch that is cut has simply ended.
     """
 
     def __init__(
         self,
-        configuration: ApiConnection,
+        configuration: ClientConfiguration,
         *,
         connect_seconds: float = 10.0,
         read_seconds: float = 60.0,
         lease_seconds: float = 10.0,
+        silence_seconds: float = 10.0,
         sleep: Callable[[float], None] = time.sleep,
     ) -> None:
+        from hasteward.adapters.kubernetes.client import api_client
+
         self._configuration = configuration
-        self._pool = connection_pool(configuration)
+        self._client = api_client(configuration)
         self._host = configuration.host.rstrip("/")
         #: the files of the client certificate that the pool uses
         self._certificate: tuple[str | None, str | None] | None = None
@@ -101,11 +107,11 @@ class KubernetesApi:
         # Whoever renews a Lease must be able to try again before it expires.
         self._lease_seconds = min(read_seconds, lease_seconds)
         self._sleep = sleep
-        self._credentials_lock = threading.Lock()
+        self._silence_seconds = silence_seconds
 
     def close(self) -> None:
         """Close the connections."""
-        self._pool.clear()
+        self._client.close()
 
     def version(self) -> str:
         """Return the version of the API server, for example ``v1.31.4``."""
@@ -195,7 +201,7 @@ class KubernetesApi:
 
         If `since` is empty, the server first sends all existing objects as ADDED. A BOOKMARK event only
         carries a newer resourceVersion. Raises ApiConflict (``kubernetes.expired``) if `since` has expired:
-        start again with an empty one. Raises ApiUnavailable if the connection is lost.
+        start again with an empty one. Raises ApiUnavailable if the connection is lost, unless it was idle.
         """
         request = ApiRequest(("watch",), resource, namespace)
         query = {"watch": "1", "allowWatchBookmarks": "true", "timeoutSeconds": str(seconds)}
@@ -213,6 +219,7 @@ class KubernetesApi:
 
     def _events(self, request: ApiRequest, response: Any) -> Iterator[Json]:
         """Yield the events of a watch response, one per line. An ERROR event is raised as an error."""
+        silent_since = time.monotonic()
         try:
             for line in _lines(response.stream(65536)):
                 event = json.loads(line)
@@ -223,7 +230,12 @@ class KubernetesApi:
                     status = payload if isinstance(payload, dict) else {}
                     raise response_error(request, int(status.get("code") or 500), json.dumps(status).encode())
                 yield event
+                silent_since = time.monotonic()
         except (urllib3.exceptions.HTTPError, OSError) as error:
+            # A watch cannot be pinged. The next one resumes from the last event, so none is missed.
+            was_idle = time.monotonic() - silent_since >= self._silence_seconds
+            if was_idle and isinstance(error, ProtocolError | SSLError):
+                return
             raise unreachable(request, self._host, error) from error
         except ValueError as error:
             raise ApiUnavailable(
@@ -282,10 +294,10 @@ class KubernetesApi:
             self._configuration,
             pod,
             argv,
-            authorization=self._authorization(),
             stdin=stdin,
             stall_seconds=stall_seconds,
             connect_seconds=self._connect_seconds,
+            silence_seconds=self._silence_seconds,
         )
 
     # -- one request -------------------------------------------------------------------------------------
@@ -295,25 +307,12 @@ class KubernetesApi:
 
         A credential plugin may renew the certificate. With a new context, the pool opens new connections.
         """
-        current = self._configuration.cert_file, self._configuration.key_file
-        if current != self._certificate and self._host.startswith("https:"):
-            self._pool.connection_pool_kw["ssl_context"] = client_context(self._configuration)
-            self._certificate = current
-
-    def _authorization(self) -> str:
-        """Return the Authorization header, refreshing the token if needed; "" with a client certificate."""
-        get_header = self._configuration.authorization
-        if get_header is None:
-            return ""
-        with self._credentials_lock:
-            try:
-                return _checked_header_value(get_header())
-            except HastewardError:
-                raise
-            except Exception as error:  # the library's token refresh raises all kinds of errors
-                raise ApiUnauthorized(
-                    f"the credentials could not be refreshed: {clip(str(error))}", hint="log in again"
-                ) from error
+        with self._configuration.credentials.lock:
+            current = self._configuration.cert_file, self._configuration.key_file
+            if current != self._certificate and self._host.startswith("https:"):
+                pool = self._client.rest_client.pool_manager
+                pool.connection_pool_kw["ssl_context"] = client_context(self._configuration)
+                self._certificate = current
 
     def _request(
         self,
@@ -321,38 +320,34 @@ class KubernetesApi:
         method: str,
         path: str,
         *,
-        body: bytes | None = None,
+        body: Mapping[str, Any] | None = None,
         content_type: str = "",
         read_seconds: float = 0,
     ) -> Any:
         """Send a request, repeating it while it is throttled. Return urllib3's response with an unread
         body.
         """
-        headers = urllib3.HTTPHeaderDict({"Accept": "application/json", "User-Agent": "hasteward"})
-        for name, value in self._configuration.impersonation:
-            headers.add(name, value)
-        if content_type:
-            headers["Content-Type"] = content_type
+        from kubernetes.client import ApiException
+
         default_read_seconds = self._lease_seconds if request.resource == LEASES else self._read_seconds
-        timeout = urllib3.Timeout(connect=self._connect_seconds, read=read_seconds or default_read_seconds)
-        for attempt in range(1, TRIES_OF_THROTTLED + 1):
-            if authorization := self._authorization():
-                headers["Authorization"] = authorization
-            with self._credentials_lock:
-                self._update_tls()
+        timeouts = self._connect_seconds, read_seconds or default_read_seconds
+
+        def send(authorization: str) -> Any:
+            self._update_tls()
+            headers = self._headers(authorization, content_type)
             try:
-                response = self._pool.request(
-                    method,
-                    self._host + path,
-                    body=body,
-                    headers=headers,
-                    timeout=timeout,
-                    retries=False,
-                    redirect=False,
-                    preload_content=False,
+                answer = self._client.call_api(
+                    method, self._host + path, header_params=headers, body=body, _request_timeout=timeouts
                 )
-            except (urllib3.exceptions.HTTPError, OSError) as error:
+            # The client raises ApiException only in place of an error of TLS.
+            except (urllib3.exceptions.HTTPError, OSError, ApiException) as error:
                 raise self._connection_error(request, error) from error
+            if answer.status == _UNAUTHORIZED:
+                raise response_error(request, answer.status, self._read_body(request, answer.response))
+            return answer.response
+
+        for attempt in range(1, TRIES_OF_THROTTLED + 1):
+            response = self._configuration.credentials.authorized(send)
             pause = throttle_delay(response.status, response.headers.get("Retry-After"))
             if not pause or attempt == TRIES_OF_THROTTLED:
                 return response
@@ -360,11 +355,22 @@ class KubernetesApi:
             self._sleep(pause)
         raise AssertionError("the last try returns or raises")
 
+    def _headers(self, authorization: str, content_type: str) -> urllib3.HTTPHeaderDict:
+        """Return the headers of a request. A plain dict could hold only one group to impersonate."""
+        headers = urllib3.HTTPHeaderDict({"Accept": "application/json", "User-Agent": "hasteward"})
+        for name, value in self._configuration.impersonation:
+            headers.add(name, value)
+        if content_type:
+            headers["Content-Type"] = content_type
+        if authorization:
+            headers["Authorization"] = authorization
+        return headers
+
     def _connection_error(self, request: ApiRequest, error: Exception) -> ApiUnavailable:
         """Return the error for a failed connection, which says whether a write may have taken effect."""
-        has_connected = not isinstance(error, ConnectTimeoutError | NewConnectionError | SSLError)
+        is_unsent = isinstance(error, ConnectTimeoutError | NewConnectionError) or is_tls_failure(error)
         is_write = request.verbs[0] in {"create", "update", "patch", "delete"}
-        return unreachable(request, self._host, error, wrote=has_connected and is_write)
+        return unreachable(request, self._host, error, wrote=is_write and not is_unsent)
 
     def _read_body(self, request: ApiRequest, response: Any) -> bytes:
         """Read the whole response body, and return the connection to the pool."""
@@ -387,9 +393,8 @@ class KubernetesApi:
         """Send a write request and return the answer. A lost request is not retried: it may have
         succeeded.
         """
-        sent = None if body is None else json.dumps(body).encode()
         kind = "" if body is None else content_type
-        response = self._request(request, method, path, body=sent, content_type=kind)
+        response = self._request(request, method, path, body=body, content_type=kind)
         return self._parse_response(request, response.status, self._read_body(request, response))
 
     def _read(self, request: ApiRequest, path: str) -> Json:
@@ -423,20 +428,6 @@ class KubernetesApi:
         if not isinstance(answer, dict):
             raise ApiUnavailable(f"{request} was answered with something that is not a Kubernetes object")
         return answer
-
-
-def _checked_header_value(value: str) -> str:
-    """Return the stripped credentials; raise ApiUnauthorized if they are not valid in an HTTP header.
-
-    The library's own error would quote the value, which is a secret.
-    """
-    value = value.strip()
-    if not (value.isascii() and value.isprintable()):
-        raise ApiUnauthorized(
-            "the credentials contain a line break or another invalid character",
-            hint="check the user of this kubeconfig context, and its token file",
-        )
-    return value
 
 
 def _lines(chunks: Iterator[bytes]) -> Iterator[bytes]:

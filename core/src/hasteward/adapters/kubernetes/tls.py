@@ -9,16 +9,18 @@ from __future__ import annotations
 import contextlib
 import socket
 import ssl
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from hasteward.adapters.kubernetes.connection import ApiConnection
 from hasteward.domain.errors import InvalidInput
+
+if TYPE_CHECKING:
+    from kubernetes.client import Configuration
 
 #: bytes to read in one system call
 _BLOCK = 512 * 1024
 
 
-def client_context(configuration: ApiConnection) -> ssl.SSLContext:
+def client_context(configuration: Configuration) -> ssl.SSLContext:
     """Build the TLS context for connections to the API server.
 
     Python 3.13 rejects certificates that all other clients accept, for example of cluster authorities without

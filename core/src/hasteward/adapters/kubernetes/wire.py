@@ -1,4 +1,4 @@
-"""A non-blocking socket, plain or TLS. Use it from one thread only; TLS connections do not support more."""
+"""A non-blocking socket, plain or TLS. Only one thread at a time may use it, because of TLS."""
 
 from __future__ import annotations
 

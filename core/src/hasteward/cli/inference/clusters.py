@@ -344,8 +344,10 @@ def _discover_engine(inputs: Inputs) -> str:
 
     Raises InvalidInput unless every engine could be asked and exactly one has the cluster.
     """
+    from hasteward.adapters.kubernetes.libraries import require_client
     from hasteward.app.clusters import Search
 
+    require_client()  # or the error would ask for --engine, which cannot help
     run = inputs.execution
     name = inputs.settings.text(NAME.name)
     engines = [

@@ -21,7 +21,7 @@ from hasteward.app.threads import map_in_threads
 from hasteward.domain.backups.space import shortage
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.plugins import INSTALL_AN_ENGINE
-from hasteward.ports.kubernetes import SECRETS
+from hasteward.ports.kubernetes import NO_KUBERNETES, SECRETS
 from hasteward.ports.request import Access, ClusterRequest, PasswordSecret, RepositoryRequest
 from hasteward_commands.backups.request import BackupsRequest
 from hasteward_commands.doctor.readiness import check_engines, check_with_window
@@ -173,7 +173,7 @@ class DoctorRequest:
             version = run.world.server_version(self.access)
         except Exception as error:  # noqa: BLE001  whatever a broken kubeconfig or library raises is a finding
             needed = self.kubernetes or self.namespace or self.access != Access()
-            if isinstance(error, HastewardError) and error.code == "kubeconfig.missing" and not needed:
+            if isinstance(error, HastewardError) and error.code in NO_KUBERNETES and not needed:
                 yield CheckData("kubernetes", "skipped", "none is configured; only --via can be used", "")
                 return
             yield _problem("kubernetes", error)

@@ -13,6 +13,7 @@ from hasteward.app.threads import call_with_timeout
 from hasteward.domain.backups.retention_policy import ConfiguredRetention, Policy
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshots.listing import Snapshot
+from hasteward.ports.kubernetes import NO_KUBERNETES
 from hasteward_commands.prune.retentions import (
     POLICY_PLUGINS,
     Retentions,
@@ -114,9 +115,9 @@ class ByHand:
         except TimeoutError:
             why = f"Kubernetes did not answer within {self.seconds:g} s"
         except HastewardError as error:
-            is_absent = error.code in {"kubeconfig.missing", "resource.not_installed"}
-            has_kubeconfig = error.code != "kubeconfig.missing"
-            if is_absent and not _may_have_policy(run, backups, asked=has_kubeconfig):
+            was_asked = error.code not in NO_KUBERNETES
+            is_absent = not was_asked or error.code == "resource.not_installed"
+            if is_absent and not _may_have_policy(run, backups, asked=was_asked):
                 return None
             why = error.message
         run.warn(

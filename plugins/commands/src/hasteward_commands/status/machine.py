@@ -14,7 +14,7 @@ from hasteward.cli.inference.clusters import cluster_inputs, named_clusters
 from hasteward.cli.inputs import Inputs
 from hasteward.config.tables import Table
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import HastewardError
+from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.snapshots.tags import text_tag
 from hasteward.domain.units import counted
 from hasteward.plugins import Plugins
@@ -150,6 +150,7 @@ class LocalMachine:
         selected = "/".join(part for part in (self._fleet.engine, self._fleet.namespace) if part)
         pattern = f"{selected}/{self.only or '*'}" if selected else self.only
         error.message, error.hint = no_cluster(self._inputs, pattern)
+        error.exit_code = ExitCode.INVALID  # also if it was the Kubernetes client that is missing
         if self._fleet.repositories:
             error.hint += "\nfor the backups of all machines: hasteward get status --fleet"
             error.hint = error.hint.lstrip()

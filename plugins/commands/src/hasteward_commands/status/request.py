@@ -21,6 +21,7 @@ from hasteward.domain.reading import Forbidden, Unread
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.plugins import INSTALL_AN_ENGINE, Engine
 from hasteward.ports.discovery import FoundCluster
+from hasteward.ports.kubernetes import NO_KUBERNETES
 from hasteward.ports.request import Access, ClusterRequest
 from hasteward.scheduling.attention import HEALTH
 from hasteward.scheduling.evidence import Evidence, Fact, Obstacle, Scheduled, Triaged, Uncovered
@@ -121,8 +122,8 @@ class StatusRequest:
             if machine:
                 evidence += machine.evidence([item.subject for item in evidence])
         except HastewardError as error:
-            # A plain host: there is no kubeconfig, and the user has named neither one nor a context.
-            has_no_kubernetes = error.code == "kubeconfig.missing" and self.access == Access()
+            # A plain host: it has no Kubernetes, and the user has named neither a kubeconfig nor a context.
+            has_no_kubernetes = error.code in NO_KUBERNETES and self.access == Access()
             evidence = []
             if machine and (has_no_kubernetes or named):
                 evidence = machine.evidence(None)
