@@ -15,6 +15,7 @@ from hasteward_lab.balancer import Balancer
 from hasteward_lab.conformance import Hasteward, copied
 from hasteward_lab.issuer import Issuer
 from hasteward_lab.lab import Lab
+from hasteward_lab.state import LabError
 
 pytestmark = pytest.mark.servers
 
@@ -93,8 +94,16 @@ Start = Callable[..., Restore]
 @pytest.fixture
 def start(lab: Lab, backed_up: Hasteward) -> Iterator[Start]:
     yield lambda kubeconfig, program=UNSCALED: Restore(lab, backed_up, kubeconfig, program)
-    lab.wait_ready()
-    lab.psql("pg-1", "DROP ROLE IF EXISTS gate")
+    lab.wait(lambda: open_the_gate(lab), 120)
+
+
+def open_the_gate(lab: Lab) -> bool:
+    """Return False if the server is still down."""
+    try:
+        lab.psql("pg-1", "DROP ROLE IF EXISTS gate")
+    except LabError:
+        return False
+    return True
 
 
 def wait_for_an_idle_cut(balancer: Balancer) -> None:
@@ -187,4 +196,3 @@ def test_a_shutdown_during_a_restore_is_called_by_its_name(lab: Lab, start: Star
     status, error = restore.failure()
     assert (status, "switchover" in error["message"]) == (1, True), error
     assert "memory" not in error["message"] + error["hint"]
-    lab.wait(lambda: lab.exec("pg-1", ["pg_isready"]).returncode == 0)
