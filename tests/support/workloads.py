@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Callable
 from datetime import timedelta
 
-from hasteward import Json
+from hasteward import PODS, Json
 from hasteward.testing.clock import VirtualClock
+from hasteward.testing.kubernetes import FakeKubernetes
 
 NOW = VirtualClock().now()
 
@@ -47,3 +50,21 @@ def quota(key: str, amount: object) -> Json:
     """A ResourceQuota that is named like its one key, and is used up."""
     hard = {key: str(amount)}
     return {"metadata": {"name": key, "namespace": "db"}, "spec": {"hard": hard}, "status": {"used": hard}}
+
+
+NO_ROOM = "0/1 nodes are available: 1 Insufficient ephemeral-storage."
+
+
+def without_room(api: FakeKubernetes, pattern: str = "hasteward-") -> Callable[[str], None]:
+    """Return an `on_call` under which the pods whose name matches `pattern` find no node."""
+
+    def refuse(_call: str) -> None:
+        for (kind, _, name), body in api.objects.items():
+            if kind == PODS.title and re.match(pattern, name):
+                body["status"] = {"phase": "Pending", **unschedulable(NO_ROOM)}
+
+    return refuse
+
+
+#: for `without_room`: the helper pods pass their trial, and then the room is gone
+AFTER_THE_TRIAL = "hasteward-(?!.*-trial)"

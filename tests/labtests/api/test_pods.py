@@ -312,3 +312,21 @@ def test_the_pod_of_a_job_with_a_missing_claim_stays_pending_and_the_job_says_no
     assert not lab.client.call("GET", f"{path}/waits")["status"].get("conditions")
     lab.client.call("DELETE", f"{path}/waits?propagationPolicy=Background")
     eventually(lambda: name not in [one["metadata"]["name"] for one in lab.get("pods")])
+
+
+def test_a_node_that_advertises_no_disk_space_takes_no_pod_that_requests_some(lab: Lab, pods: Any) -> None:
+    node = lab.pod("pg-2")["spec"]["nodeName"]
+    path = f"/api/v1/nodes/{node}/status"
+    allocatable = lab.client.call("GET", f"/api/v1/nodes/{node}")["status"]["allocatable"]
+    body = helper("helper-disk", "pg-2")
+    body["spec"]["nodeSelector"] = {"kubernetes.io/hostname": node}
+    body["spec"]["containers"][0]["resources"] = {"requests": {"ephemeral-storage": "1Mi"}}
+
+    lab.client.call("PATCH", path, {"status": {"allocatable": None}})
+    try:
+        look = pods(body)
+        eventually(lambda: "1 Insufficient ephemeral-storage" in said(lab, "helper-disk"))
+    finally:
+        lab.client.call("PATCH", path, {"status": {"allocatable": allocatable}})
+
+    assert eventually(lambda: look()["spec"].get("nodeName")) == node

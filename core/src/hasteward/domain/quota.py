@@ -46,7 +46,8 @@ def pod_usage(spec: Mapping[str, Any], key: str) -> Decimal:
         return Decimal(1)
     init_containers = spec.get("initContainers") or ()
     sidecars = [container for container in init_containers if container.get("restartPolicy") == "Always"]
-    running = [_container_usage(container, key) for container in (*spec["containers"], *sidecars)]
+    containers = spec.get("containers") or ()
+    running = [_container_usage(container, key) for container in (*containers, *sidecars)]
     initializing = [_container_usage(container, key) for container in init_containers]
     return max([sum(running, Decimal()), *initializing])
 
@@ -135,7 +136,7 @@ def quotas_without_room(
         name = quota["metadata"]["name"]
         namespace = quota["metadata"]["namespace"]
         figures = "; ".join(map(_describe, shortages))
-        limits = {shortage.key: _quantity(shortage.used + shortage.requested) for shortage in shortages}
+        limits = {shortage.key: format_quantity(shortage.used + shortage.requested) for shortage in shortages}
         patch = json.dumps({"spec": {"hard": limits}}, separators=(",", ":"))
         too_small.append(
             SmallQuota(
@@ -182,11 +183,11 @@ def _shortages(
 
 
 def _describe(shortage: Shortage) -> str:
-    requested, used, limited = map(_quantity, (shortage.requested, shortage.used, shortage.limited))
+    requested, used, limited = map(format_quantity, (shortage.requested, shortage.used, shortage.limited))
     return f"{shortage.key}: {requested} needed, {used} of {limited} used"
 
 
-def _quantity(value: Decimal) -> str:
+def format_quantity(value: Decimal) -> str:
     """Format a number as a Kubernetes quantity, with a unit if that is exact: ``2Gi``, ``1.5``."""
     for unit in ("Ti", "Gi", "Mi", "G", "M"):
         factor = parse_quantity(f"1{unit}")

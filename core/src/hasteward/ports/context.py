@@ -543,6 +543,10 @@ class HealRequest:
     only have to set again. `concludes` is set if a repair has succeeded, and now lifts the fence that an
     earlier run had to leave.
 
+    `may_release_unread` is set if no other run can have found a reason to keep the fence. A fence only buys
+    time to look. If a helper pod cannot start (`helper_failure`), the engine then lifts it without a look,
+    unless the treatment has changed data, or there is evidence that the operator would lose some.
+
     `only_pause` is set for the undo of a treatment past its point of no return. The engine may then resume
     the database's operator, if that loses no data and the treatment can still be finished. Otherwise it
     refuses like `walk`.
@@ -556,6 +560,7 @@ class HealRequest:
     replans: bool = False
     only_pause: bool = False
     concludes: bool = False
+    may_release_unread: bool = False
 
 
 #: the name in 0.1.0

@@ -13,6 +13,7 @@ import pytest
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, RunFailed
+from hasteward.kit.kubernetes.helper_failures import helper_failure
 from hasteward.kit.kubernetes.helper_pods import (
     Helper,
     Mount,
@@ -148,14 +149,26 @@ def test_a_pod_whose_volume_is_being_provisioned_is_waited_for() -> None:
         assert api.objects
 
 
-def test_an_unschedulable_pod_fails_after_a_minute_with_the_schedulers_message() -> None:
-    api, context = world(unplaced("0/3 nodes: too many pods"))
+@pytest.mark.parametrize(
+    ("helper", "reason", "seconds", "advice"),
+    [
+        (HELPER, "0/3 nodes: too many pods", 30, "kubectl describe nodes"),
+        (HELPER, "0/3 nodes: pod has unbound immediate PersistentVolumeClaims", 60, HELPER.name),
+        (replace(HELPER, mounts=(), purpose="restoring"), "0/3 nodes: too many pods", 60, "describe nodes"),
+    ],
+    ids=["a member is down meanwhile", "its volume is being provisioned", "no member waits"],
+)
+def test_an_unschedulable_pod_fails_within_a_minute_with_the_schedulers_message(
+    helper: Helper, reason: str, seconds: int, advice: str
+) -> None:
+    api, context = world(unplaced(reason))
 
-    with pytest.raises(RunFailed) as error, helper_pod(context, "db", HELPER):
+    with pytest.raises(RunFailed) as error, helper_pod(context, "db", helper):
         raise AssertionError("it does not run")
 
-    assert error.value.message.endswith("0/3 nodes: too many pods")
-    assert 60 <= context.clock.monotonic() < 65
+    assert error.value.message.endswith(reason)
+    assert error.value.hint.endswith(advice)
+    assert seconds <= context.clock.monotonic() < seconds + 1
     assert api.objects == {}
 
 
@@ -336,7 +349,8 @@ class Crowded(FakeKubernetes):
         if name == "over-quota":
             raise ApiForbidden("exceeded quota")
         no_node = {"conditions": [{"type": "PodScheduled", "reason": "Unschedulable"}]}
-        status = {"no-node": no_node, "fails": {"phase": "Failed"}}.get(name, {"phase": "Running"})
+        fates = {"no-node": no_node, "fails": {"phase": "Failed"}, "hangs": {"phase": "Pending"}}
+        status = fates.get(name.rstrip("0123456789"), {"phase": "Running"})
         return super().create(resource, namespace, body | {"status": status})
 
 
@@ -350,3 +364,57 @@ def test_pods_side_by_side_do_not_wait_for_the_room_that_the_others_take() -> No
         assert [type(pod) for pod in pods] == [PodRef, type(None), type(None), RunFailed, PodRef]
 
     assert (api.objects, context.clock.monotonic()) == ({}, begun)
+
+
+@pytest.mark.parametrize(("fate", "seconds"), [("no-node", 30), ("hangs", 300)])
+def test_pods_that_cannot_start_are_waited_for_once_and_together(fate: str, seconds: int) -> None:
+    api = Crowded()
+    context = replace(world()[1], kubernetes=api)
+    helpers = [replace(HELPER, name=f"{fate}{number}") for number in range(3)]
+
+    with helper_pods(context, "db", helpers) as first_outcomes:
+        assert api.objects == {}, "a pod that is given up could still start, and take the volume"
+    created = list(api.writes)
+    with helper_pods(context, "db", helpers) as second_outcomes:
+        pass
+
+    assert [type(outcome) for outcome in first_outcomes] == [RunFailed] * 3
+    assert (second_outcomes, api.writes) == (first_outcomes, created)
+    assert seconds <= context.clock.monotonic() < seconds + 1
+    assert helper_failure(context) is first_outcomes[0]
+    assert helper_failure(context, quoted_in=f"unread: {first_outcomes[2]}") is first_outcomes[2]
+    assert helper_failure(context, quoted_in="unread: timed out") is None
+
+
+def test_a_pod_that_has_failed_is_tried_again_after_a_minute() -> None:
+    api, context = world({"phase": "Failed"}, {"phase": "Running"})
+    body = manifest("db", HELPER, "0123")
+    with pytest.raises(RunFailed), helper_pod(context, "db", HELPER):
+        raise AssertionError("it does not run")
+    with pytest.raises(RunFailed):
+        start_helper(context, "db", body)
+    assert api.objects == {}
+
+    context.clock.sleep(60)
+    start_helper(context, "db", body)
+
+    assert helper_failure(context) is None
+
+
+def test_a_pod_of_an_enclosing_block_is_taken_over_unless_it_has_ended() -> None:
+    api = Crowded()
+    context = replace(world()[1], kubernetes=api)
+    helpers = [replace(HELPER, name=name) for name in ("used", "idle", "unused")]
+
+    with helper_pods(context, "db", helpers):
+        api.objects[PODS.title, "db", "idle"]["status"] = {"phase": "Succeeded"}
+        api.writes.clear()
+        for helper in helpers[:2]:
+            with helper_pod(context, "db", helper):
+                api.writes.append(f"use {helper.name}")
+
+    assert api.writes == [
+        *("use used", "delete pods used"),
+        *("delete pods idle", "create pods idle", "use idle", "delete pods idle"),
+        "delete pods unused",
+    ]

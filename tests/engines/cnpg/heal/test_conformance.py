@@ -167,7 +167,7 @@ def test_two_members_in_one_run_are_not_changed_in_silence_wherever_a_call_fails
 def test_a_pod_that_is_not_made_again_after_all_was_taken_back_is_named_with_the_command() -> None:
     """Only pg-2 is repaired, and the operator waits for pg-3."""
     truth, world = heal_kit.make("two")
-    world.on_call = FailNth(3, match="create pods")  # after the reader pod and the dry run
+    world.on_call = FailNth(4, match="create pods")  # after the reader pod, the dry run and the trial
 
     with pytest.raises(HastewardError):
         world.repair(TestCnpg().addressed(), replace(UNSAVED, instance=2))

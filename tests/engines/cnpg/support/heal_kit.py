@@ -185,7 +185,7 @@ class Truth:
         self.diverging.clear()
         listed.discard(body["status"]["currentPrimary"])
         pods = [PodRef("db", name, "") for title, _, name in api.objects if title == PODS.title]
-        mounted = {self._member(api, pod) for pod in pods}
+        mounted = {self._member(api, pod) for pod in pods if not pod.name.endswith("-trial")}
         gone = {
             name
             for name in listed - mounted

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from hasteward import testing
@@ -23,12 +24,12 @@ def repair(world: testing.World, **request: Any) -> RepairResult:
 
 
 def touched(world: testing.World) -> list[str]:
-    """The API writes, apart from the Lease, the journal and triage's helper pods."""
+    """The API writes, apart from the Lease, the journal, triage's helper pods and trial pods."""
     ours = (LEASES.plural, CONFIG_MAPS.plural)
     return [
         write
         for write in world.kubernetes.writes
-        if write.split()[1] not in ours and " pods hasteward-0" not in write and "hasteward-pg" not in write
+        if write.split()[1] not in ours and not re.search(" pods hasteward-0|hasteward-pg|-trial$", write)
     ]
 
 

@@ -245,13 +245,10 @@ def test_among_equals_the_primary_leads_if_its_files_open(
     assert (verdict.leader, verdict.newest) == (newest[0], newest)
 
 
-LOST = "; if its data is lost for good, delete PVC storage-db-1 to continue without it"
-
-
 @pytest.mark.parametrize(
     ("second", "text"),
     [
-        (member(1), f"the data of db-1 could not be read (timed out){LOST}"),
+        (member(1), "the data of db-1 could not be read (timed out)"),
         (
             member(1, files=files(-1, "abc")),
             "db-1 was not shut down cleanly, and its position was not recovered (timed out)",
@@ -296,7 +293,7 @@ def test_nobody_leads_while_one_member_is_not_read_in_full(second: MemberEvidenc
             member(1),
             Authority.UNDETERMINABLE,
             "unknown",
-            OpenQuestion(Uncertainty.UNREAD, f"the data of db-1 could not be read (timed out){LOST}", "db-1"),
+            OpenQuestion(Uncertainty.UNREAD, "the data of db-1 could not be read (timed out)", "db-1"),
         ),
     ],
 )

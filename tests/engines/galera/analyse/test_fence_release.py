@@ -8,12 +8,19 @@ import pytest
 
 from hasteward import Known
 from hasteward_galera.analyse.authority import decide_authority
-from hasteward_galera.analyse.fence_release import DataAtRisk, data_at_risk, is_down, would_stop_all
+from hasteward_galera.analyse.fence_release import (
+    DataAtRisk,
+    data_at_risk,
+    evidence_against_operator,
+    is_down,
+    would_stop_all,
+)
 from hasteward_galera.evidence import Evidence, MemberEvidence, SetFacts
 
 from tests.engines.galera.support.galera_evidence import (
     NOTHING,
     damaged,
+    empty,
     files,
     member,
     pod,
@@ -23,6 +30,7 @@ from tests.engines.galera.support.galera_evidence import (
     stopped,
     unfinished,
     unjoined,
+    waiting,
 )
 
 UP = serving(0, 10, "a")
@@ -83,3 +91,33 @@ def test_a_resumed_operator_stops_a_serving_cluster_unless_it_has_just_started_i
     assert not would_stop_all(recovering(UP, suspended=True, bootstrap_seconds=30))
     assert not would_stop_all(recovering(stopped(0, 10), suspended=True))
     assert not would_stop_all(seen(UP, suspended=True))
+
+
+UNREAD = member(2, pod=NOTHING)
+FLAG = "it would start from db-0, which has safe_to_bootstrap but "
+
+
+@pytest.mark.parametrize(
+    ("evidence", "sign"),
+    [
+        (seen(member(0), member(1), UNREAD), ""),
+        (seen(stopped(0, 10), stopped(1, 9), UNREAD), ""),
+        (seen(stopped(0, 10, safe=True), stopped(1, 9), UNREAD), ""),
+        (seen(stopped(0, 10, safe=True), stopped(1, 9)), ""),
+        (seen(waiting(0, -1), waiting(1, -1), UNREAD), ""),
+        (seen(stopped(0, 9, safe=True), stopped(1, 10)), FLAG + "lacks data"),
+        (seen(stopped(0, 9, safe=True), stopped(1, 10), UNREAD), FLAG + "may lack data"),
+        (seen(stopped(0, 10, "a"), stopped(1, 9, "b"), UNREAD), "that of db-1 cannot be compared"),
+        (seen(stopped(0, 10), unjoined(1), UNREAD), "that of db-1 cannot be compared"),
+        (seen(stopped(0, 10), damaged(1)), "that of db-1 cannot be compared"),
+        (seen(empty(0), member(1), UNREAD), "it may start from db-0, without data of the cluster"),
+        (seen(waiting(0, 10), waiting(1, 10, uuid="V"), UNREAD), "the members have different histories"),
+        (seen(waiting(0, 10, "a"), waiting(1, 9, "b"), UNREAD), "each member may lack data that another has"),
+        (
+            seen(stopped(0, 10, safe=True), member(1), UNREAD, forced_pod="db-1"),
+            "it would start from db-1 without a check (forceClusterBootstrapInPod)",
+        ),
+    ],
+)
+def test_only_what_was_seen_is_evidence_against_the_operator(evidence: Evidence, sign: str) -> None:
+    assert evidence_against_operator(evidence, decide_authority(evidence)) == sign

@@ -9,6 +9,7 @@ import pytest
 
 from hasteward import Known, Refused, Remediation, Target, Unread
 from hasteward_galera.analyse import analyse, cause_of, fits, is_full
+from hasteward_galera.diagnose.hard_stop import hard_stop_advice
 from hasteward_galera.evidence import BY_HELPER, ClaimFacts, Evidence, MemberEvidence
 from hasteward_galera.plan import repair_plan
 
@@ -17,6 +18,7 @@ from tests.engines.galera.support.galera_kit import CLUSTER
 
 PAIR = (serving(0, 10, "ab"), serving(1, 10, "ab"))
 IN_USE = Known(ClaimFacts("Bound", "c", users=("job",)), "api")
+BOUND = Known(ClaimFacts("Bound", "c"), "api")
 DOWN = seen(*(stopped(number, 10) for number in range(3)))
 
 
@@ -41,13 +43,36 @@ def test_a_member_that_may_have_data_of_its_own_is_not_restarted(third: MemberEv
     [
         {"pod": pod()},
         {"pod": pod(running=False, terminating=True)},
-        {"files": Unread(BY_HELPER)},
-        {"claim": IN_USE},
+        {"claim": BOUND},
+        {"claim": BOUND, "files": Unread(BY_HELPER)},
+        {"claim": Known(ClaimFacts("Lost", "c", users=("job",)), "api")},
+        {"claim": FAILED},
     ],
 )
 def test_nobody_is_told_to_delete_a_claim_that_may_still_be_read(hope: dict[str, Any]) -> None:
-    assert "delete PVC" in analyse(seen(stopped(0, 10), member(1, pod=NOTHING))).verdict.reason
-    assert "delete PVC" not in analyse(seen(stopped(0, 10), member(1, **hope))).verdict.reason
+    lost = {"pod": NOTHING, "claim": Known(ClaimFacts("Lost", "c"), "api")}
+
+    assert "delete PVC" in analyse(seen(stopped(0, 10), member(1, **lost))).verdict.reason
+    assert "delete PVC" not in analyse(seen(stopped(0, 10), member(1, **lost | hope))).verdict.reason
+
+
+@pytest.mark.parametrize(
+    ("error", "is_of_volume"),
+    [
+        ("cp: error reading '/data/ibdata1': Input/output error", True),
+        ("ls: cannot open directory '/data': Structure needs cleaning", True),
+        ("cannot read /data/shop/: Permission denied", True),
+        ("cp: error writing '/scratch/copy/ibdata1': Input/output error", False),
+        ("mkdir: cannot create directory '/scratch/copy': Permission denied", False),
+        ("the helper pod cannot run: CreateContainerError: /var/lib/containerd: I/O error", False),
+    ],
+)
+def test_only_an_error_on_the_volume_offers_to_delete_it(error: str, is_of_volume: bool) -> None:
+    evidence = seen(stopped(0, 10), member(1, pod=NOTHING, files=Unread(error)))
+
+    advice = hard_stop_advice(CLUSTER, evidence, analyse(evidence))
+
+    assert ("kubectl delete pvc" in advice) is is_of_volume
 
 
 def test_a_server_that_was_killed_for_its_memory_is_not_explained_by_its_log() -> None:

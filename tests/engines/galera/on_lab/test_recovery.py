@@ -99,3 +99,43 @@ def test_a_recovery_without_evidence_is_fenced_and_the_cluster_is_started(tmp_pa
         assert (first_endpoints, was_suspended, site.lab.primary) == (["db-1"], True, "db-1"), progress
         published = [row for row in site.lab.get("services") if row["spec"].get("publishNotReadyAddresses")]
         assert [row["metadata"]["name"] for row in published] == ["db-internal"]
+
+
+def set_disk_space(site: Site, amount: str | None) -> None:
+    """Let every node advertise this much `ephemeral-storage`. With None, no pod that requests some fits."""
+    for node in site.lab.client.call("GET", "/api/v1/nodes")["items"]:
+        patch = {"status": {"allocatable": {"ephemeral-storage": amount}}}
+        site.lab.client.call("PATCH", f"/api/v1/nodes/{node['metadata']['name']}/status", patch)
+
+
+def test_nodes_without_room_leave_the_outage_to_the_operator(tmp_path: Path) -> None:
+    with all_pods_deleted(tmp_path, "26.6") as site:
+        assert site.tool is not None
+        set_disk_space(site, None)
+        before = (site.pods(), site.declared())
+
+        refusal = site.hasteward("repair", status=21)
+
+        assert refusal["code"] == "helper.would_not_start"
+        assert "Insufficient ephemeral-storage" in refusal["message"]
+        assert (site.pods(), site.declared()) == before
+        site.lab.operator_up()
+        site.settle()
+        assert site.committed() == EVERY_COMMIT
+
+
+@pytest.mark.long
+def test_a_cluster_goes_back_to_the_operator_if_the_room_goes_after_the_trial(tmp_path: Path) -> None:
+    with all_pods_deleted(tmp_path, "26.6") as site:
+        assert site.tool is not None
+        repair = site.tool.start("repair", *site.where)
+        site.lab.wait(lambda: site.lab.cluster_object()["spec"].get("suspend"), 60)
+        set_disk_space(site, "1Gi")
+        site.lab.operator_up()
+        output, progress = repair.communicate()
+
+        assert repair.returncode == 21, progress + output
+        assert "goes back to its operator unexamined" in progress
+        assert "delete PVC" not in progress + output
+        site.settle()
+        assert site.committed() == EVERY_COMMIT

@@ -308,7 +308,7 @@ def files_of(node: Node, sight: Sight) -> tuple[Reading[FileFacts], Reading[Reco
     if not sight.recovered:
         return files, Unread("it failed")
     if node.volume == "deny":
-        return files, Unread("cp: cannot open ibdata1: Permission denied")
+        return files, Unread("cp: cannot open '/data/ibdata1': Permission denied")
     if node.volume == "strip":
         return Known(replace(files.value, schemas=()), "files"), Known(Recovered(None, None), "wsrep-recover")
     if node.damaged:

@@ -18,6 +18,7 @@ from hasteward_vault.plugin import plugin
 from tests.engines.vault.support.vault_kit import CLUSTER, Stage, run
 from tests.engines.vault.support.vault_volumes import STATES, DamagedWorld
 from tests.engines.vault.support.vault_way import VaultWay, follow
+from tests.support.workloads import NO_ROOM, without_room
 
 ILLEGIBLE = {"store deleted", "half copied", "overwritten"}
 EMPTY = {"empty", "only configuration"}
@@ -191,3 +192,24 @@ def test_after_a_bootstrap_the_advice_is_to_unseal_and_not_to_bootstrap_again() 
             " kubectl exec -it bao-2 -n vault -c openbao -- bao operator unseal"
         )
     ]
+
+
+def test_crashed_members_are_read_side_by_side() -> None:
+    stage = staged({"bao-0": "half copied", "bao-1": "half copied"})
+
+    triaged(stage, Depth.DEEP)
+
+    assert [write.split()[0] for write in stage.api.writes] == ["create"] * 2 + ["delete"] * 2
+
+
+def test_helper_pods_that_find_no_node_are_waited_for_once_and_no_member_counts_as_lost() -> None:
+    stage = staged({"bao-0": "half copied", "bao-1": "half copied"})
+    stage.api.on_call = without_room(stage.api)
+    begun = stage.context.clock.monotonic()
+
+    report = triaged(stage, Depth.DEEP)
+
+    assert stage.context.clock.monotonic() - begun < 40
+    assert report.authority is Authority.UNDETERMINABLE
+    assert not any("delete" in finding.remedy for finding in report.diagnoses)
+    assert any(NO_ROOM in finding.remedy for finding in report.diagnoses)

@@ -1,4 +1,7 @@
-"""The nodes of a lab. They are only names: all pods run on this machine."""
+"""The nodes of a lab. All pods run on this machine.
+
+Of a node's resources, the scheduler counts only ``ephemeral-storage``. A patch of its status changes that.
+"""
 
 from __future__ import annotations
 
@@ -17,4 +20,5 @@ def add_nodes(store: Store, count: int) -> None:
         if store.find(NODES, "", name) is None:
             conditions = [{"type": "Ready", "status": "True", "reason": "KubeletReady"}]
             meta = {"name": name, "labels": {"kubernetes.io/hostname": name}}
-            store.create(NODES, {"metadata": meta, "status": {"conditions": conditions}}, status=True)
+            status = {"conditions": conditions, "allocatable": {"ephemeral-storage": "1Pi"}}
+            store.create(NODES, {"metadata": meta, "status": status}, status=True)

@@ -10,6 +10,8 @@ from typing import Any, Self
 
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
 from hasteward.domain.quota import parse_quantity, parse_shortages, side_and_resource
+from hasteward.kit.kubernetes.helper_failures import note_failure, recent_failures
+from hasteward.kit.kubernetes.helper_starts import ENDED
 from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import (
@@ -32,7 +34,6 @@ _NO_CONSTRAINT = "unable to validate against any security context constraint"
 #: a quota counts a deleted pod for a moment longer
 _QUOTA_SECONDS = 15.0
 _MAX_ATTEMPTS = 4
-_ENDED = frozenset({"Failed", "Succeeded"})
 _KINDS = {"Pod": PODS, "PersistentVolumeClaim": PERSISTENT_VOLUME_CLAIMS}
 
 
@@ -114,12 +115,13 @@ def create_pod(context: EngineContext, namespace: str, body: Json) -> None:
     An exceeded quota is retried for a few seconds, because a quota counts a deleted pod for a moment longer.
     """
     wait = Wait(context, "helper", "room in the quota for a helper pod")
+    seconds = 0.0 if recent_failures(context) else _QUOTA_SECONDS
     while True:
         refusal = _create_with_adjustments(context.kubernetes.create, PODS, namespace, body)
         if refusal is None:
             return
-        if not parse_shortages(refusal.message) or wait.waited >= _QUOTA_SECONDS:
-            raise _not_admitted_error(namespace, body, refusal)
+        if not parse_shortages(refusal.message) or wait.waited >= seconds:
+            raise _not_admitted_error(context, namespace, body, refusal)
         wait.sleep(1)
 
 
@@ -155,11 +157,11 @@ def try_creating(context: EngineContext, namespace: str, body: Json) -> None:
         replaced_specs = [
             pod["spec"]
             for pod in context.kubernetes.list(PODS, namespace)
-            if _pvc_names(pod) & _pvc_names(body) and (pod.get("status") or {}).get("phase") not in _ENDED
+            if _pvc_names(pod) & _pvc_names(body) and (pod.get("status") or {}).get("phase") not in ENDED
         ]
         if all(shortage.ends_without(replaced_specs) for shortage in exceeded):
             return
-    raise _not_admitted_error(namespace, body, refusal)
+    raise _not_admitted_error(context, namespace, body, refusal)
 
 
 def _create_with_adjustments(
@@ -243,12 +245,16 @@ def _pvc_volumes(pod: Json) -> list[Json]:
     return [volume["persistentVolumeClaim"] for volume in volumes if "persistentVolumeClaim" in volume]
 
 
-def _not_admitted_error(namespace: str, body: Json, refusal: HastewardError) -> Refused:
+def _not_admitted_error(
+    context: EngineContext, namespace: str, body: Json, refusal: HastewardError
+) -> HastewardError:
+    """Return the error for an object that is not admitted, and remember it as a failure of this run."""
     hint = "let the admission policy allow objects with the label app.kubernetes.io/managed-by=hasteward"
     if "quota" in refusal.message:
         hint = f"raise the quota, or free a part of it: kubectl describe resourcequota -n {namespace}"
-    return Refused(
+    error = Refused(
         f"a {body['kind']} that is needed is not admitted: {refusal.message}",
         hint=hint,
         code="helper.not_admitted",
     )
+    return note_failure(context, str(body["metadata"]["name"]), error)

@@ -4,8 +4,8 @@ Volumes are mounted read-only unless a `Mount` says otherwise. The pod has no la
 objects select, no API permissions, and a deadline after which Kubernetes ends it. `helper_pod` deletes the
 pod at the end of a ``with`` block; `start_helper` leaves it running for later acts of a repair.
 
-If the pod cannot be scheduled, the error comes after a minute instead of the whole timeout. Sidecar injection
-by service meshes is disabled, because a sidecar would keep the pod running.
+If the pod cannot be scheduled, the error comes within a minute instead of the whole timeout. Sidecar
+injection by service meshes is disabled, because a sidecar would keep the pod running.
 """
 
 from __future__ import annotations
@@ -17,10 +17,13 @@ from typing import Any
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, RunFailed
-from hasteward.domain.events import PhaseStarted, Warned
-from hasteward.domain.holdups import SCHEDULING_SECONDS, container_error, unschedulable_reason
+from hasteward.domain.events import PhaseStarted
+from hasteward.domain.holdups import unschedulable_reason
 from hasteward.kit.kubernetes.admission import Provisions, create_pod, create_pod_if_room
+from hasteward.kit.kubernetes.helper_failures import recent_failures
+from hasteward.kit.kubernetes.helper_starts import ENDED, POLL_SECONDS, remove_pod, wait_until_running
 from hasteward.kit.kubernetes.lease import holder_of, is_dead_here
+from hasteward.kit.kubernetes.trial_pods import TRIAL_SUFFIX
 from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PODS, ApiNotFound, Json, PodRef
@@ -30,15 +33,12 @@ from hasteward.streams.wrapper import READ_MARK, STREAM_MARK
 NO_SIDECAR_LABELS = {"sidecar.istio.io/inject": "false"}
 NO_SIDECAR_ANNOTATIONS = {**NO_SIDECAR_LABELS, "linkerd.io/inject": "disabled"}
 _CONTAINER = "helper"
-_POLL_SECONDS = 0.5
-_DELETE_ATTEMPTS = 5
 _LABELS = {"app.kubernetes.io/managed-by": "hasteward"}
 _RUN = "hasteward.prplanit.com/run"
 #: the process that created the pod: on the same machine one can check whether it is alive
 _HOLDER = "hasteward.prplanit.com/holder"
 #: names of the helper pods that this process is using; a process can have several runs
 _IN_USE: set[str] = set()
-_ENDED = frozenset({"Failed", "Succeeded"})
 # Sleeps $1 seconds between checks and exits after ten checks in a row without a stream of ours in the pod.
 # POSIX sh and /proc only. The brackets keep grep from matching its own command line. A stream's mark is
 # followed by "-" and a digest, a read's by ":".
@@ -287,7 +287,7 @@ def helper_pod(context: EngineContext, namespace: str, helper: Helper) -> Iterat
     """Run a helper pod for the duration of the block.
 
     Raises RunFailed with the scheduler's or kubelet's message if the pod cannot start, and Refused if it is
-    not admitted.
+    not admitted. For a minute after that, the same pod fails at once.
     """
     with helper_pods(context, namespace, [helper]) as (pod,):
         if isinstance(pod, HastewardError):
@@ -303,73 +303,106 @@ def helper_pods(
     """Run several helper pods side by side for the duration of the block.
 
     Yields one item for each helper: the running pod, or the error that kept it from starting. The item is
-    None if the pod does not fit into a quota or onto a node beside the first pod; try that pod again after
-    the block.
+    None if the pod does not fit into a quota or onto a node beside the earlier pods; try that pod again when
+    they have ended.
+
+    Within the block, `helper_pod` takes over the running pod of the same name. So code that treats one member
+    at a time need not wait for each start.
     """
     with contextlib.ExitStack() as cleanup:
+        since = context.clock.monotonic()
         pods: list[PodRef | HastewardError | None] = []
         for helper in helpers:
-            cleanup.callback(_remove, context, namespace, helper.name)
-            cleanup.callback(_IN_USE.discard, helper.name)
-            _IN_USE.add(helper.name)
-            pods.append(_create(context, namespace, helper, first=not pods))
+            cleanup.callback(_release, context, namespace, helper.name)
+            pods.append(_create(context, namespace, helper, alone=not _has_pod(pods)))
         for index, pod in enumerate(pods):
             if isinstance(pod, PodRef):
-                pods[index] = _await_start(context, pod, first=index == 0)
+                pods[index] = _await_start(context, pod, since, alone=not _has_pod(pods[:index]))
+            if not isinstance(pods[index], PodRef):
+                _release(context, namespace, helpers[index].name)
         yield pods
 
 
-def _create(
-    context: EngineContext, namespace: str, helper: Helper, *, first: bool
-) -> PodRef | HastewardError | None:
-    """Create one pod of a group, and return the pod or the error.
+def _has_pod(outcomes: Sequence[PodRef | HastewardError | None]) -> bool:
+    return any(isinstance(outcome, PodRef) for outcome in outcomes)
 
-    The `first` pod waits for room in the quota. For any other pod, None is returned if it is not admitted
-    now.
+
+def _release(context: EngineContext, namespace: str, name: str) -> None:
+    """Delete a helper pod of `helper_pods`, unless that is done already."""
+    if name in _IN_USE:
+        _IN_USE.discard(name)
+        remove_pod(context, namespace, name)
+
+
+def _create(
+    context: EngineContext, namespace: str, helper: Helper, *, alone: bool
+) -> PodRef | HastewardError | None:
+    """Create one pod of a group, unless an enclosing block has done so. Return the pod or the error.
+
+    A pod that is `alone` so far waits for room in the quota. For any other pod, None is returned if it is not
+    admitted now.
     """
-    purpose = helper.purpose or f"reading the files of {helper.mounts[0].claim} by a helper pod"
-    context.reporter.emit(PhaseStarted("triage", purpose))
+    if failure := recent_failures(context).get(helper.name):
+        return failure
+    pod = PodRef(namespace, helper.name, _CONTAINER)
     body = manifest(namespace, helper, context.run.id)
     try:
-        if first:
+        if helper.name in _IN_USE and _is_alive(context, namespace, helper.name):
+            return pod
+        purpose = helper.purpose or f"reading the files of {helper.mounts[0].claim} by a helper pod"
+        context.reporter.emit(PhaseStarted("triage", purpose))
+        _IN_USE.add(helper.name)
+        if alone:
             create_pod(context, namespace, body)
         elif not create_pod_if_room(context, namespace, body):
             return None
     except HastewardError as error:
         return error
-    return PodRef(namespace, helper.name, _CONTAINER)
+    return pod
 
 
-def _await_start(context: EngineContext, pod: PodRef, *, first: bool) -> PodRef | HastewardError | None:
+def _await_start(
+    context: EngineContext, pod: PodRef, since: float, *, alone: bool
+) -> PodRef | HastewardError | None:
     """Wait until one pod of a group is running, and return the pod or the error.
 
-    Only the `first` pod waits to be scheduled. For any other pod, None is returned if no node has room now.
+    Only a pod that is `alone` so far waits to be scheduled. For any other pod, None is returned if no node
+    has room now.
     """
     try:
-        if not first:
+        if not alone:
             status = context.kubernetes.get(PODS, pod.namespace, pod.name).get("status") or {}
             if unschedulable_reason(status):
                 return None
-        _wait_until_running(context, pod.namespace, pod.name)
+        wait_until_running(context, pod.namespace, pod.name, since=since)
     except HastewardError as error:
         return error
     return pod
 
 
-def start_helper(context: EngineContext, namespace: str, body: Json) -> PodRef:
+def start_helper(context: EngineContext, namespace: str, body: Json, *, wait: bool = True) -> PodRef:
     """Start the helper pod that `body` (of `manifest`) describes, unless it is running already.
 
-    It runs until `end_helper` or its deadline. Raises RunFailed if it cannot start.
+    It runs until `end_helper` or its deadline. Raises RunFailed if it cannot start. To start several pods
+    side by side, call this for each without `wait` first.
     """
     name = str(body["metadata"]["name"])
-    phase = _phase(context, namespace, name)
-    if phase in _ENDED:
-        end_helper(context, namespace, name)
-        phase = None
-    if phase is None:
+    if failure := recent_failures(context).get(name):
+        raise failure
+    if not _is_alive(context, namespace, name):
         create_pod(context, namespace, body)
-    _wait_until_running(context, namespace, name)
+    if wait:
+        wait_until_running(context, namespace, name, since=context.clock.monotonic())
     return PodRef(namespace, name, _CONTAINER)
+
+
+def _is_alive(context: EngineContext, namespace: str, name: str) -> bool:
+    """Return whether the pod is running or pending. A pod that has ended is deleted, to free its name."""
+    phase = _phase(context, namespace, name)
+    if phase in ENDED:
+        end_helper(context, namespace, name)
+        return False
+    return phase is not None
 
 
 def end_helper(context: EngineContext, namespace: str, name: str) -> None:
@@ -387,7 +420,7 @@ def end_helper(context: EngineContext, namespace: str, name: str) -> None:
                 hint=f"kubectl delete pod {name} -n {namespace}",
                 code="helper.left",
             )
-        wait.sleep(_POLL_SECONDS)
+        wait.sleep(POLL_SECONDS)
 
 
 def is_helper(body: Mapping[str, Any]) -> bool:
@@ -400,8 +433,8 @@ def abandoned_helpers(context: EngineContext, cluster: ClusterRef) -> list[str]:
     """Return the names of the helper pods that dead runs have left on `cluster`, for the caller to delete.
 
     Every ended pod counts, because it stays until somebody deletes it. A running pod may belong to a live
-    triage, which holds no Lease. So it counts only if its creator is known to be dead and it occupies a PVC;
-    other running pods end by themselves.
+    triage, which holds no Lease. So it counts only if its creator is known to be dead, and it occupies a PVC
+    or is a trial pod, which may never find a node. Other pods end by themselves.
     """
     labels = _LABELS | _cluster_labels(cluster)
     selector = ",".join(f"{key}={value}" for key, value in labels.items())
@@ -410,9 +443,11 @@ def abandoned_helpers(context: EngineContext, cluster: ClusterRef) -> list[str]:
         annotations = body["metadata"].get("annotations") or {}
         if annotations.get(_RUN) == context.run.id:
             continue
-        has_ended = (body.get("status") or {}).get("phase") in _ENDED
-        if has_ended or (_mounts_pvc(body) and _is_abandoned(body)):
-            names.append(str(body["metadata"]["name"]))
+        has_ended = (body.get("status") or {}).get("phase") in ENDED
+        name = str(body["metadata"]["name"])
+        is_in_the_way = _mounts_pvc(body) or name.endswith(TRIAL_SUFFIX)
+        if has_ended or (is_in_the_way and _is_abandoned(body)):
+            names.append(name)
     return names
 
 
@@ -451,52 +486,3 @@ def _phase(context: EngineContext, namespace: str, name: str) -> str | None:
     except ApiNotFound:
         return None
     return str((pod.get("status") or {}).get("phase") or "Pending")
-
-
-def _wait_until_running(context: EngineContext, namespace: str, name: str) -> None:
-    """Poll a helper pod until it is running. Raise RunFailed if it cannot start, or takes too long.
-
-    An unschedulable pod gets a grace period, because its volume may still be being provisioned.
-    """
-    wait = Wait(context, "helper", f"helper pod {name} to start")
-    while True:
-        pod = context.kubernetes.get(PODS, namespace, name)
-        status = pod.get("status") or {}
-        if status.get("phase") == "Running":
-            return
-        reason = _failure_reason(status)
-        if not reason and wait.waited >= SCHEDULING_SECONDS:
-            reason = unschedulable_reason(status)
-        if reason:
-            raise RunFailed(f"the helper pod {name} cannot run: {reason}", code="helper.failed")
-        if wait.waited >= context.tuning.delete_seconds:
-            text = f"the helper pod {name} was not running after {context.tuning.delete_seconds:.0f} s"
-            raise RunFailed(text, hint="--delete-timeout gives it more time", code="helper.slow")
-        wait.sleep(_POLL_SECONDS, unschedulable_reason(status))
-
-
-def _failure_reason(status: Mapping[str, Any]) -> str:
-    """Return why a pod with this status will never start, or "" if it still may."""
-    if status.get("phase") in _ENDED:
-        return str(status.get("message") or status.get("reason") or f"it is {status['phase']}")
-    return container_error(status)
-
-
-def _remove(context: EngineContext, namespace: str, name: str) -> None:
-    """Delete a helper pod, with retries. If all attempts fail, only warn: the pod ends at its deadline."""
-    wait = Wait(context, "helper", f"the API server to delete helper pod {name}")
-    for attempt in range(1, _DELETE_ATTEMPTS + 1):
-        try:
-            context.kubernetes.delete(PODS, namespace, name)
-        except ApiNotFound:
-            return
-        except HastewardError as error:
-            if attempt == _DELETE_ATTEMPTS:
-                text = (
-                    f"the helper pod {name} could not be deleted ({error.message}); it ends at its deadline"
-                )
-                context.reporter.emit(Warned("helper.left", text))
-                return
-            wait.sleep(_POLL_SECONDS * attempt, error.message)
-        else:
-            return

@@ -162,6 +162,9 @@ class StoredJournal:
         #: the content of writes that got no answer, and may or may not have been stored
         self._unanswered: list[Json] = []
         self.records = records
+        resumed_by = (body["metadata"].get("annotations") or {}).get(_RESUMED_BY)
+        #: whether another run had taken the journal over before it was loaded
+        self.was_resumed = resumed_by not in {None, context.run.id}
 
     @property
     def run(self) -> str:

@@ -201,7 +201,8 @@ def _undo_act(
         except HastewardError as error:
             if attempt == _TRIES:
                 # the kubectl command that removes the cause has to run before the undo
-                fix_first = f"{error.hint}\n" if error.hint.startswith("kubectl ") else ""
+                has_fix = error.hint.startswith("kubectl ") or error.code.startswith("helper.")
+                fix_first = f"{error.hint}\n" if has_fix else ""
                 raise RunFailed(
                     f"could not undo: {entry.act.text}: {error.message}",
                     hint=f"{fix_first}continue with the same -e, -c and -n: hasteward undo",

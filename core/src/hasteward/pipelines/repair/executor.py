@@ -19,6 +19,7 @@ from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Reversal, Step
 from hasteward.domain.repair import Act, Entry, Record, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import TriageReport
+from hasteward.kit.kubernetes.helper_failures import helper_failure
 from hasteward.kit.repair.journal import StoredJournal, StoredTreatment, create_journal
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.pipelines.common.approval import guarded
@@ -217,7 +218,8 @@ def add_fence_to_error(held: Held, error: BaseException) -> None:
     if isinstance(error, HastewardError):
         what_stays = held.message.partition(": ")[0]
         error.message = f"{error.message}; {what_stays}"
-        if error.hint.startswith("hasteward triage "):  # the rollback has just done that
+        # The rollback has just made a triage, and its advice may begin with that of the error.
+        if error.hint.startswith("hasteward triage ") or held.hint.startswith(error.hint):
             error.hint = held.hint
         elif "hasteward repair " not in error.hint and held.hint not in error.hint:
             error.hint = f"{error.hint}\n{held.hint}".lstrip()
@@ -231,6 +233,8 @@ def report_unfinished(run: RepairRun, text: str, error: BaseException) -> None:
     """
     hint = f"hasteward repair {run.cluster.flags}"
     if isinstance(error, HastewardError):
+        if failure := helper_failure(run.context, quoted_in=error.message):
+            hint = f"{failure.hint}\n{hint}"
         raise RunFailed(f"{error.message}; {text}", hint=hint, code="repair.unfinished") from error
     run.context.reporter.emit(Warned("repair.unfinished", f"{text}; finish it with: {hint}"))
 
@@ -249,6 +253,8 @@ def roll_back(
     The journal then keeps only what is left to do. `whole` undoes every treatment that has begun.
     `HealRequest` describes the other arguments. The caller tells the user of a fence that stays.
     """
+    # What a run has seen behind the fence is not stored, so every sign of an earlier look counts.
+    may_release_unread = len(journal.records) == 1 and not (journal.held or journal.was_resumed)
     for index, record in reversed(list(enumerate(journal.records))):
         needs_undo = record.begun if whole else record.backward
         if not needs_undo:
@@ -256,9 +262,10 @@ def roll_back(
         try:
             report = _triage_before_undo(run)
             order = HealRequest(journal.treatment(index), run.escrow, Direction.BACK, report)
-            _heal(run, replace(order, force=force, replans=replans, concludes=concludes))
+            order = replace(order, force=force, replans=replans, concludes=concludes)
+            _heal(run, replace(order, may_release_unread=may_release_unread))
         except Held as held:
-            held.hint = held.hint or f"hasteward repair {run.cluster.flags}"
+            held.hint = _advice_behind_fence(run, journal, held)
             # before a new plan, an engine may also keep a fence that protects nothing
             reason = journal.held if replans else held.message
             journal.set(_unfinished_records(journal) or journal.records, held=reason)
@@ -271,6 +278,20 @@ def roll_back(
             )
             raise
     return None
+
+
+def _advice_behind_fence(run: RepairRun, journal: StoredJournal, held: Held) -> str:
+    """Return what to do about a fence that stays. Without helper pods, a person has to choose."""
+    repair = f"hasteward repair {run.cluster.flags}"
+    failure = helper_failure(run.context)
+    if failure is None or journal.point_of_no_return is not None:
+        return held.hint or repair
+    return (
+        f"{failure.hint}\n"
+        f"either let the helper pods start and then go on, which gives up nothing: {repair}\n"
+        "or give the cluster back to its operator, which may lose that data:"
+        f" hasteward undo {run.cluster.flags} --force"
+    )
 
 
 def _triage_before_undo(run: RepairRun) -> TriageReport | None:

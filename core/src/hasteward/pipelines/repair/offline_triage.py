@@ -12,6 +12,7 @@ from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import RELEASE, Act, Entry, Record, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Health, TriageReport
+from hasteward.kit.kubernetes.helper_failures import helper_failure
 from hasteward.kit.repair.journal import StoredJournal, create_journal
 from hasteward.pipelines.repair.admission import require_admission
 from hasteward.pipelines.repair.executor import (
@@ -199,7 +200,10 @@ def members_stopped(run: RepairRun, plan: RepairPlan) -> Iterator[StoppedMembers
         # the report also mentions our own fence; only the authority matters here
         report = triage_once(run.engine, run.context, run.cluster)
         were = "were" if plan.harmless else "was"
-        text = f"while {_describe_members(plan)} {were} stopped: {report.authority_reason}"
+        finding = report.authority_reason
+        if failure := helper_failure(run.context, quoted_in=finding):
+            finding = failure.message  # once, not for each member
+        text = f"while {_describe_members(plan)} {were} stopped: {finding}"
         run.context.reporter.emit(StepDone("triage", text))
         stopped = StoppedMembers(journal, report)
         yield stopped

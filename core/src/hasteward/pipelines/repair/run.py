@@ -25,6 +25,7 @@ from hasteward.domain.repair import (
     describe_repair,
 )
 from hasteward.domain.report import Authority, Health, Remediation, TriageReport
+from hasteward.kit.kubernetes.helper_failures import helper_failure
 from hasteward.kit.kubernetes.helper_pods import abandoned_helpers
 from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.kit.repair.journal import StoredJournal, load_journal
@@ -286,7 +287,7 @@ def _start_from_stopped(
         return None
     decision = decide(report, run.request)
     if isinstance(decision, GateRefusal):
-        decision = with_feasible_choices(run.engine, run.context, report, decision)
+        decision = _explained(run, report, decision)
         hints = (_with_stop(line, harmless=harmless) for line in decision.hint.splitlines())
         raise refusal_error(replace(decision, hint="\n".join(hints)))
     starts = {Remediation.BOOTSTRAP, Remediation.PROMOTE}
@@ -299,12 +300,33 @@ def _start_from_stopped(
         describe_repair(f"repair {run.cluster.namespace}/{run.cluster.name}", plan, after=release_steps)
     ):
         return replace(result, dry_run=True)
+    delete_helpers(run.context, run.cluster, abandoned_helpers(run.context, run.cluster))
     # From here on the stop is part of the treatment, whose last acts lift it.
     stopped.continued = True
     stopped.journal.set((continued_record(records[0], plan.treatments[0]),))
     treat_member(run, stopped.journal, 0)
     after = _conclude(run, stopped.journal)
     return _final_result(result, after, decision.targets, run.escrow.snapshots)
+
+
+def _explained(run: RepairRun, report: TriageReport, refusal: GateRefusal) -> GateRefusal:
+    """Return a gate's refusal with what a person can do: remove the cause of a helper pod, or choose."""
+    failure = helper_failure(run.context, quoted_in=refusal.message)
+    if failure is None or refusal.rule is not GateRule.UNDETERMINABLE:
+        return with_feasible_choices(run.engine, run.context, report, refusal)
+    message = f"cannot tell which member has the latest data, because {failure.message}"
+    return replace(refusal, message=message, hint=failure.hint)
+
+
+def _give_back(run: RepairRun, carried: StoredJournal, error: HastewardError) -> None:
+    """Lift the fence of an earlier run if the engine allows it, because a helper pod cannot start (`error`).
+
+    If the fence has to stay, that is added to the error.
+    """
+    if held := roll_back(run, carried):
+        add_fence_to_error(held, error)
+    else:
+        close_journal(run, carried)
 
 
 def _with_stop(hint: str, *, harmless: bool) -> str:
@@ -329,8 +351,10 @@ def _plan_and_run(
     with run.guarded():
         decision = decide(before, run.request)
         if isinstance(decision, GateRefusal):
-            error = refusal_error(with_feasible_choices(run.engine, run.context, before, decision))
-            if held:
+            error = refusal_error(_explained(run, before, decision))
+            if held and carried and helper_failure(run.context, quoted_in=error.message):
+                _give_back(run, carried, error)
+            elif held:
                 add_fence_to_error(held, error)
             raise error
         result = RepairResult(before, None, skipped=decision.skipped, waiting=decision.waiting)
@@ -338,7 +362,7 @@ def _plan_and_run(
         if not decision.targets and carried is None:
             is_clean = offer_cleanup(run.context, run.cluster, helper_pods)
             return replace(result, dry_run=not is_clean)
-        plan = _checked_plan(run, before, decision.targets)
+        plan = _checked_plan_behind(run, before, decision.targets, carried if held else None)
         escrow_steps = escrow.plan_steps(
             run.engine,
             run.cluster,
@@ -394,7 +418,7 @@ def _checked_plan(run: RepairRun, before: TriageReport, targets: tuple[Target, .
     """Return the engine's plan for the targets, after checking all that can be checked before a change.
 
     The plan must match the targets, the repository must be usable if something may be saved, and Kubernetes
-    must admit the pods and PVCs that the plan creates.
+    must run the pods and admit the PVCs that the plan creates.
     """
     if not targets:
         return RepairPlan(())
@@ -406,6 +430,18 @@ def _checked_plan(run: RepairRun, before: TriageReport, targets: tuple[Target, .
         run.escrow.require()
     require_admission(run.context, run.cluster, plan)
     return plan
+
+
+def _checked_plan_behind(
+    run: RepairRun, before: TriageReport, targets: tuple[Target, ...], fenced: StoredJournal | None
+) -> RepairPlan:
+    """Return `_checked_plan`. `fenced` is the journal of an earlier run whose fence has stayed, if any."""
+    try:
+        return _checked_plan(run, before, targets)
+    except Refused as error:
+        if fenced and helper_failure(run.context, quoted_in=error.message):
+            _give_back(run, fenced, error)
+        raise
 
 
 def _has_capture(plan: RepairPlan) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
@@ -26,6 +26,7 @@ from hasteward import (
     attempt,
     capture,
     helper_pod,
+    helper_pods,
     why_not,
 )
 from hasteward_cnpg.analyse.authority import fork_to_compare, leader_of, reference_of
@@ -118,6 +119,20 @@ class MemberFileReader:
     places: dict[str, DataLocation] = field(default_factory=dict)
     #: the measured volumes of the members whose container runs, by member name
     volumes: dict[str, tuple[VolumeFacts, ...]] = field(default_factory=dict)
+
+    def start_helpers(self, members: Sequence[MemberEvidence]) -> None:
+        """Start the helper pods of the members without a running container side by side, for `files`."""
+        if self.context.depth < Depth.DEEP:
+            return
+        helpers = []
+        for member in members:
+            is_bound = isinstance(member.claim, Known) and member.claim.value is ClaimState.BOUND
+            is_down = not member.has_container and not isinstance(member.server, Known)
+            if is_bound and is_down and not member.seeding:
+                with contextlib.suppress(ValueError):  # the read of its files reports that
+                    helpers.append(self._helper_spec(member.name))
+        if len(helpers) > 1:
+            self.stack.enter_context(helper_pods(self.context, self.cluster.namespace, helpers))
 
     def files(self, member: MemberEvidence) -> Reading[FileFacts]:
         """Read the member's files, unless the member is being seeded or its PVC is not known to be bound."""
@@ -301,6 +316,7 @@ def deepen(reader: MemberFileReader, evidence: Evidence) -> Evidence:
     """Add free space, files, logs and WAL comparisons where they can change the answer."""
     running = [pod_of(reader.cluster, member.name) for member in evidence.members if member.has_container]
     reader.volumes = capacity_of_each(reader.context, running)
+    reader.start_helpers(evidence.members)
     members = tuple(_with_free_space(reader, _with_details(reader, member)) for member in evidence.members)
     evidence = _reread_writers(reader, replace(evidence, members=members))
     evidence = compare_with(reader, evidence, reference_of(evidence))

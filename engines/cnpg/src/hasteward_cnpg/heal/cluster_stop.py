@@ -305,9 +305,14 @@ class PromotionHelperPod(HelperPod):
 
         The data of the member to promote is marked as a standby's at once. If this run is interrupted, the
         operator would otherwise rewind that data as a former primary's.
+
+        The pods of the other members start beside that member's, so their own steps do not wait for them.
         """
+        del memo
         Remove(self.client).do(context, entry_of(record, StepKind.REMOVE).act, record, memo={})
-        super().do(context, act, record, memo)
+        is_own_step = entry_of(record, StepKind.HELPER).state is ActState.DOING
+        starts_beside = is_own_step and not is_member_to_promote(record) and not _was_started(record)
+        self.start(context, act, wait=not starts_beside)
         if is_member_to_promote(record):
             mark_as_standby(context, helper_of(self.client.cluster, act), DATA_DIRECTORY)
 
@@ -380,6 +385,9 @@ class Reread(ClusterStep):
         Members may have written since the plan was made, so they are compared again once all are stopped.
         """
         del memo
+        for entry in record.entries:
+            if entry.act.kind == StepKind.HELPER and entry.begun and entry.act.member != act.member:
+                HelperPod(self.client).start(context, entry.act, wait=True)
         places = {name: place_of(self.client, record, name) for name in _planned_pods(record)}
         decision = decide_authority(reread_all(context, self.client.cluster, places))
         # `captures` are the other members that the plan saves; `capture` adds the member to promote.

@@ -109,6 +109,10 @@ class HelperPod(BaseStep):
         Raise Refused if any other pod uses the volumes.
         """
         del record, memo
+        self.start(context, act, wait=True)
+
+    def start(self, context: EngineContext, act: Act, *, wait: bool) -> None:
+        """Create the act's helper pod as `do` says. Without `wait`, it may not be running yet."""
         body = json.loads(act.args["manifest"])
         name = str(body["metadata"]["name"])
         claims = claims_of(act)
@@ -121,7 +125,7 @@ class HelperPod(BaseStep):
                 f"the volumes of {act.member} are in use by {', '.join(others)}",
             )
         context.check_lease()
-        start_helper(context, self.client.cluster.namespace, body)
+        start_helper(context, self.client.cluster.namespace, body, wait=wait)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Delete the helper pod and wait until it is gone, because the member's own pod needs the volumes."""

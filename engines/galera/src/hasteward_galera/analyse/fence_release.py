@@ -8,10 +8,18 @@ from hasteward import Absent, Authority, Known
 from hasteward_galera.analyse.authority import AuthorityDecision
 from hasteward_galera.analyse.components import components, possible_writers, primary_servers
 from hasteward_galera.analyse.hazard import why_bootstrap_is_unsafe
+from hasteward_galera.analyse.last_stop import (
+    LastStopProof,
+    flagged_member,
+    may_lack_data,
+    stop_of,
+    stopped_last,
+)
 from hasteward_galera.analyse.operator_activity import OperatorWork, work_of
 from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import listed
+from hasteward_galera.resources import ZERO
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +53,7 @@ def data_at_risk(evidence: Evidence, decision: AuthorityDecision) -> DataAtRisk 
     """
     if is_down(evidence):
         why = _why_recovery_is_unsafe(evidence, decision)
-        if not why:
-            return None
-        return DataAtRisk(f"the operator's recovery may overwrite data that only one member has: {why}")
+        return risk_of_recovery(why) if why else None
     members = tuple(
         member.name
         for member in members_without_pod(evidence)
@@ -55,6 +61,49 @@ def data_at_risk(evidence: Evidence, decision: AuthorityDecision) -> DataAtRisk 
     )
     reason = f"joining would overwrite {listed(members)}, which may have data that the others lack"
     return DataAtRisk(reason, members) if members else None
+
+
+def risk_of_recovery(why: str) -> DataAtRisk:
+    """Return the risk of leaving a cluster that is down to the operator, for the reason `why`."""
+    return DataAtRisk(f"the operator's recovery may overwrite data that only one member has: {why}")
+
+
+def evidence_against_operator(evidence: Evidence, decision: AuthorityDecision) -> str:
+    """Return what shows that the operator's recovery of this outage may lose data; "" if nothing does.
+
+    Missing evidence does not count. This decides only for a repair that cannot read all volumes: it then
+    keeps the cluster down for a sign of harm, but not for a doubt that it cannot clear up.
+    """
+    if decision.authority is Authority.PROVABLE:
+        return _why_recovery_is_unsafe(evidence, decision)
+    return _sign_of_separate_data(evidence, decision) or _sign_of_wrong_choice(evidence, decision)
+
+
+def _sign_of_separate_data(evidence: Evidence, decision: AuthorityDecision) -> str:
+    """Return what shows, in the files or logs that were read, that seqnos do not rank the members."""
+    incomparable = {Standing.OWN, Standing.PRESUMED, Standing.UNJOINED}
+    apart = [name for name, standing in decision.standings.items() if standing in incomparable]
+    if apart := apart or list(decision.illegible):
+        return f"that of {listed(apart)} cannot be compared"
+    stops = {member.name: stop for member in evidence.members if (stop := stop_of(evidence, member))}
+    # A server on an empty volume sets safe_to_bootstrap, which the operator follows.
+    if empty := [name for name, stop in stops.items() if stop.uuid == ZERO]:
+        return f"it may start from {listed(empty)}, without data of the cluster"
+    if len({stop.uuid for stop in stops.values()}) > 1:
+        return "the members have different histories"
+    ranked = [member for member in evidence.members if member.name in stops and stops[member.name].position]
+    if ranked and all(may_lack_data(evidence, member) for member in ranked):
+        return "each member may lack data that another has"
+    return ""
+
+
+def _sign_of_wrong_choice(evidence: Evidence, decision: AuthorityDecision) -> str:
+    """Return what speaks against the member that the operator would start from, beyond a missing proof."""
+    flagged = flagged_member(evidence)
+    is_only_unproven = flagged is not None and stopped_last(evidence, flagged) is LastStopProof.MISSING
+    if is_only_unproven and not evidence.cluster.forced_pod:
+        return ""
+    return why_bootstrap_is_unsafe(evidence, decision)
 
 
 def _why_recovery_is_unsafe(evidence: Evidence, decision: AuthorityDecision) -> str:

@@ -8,7 +8,7 @@ from enum import StrEnum
 
 from hasteward import Absent, Known, Reading, Unread, why_not
 from hasteward_galera.analyse.standing import DataKind, MemberContents, Standing
-from hasteward_galera.evidence import BY_HELPER, BY_STOP, MemberEvidence, PodFacts
+from hasteward_galera.evidence import MemberEvidence, PodFacts
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.resources import claim_of
 
@@ -107,26 +107,21 @@ def own_data_question(
 def unread_data_question(member: MemberEvidence, reading: Reading[MemberContents]) -> OpenQuestion:
     """Return the open question about a member whose data could not be read during an outage.
 
-    It suggests deleting the PVC only after a real attempt to read the idle volume has failed. Files that
-    can be read can be captured instead.
+    It suggests deleting the PVC only if Kubernetes says that the PVC has no volume. A read that has failed
+    shows nothing of the kind: the cause may be a full node, a quota or the network.
     """
     text = why_unknown(member, reading)
     pod = member.pod
     is_stopped = isinstance(pod, Absent) or (isinstance(pod, Known) and _has_ended(pod.value))
-    reason = member.files.reason if isinstance(member.files, Unread) else ""
-    # These two reasons mean that the read was skipped: it needs --deep, or a server that is kept stopped.
-    read_was_tried = BY_HELPER not in reason and BY_STOP not in reason
-    pvc_is_unused = isinstance(member.claim, Known) and not member.claim.value.users
-    if is_stopped and read_was_tried and pvc_is_unused and not isinstance(member.files, Known):
+    claim = member.claim.value if isinstance(member.claim, Known) else None
+    has_no_volume = claim is not None and claim.phase in {"Lost", "Pending"} and not claim.users
+    if is_stopped and has_no_volume:
         text += f"; if its data is lost for good, delete PVC {claim_of(member.name)} to continue without it"
     return OpenQuestion(Uncertainty.UNREAD, text, member.name)
 
 
 def _has_ended(pod: PodFacts) -> bool:
-    """Tell whether the pod's server has exited.
-
-    A pod that is being deleted does not count, because no attempt was made to read its volume.
-    """
+    """Tell whether the pod's server has exited. In a pod that is being deleted, it may still run."""
     return not pod.running and not pod.terminating
 
 

@@ -8,10 +8,13 @@ from hasteward import Authority, ClusterRef, Diagnosis, Known, Severity
 from hasteward_galera.analyse import Analysis, Standing, Uncertainty
 from hasteward_galera.diagnose.commands import delete_volumes_command, gate_command, suspend_command
 from hasteward_galera.evidence import Evidence, MemberEvidence
-from hasteward_galera.resources import claim_of
+from hasteward_galera.resources import MOUNT, claim_of
 
-#: errors of the volume itself, as opposed to those of a helper pod or of the API server
-_VOLUME_FAULT = re.compile(r"Permission denied|Input/output error|I/O error|Structure needs cleaning")
+#: The error of a file on the member's volume. The same words can also concern the helper pod's scratch
+#: directory, its node or its container runtime.
+_VOLUME_FAULT = re.compile(
+    rf"[ '\"]{MOUNT}\b[^:]*: (Permission denied|Input/output error|I/O error|Structure needs cleaning)"
+)
 
 
 def about_unreadable(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:

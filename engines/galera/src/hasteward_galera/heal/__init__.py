@@ -5,6 +5,8 @@ Each step checks the current state before it destroys anything, and can be repea
 
 from __future__ import annotations
 
+import contextlib
+
 from hasteward import (
     Captures,
     ClusterRef,
@@ -48,8 +50,9 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
     is_cluster_wide = any(
         entry.act.kind in {StepKind.STOP_ALL, StepKind.UNFORCE, StepKind.SETTLE} for entry in record.entries
     )
+    cleanup = contextlib.ExitStack()
     if is_cluster_wide:
-        by_kind = start_handlers(client, order.captures)
+        by_kind = start_handlers(client, order.captures, cleanup)
     else:
         watch = PrimaryWatch(context, client, record)
         by_kind = handlers(client, watched_captures(order.captures, watch.poll))
@@ -60,7 +63,8 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
         rollback = Rollback(client, order)
         by_kind = {kind: GuardedStep(handler, rollback) for kind, handler in by_kind.items()}
     try:
-        walk(context, order, {kind.value: handler for kind, handler in by_kind.items()})
+        with cleanup:
+            walk(context, order, {kind.value: handler for kind, handler in by_kind.items()})
     except (HastewardError, KeyboardInterrupt) as error:
         if order.direction is Direction.FORWARD and not isinstance(error, Overtaken):
             warn_if_suspended(context, client, order.journal.record)

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import NamedTuple
 
 from hasteward import (
-    PERSISTENT_VOLUME_CLAIMS,
     Act,
     Captures,
     Depth,
@@ -17,15 +14,13 @@ from hasteward import (
     HastewardError,
     Known,
     Memo,
-    Mount,
     Overtaken,
-    PodRef,
     Record,
     RunFailed,
     StepHandler,
     Wait,
     Warned,
-    helper_pod,
+    helper_failure,
     short,
 )
 from hasteward_galera.analyse import (
@@ -38,16 +33,21 @@ from hasteward_galera.analyse import (
 )
 from hasteward_galera.analyse.components import is_serving
 from hasteward_galera.capture import StoppedMember, save_datadir
-from hasteward_galera.collect.fenced_readings import forget_readings
 from hasteward_galera.collect.triage import collect
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.formatting import listed
-from hasteward_galera.facts.helpers import config_folder, data_folder, helper_on, writable_mounts
-from hasteward_galera.facts.objects import name_of, parse_pod
+from hasteward_galera.facts.objects import parse_pod
 from hasteward_galera.facts.starting import prepare_argv, restore_argv, settle_argv
 from hasteward_galera.facts.volumes import CLEAR, script
 from hasteward_galera.heal.client import ClusterClient
-from hasteward_galera.heal.fence import AwaitIdleOperator, Fence, SetGate, StopAll, SuspendAtOnce
+from hasteward_galera.heal.fence import (
+    AwaitIdleOperator,
+    Fence,
+    SetGate,
+    StopAll,
+    SuspendAtOnce,
+    begun_entries,
+)
 from hasteward_galera.heal.gate import Gate
 from hasteward_galera.heal.isolation import ClusterStep
 from hasteward_galera.heal.joining import Rejoin
@@ -56,24 +56,27 @@ from hasteward_galera.heal.operator_pass import let_pass_end
 from hasteward_galera.heal.polling import POLL_SECONDS, poll_until_done
 from hasteward_galera.heal.primary_service import RouteClients
 from hasteward_galera.heal.query_rejection import Reject
+from hasteward_galera.heal.stopped_volumes import OfflineStep
 from hasteward_galera.heal.transfer_protection import KeepDonors
 from hasteward_galera.heal.volume_steps import run_script
 from hasteward_galera.plan.kinds import StepKind
-from hasteward_galera.resources import CONFIG, DATA, claim_of, pod_of
+from hasteward_galera.resources import CONFIG, DATA, pod_of
 
 #: attempts to read the positions: one lost answer should not undo the whole repair
 _READ_ATTEMPTS = 3
-#: a helper pod that copies all data ends by itself once nobody uses it
-_HELPER_SECONDS = 24 * 3600
-_IDLE_SECONDS = 600
 #: how long to retry what may resolve by itself
 _PATIENCE_SECONDS = 60.0
 #: prefix of a member's name among the recorded positions: the member must not join with this position
 _CAPTURED_PREFIX = "captured:"
 
 
-def start_handlers(client: ClusterClient, captures: Captures) -> dict[StepKind, StepHandler]:
-    """Return the handler for each kind of step in the bootstrap of a whole cluster."""
+def start_handlers(
+    client: ClusterClient, captures: Captures, cleanup: contextlib.ExitStack
+) -> dict[StepKind, StepHandler]:
+    """Return the handler for each kind of step in the bootstrap of a whole cluster.
+
+    Close `cleanup` when the steps have ended, to delete the helper pods that none has used.
+    """
     return {
         StepKind.SUSPEND: SuspendAtOnce(client),
         StepKind.GATE: SetGate(client),
@@ -82,18 +85,18 @@ def start_handlers(client: ClusterClient, captures: Captures) -> dict[StepKind, 
         StepKind.IDLE: AwaitIdleOperator(client),
         StepKind.UNFORCE: Unforce(client),
         StepKind.REJECT: Reject(client),
-        StepKind.CLEAR: ClearStopped(client),
+        StepKind.CLEAR: ClearStopped(client, cleanup),
         StepKind.POSITIONS: RecordPositions(client),
-        StepKind.CAPTURE: CaptureStopped(client, captures),
-        StepKind.JOIN: PrepareFiles(client),
-        StepKind.FIRST: PrepareFiles(client),
+        StepKind.CAPTURE: CaptureStopped(client, cleanup, captures),
+        StepKind.JOIN: PrepareFiles(client, cleanup),
+        StepKind.FIRST: PrepareFiles(client, cleanup),
         StepKind.START: Start(client),
         StepKind.DONORS: KeepDonors(client),
         StepKind.LEAD: AwaitBootstrap(client),
         StepKind.ROUTE: RouteClients(client),
         StepKind.REJOIN: JoinFirst(client),
         StepKind.SETTLE: RemoveBootstrapFiles(client),
-        StepKind.TIDY: TidyAll(client),
+        StepKind.TIDY: TidyAll(client, cleanup),
         StepKind.UNLATCH: UnlatchStarted(client),
     }
 
@@ -118,57 +121,9 @@ class Unforce(ClusterStep):
             self.client.force_pod(context, memo["was"])
 
 
-class OpenVolumes(NamedTuple):
-    """A helper pod with a member's volumes. A directory is "" if its PVC does not exist."""
-
-    pod: PodRef
-    data_directory: str
-    config_directory: str
-
-
-class OfflineStep(ClusterStep):
-    """Base of the steps on the volumes of stopped members."""
-
-    @contextlib.contextmanager
-    def open(
-        self, context: EngineContext, member: str, *, write: bool, beside: str = ""
-    ) -> Iterator[OpenVolumes]:
-        """Mount a stopped member's volumes in a helper pod, for the duration of the block.
-
-        Raise Refused if the member has no volume, or if any pod except `beside` uses its volumes.
-        """
-        cluster = self.client.cluster
-        if write:
-            forget_readings(context, cluster)
-        evidence = read_now(context, cluster)
-        member_evidence = evidence.member(member)
-        facts = evidence.cluster
-        claims = context.kubernetes.list(PERSISTENT_VOLUME_CLAIMS, cluster.namespace)
-        existing = {name_of(body) for body in claims}
-        mounted = [mount for mount in writable_mounts(facts, member) if mount.claim in existing]
-        if member_evidence is None or not mounted:
-            raise self.client.refused("no_volume", f"{member} has no volume any more")
-        self.client.free_volumes(context, {mount.claim for mount in mounted}, beside)
-        has_data = any(mount.claim == claim_of(member) for mount in mounted)
-        has_config = facts.shared_volume or any(mount.claim != claim_of(member) for mount in mounted)
-        if not write:
-            mounted = [Mount(mount.claim, mount.path) for mount in mounted]  # read-only by default
-        helper = helper_on(
-            cluster,
-            facts,
-            member_evidence,
-            tuple(mounted),
-            name=f"hasteward-start-{member}-{context.run.id[:8]}",
-            seconds=_HELPER_SECONDS,
-            idle=_IDLE_SECONDS,
-            purpose=f"opening the volumes of {member} by a helper pod",
-        )
-        with helper_pod(context, cluster.namespace, helper) as pod:
-            yield OpenVolumes(
-                pod=pod,
-                data_directory=data_folder(facts) if has_data else "",
-                config_directory=config_folder(facts) if has_config else "",
-            )
+def _members_to_come(record: Record, *kinds: StepKind) -> list[str]:
+    """Return the members of the steps of these kinds that are still to be done, in their order."""
+    return [entry.act.member for entry in record.entries if entry.act.kind in kinds and not entry.over]
 
 
 class RecordPositions(ClusterStep):
@@ -194,6 +149,8 @@ class RecordPositions(ClusterStep):
             start = confirm_target(evidence, decision, record.target)
             if isinstance(start, BootstrapChoice):
                 return _positions_memo(decision, start)
+            if failure := helper_failure(context, quoted_in=decision.reason):
+                raise failure
             why = start.reason
             wait.sleep(POLL_SECONDS, why)
         text = (
@@ -225,6 +182,12 @@ class CaptureStopped(OfflineStep):
 
     captures: Captures
 
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Start the helper pods of all members that are still to be captured."""
+        del act
+        self.start_helpers(context, _members_to_come(record, StepKind.CAPTURE), write=False)
+        return {}
+
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Capture the member's files. An interrupted capture starts over: only a proven snapshot counts."""
         del memo
@@ -251,6 +214,12 @@ class CaptureStopped(OfflineStep):
 class PrepareFiles(OfflineStep):
     """Changes the files that decide whether a member starts a cluster or joins one."""
 
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Start the helper pods of all members. If that fails, this step has not begun, and needs no undo."""
+        del act
+        self.start_helpers(context, _members_to_come(record, StepKind.JOIN, StepKind.FIRST), write=True)
+        return {}
+
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Edit the member's files so that it bootstraps the cluster (step `FIRST`) or only joins it.
 
@@ -272,6 +241,9 @@ class PrepareFiles(OfflineStep):
         if body is not None and parse_pod(body).alive:
             _remove_bootstrap_files(context, self.client, act.member, record.run)
             return
+        changed = begun_entries(record, StepKind.JOIN, StepKind.FIRST)
+        with contextlib.suppress(HastewardError):  # each member's undo meets its own error
+            self.start_helpers(context, [entry.act.member for entry in reversed(changed)], write=True)
         with self.open(context, act.member, write=True, beside=act.member) as (pod, data, config):
             context.check_lease()
             argv = restore_argv(data, config, record.run)
@@ -280,6 +252,12 @@ class PrepareFiles(OfflineStep):
 
 class ClearStopped(OfflineStep):
     """Deletes files that are captured, and on which no server starts."""
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Start the helper pods of all members whose files are still to be deleted."""
+        del act
+        self.start_helpers(context, _members_to_come(record, StepKind.CLEAR), write=True)
+        return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Delete the member's damaged, already captured files, so that it receives a full state transfer."""

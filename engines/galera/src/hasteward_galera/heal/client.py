@@ -413,28 +413,38 @@ class ClusterClient:
                 code="heal.not_deleted",
             )
 
-    def free_volumes(self, context: EngineContext, claims: Collection[str], helper: str = "") -> None:
+    def free_volumes(
+        self, context: EngineContext, claims: Collection[str], *, besides: Collection[str] = ()
+    ) -> None:
         """Delete leftover helper pods on these PVCs, and raise Refused if any other pod uses them.
 
-        The pod named `helper` is exempt. We hold the Lease, so no other repair needs a helper pod, and a
-        triage that loses its pod reports what it could not read.
+        The pods named in `besides` are exempt.
         """
-        for name in self._pods_using(context, claims, helper, ours=True):
-            end_helper(context, self.cluster.namespace, name)
-        others = self._pods_using(context, claims, helper, ours=False)
+        self.end_helpers(context, claims, besides=besides)
+        pods = self.pods_using(context, claims, besides=besides)
+        others = [name_of(pod) for pod in pods if not is_helper(pod)]
         if others:
             text = f"the volumes {', '.join(sorted(claims))} are in use by {', '.join(others)}"
             raise self.refused("volumes_in_use", text)
 
-    def _pods_using(
-        self, context: EngineContext, claims: Collection[str], helper: str, *, ours: bool
-    ) -> list[str]:
-        """List the pods, except `helper`, that mount these PVCs: our helper pods if `ours`, else the rest."""
-        return [
-            name_of(body)
-            for body in context.kubernetes.list(PODS, self.cluster.namespace)
-            if pvcs_in_use(body) & set(claims) and name_of(body) != helper and is_helper(body) is ours
-        ]
+    def end_helpers(
+        self, context: EngineContext, claims: Collection[str], *, besides: Collection[str] = ()
+    ) -> None:
+        """Delete the helper pods on these PVCs, except those named in `besides`.
+
+        We hold the Lease, so no other repair needs a helper pod, and a triage that loses its pod reports what
+        it could not read.
+        """
+        for pod in self.pods_using(context, claims, besides=besides):
+            if is_helper(pod):
+                end_helper(context, self.cluster.namespace, name_of(pod))
+
+    def pods_using(
+        self, context: EngineContext, claims: Collection[str], *, besides: Collection[str]
+    ) -> list[Json]:
+        """List the pods that mount any of these PVCs, except those named in `besides`."""
+        pods = context.kubernetes.list(PODS, self.cluster.namespace)
+        return [pod for pod in pods if pvcs_in_use(pod) & set(claims) and name_of(pod) not in besides]
 
 
 def galera_spec(body: Json) -> Mapping[str, object]:

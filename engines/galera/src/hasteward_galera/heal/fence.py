@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass
 
-from hasteward import Act, EngineContext, Entry, Memo, Overtaken, Record, Refused, Warned
+from hasteward import Act, EngineContext, Entry, Memo, Overtaken, Record, Refused, Warned, require_helpers
 from hasteward_galera.analyse import analyse, possible_writers
 from hasteward_galera.analyse.components import primary_servers
 from hasteward_galera.facts.formatting import listed
@@ -15,7 +16,7 @@ from hasteward_galera.heal.isolation import ClusterStep, Suspend
 from hasteward_galera.heal.members import read_now
 from hasteward_galera.heal.operator_pass import PASS, disarm, has_chosen_anew
 from hasteward_galera.heal.polling import poll_until_done
-from hasteward_galera.plan.kinds import StepKind
+from hasteward_galera.plan.kinds import HELPERS, StepKind
 
 #: how long to wait for a server to answer
 _PATIENCE_SECONDS = 60.0
@@ -108,8 +109,13 @@ class StopAll(ClusterStep):
 
         A `HOLD` step may stop serving members. It records their processes instead, so that a resumed run can
         tell whether other servers have started since.
+
+        Also raise Refused if the step lists helper pods that would not start. They are not checked once the
+        operator's recovery has begun, because a suspension does not keep that from starting a member.
         """
         del record
+        if HELPERS in act.args and not self.client.is_latched(context):
+            require_helpers(context, self.client.cluster.namespace, json.loads(act.args[HELPERS]))
         why = poll_until_done(
             context,
             lambda: "" if act.kind == StepKind.HOLD else self._why_may_serve(context),

@@ -7,19 +7,31 @@ from dataclasses import dataclass, replace
 
 from hasteward import (
     Act,
+    ActState,
     Depth,
     EngineContext,
+    HastewardError,
     HealRequest,
     Held,
     Known,
     Memo,
     Record,
+    Reversal,
     RunFailed,
     StepHandler,
+    Warned,
+    helper_failure,
     why_not,
 )
 from hasteward_galera.analyse import analyse
-from hasteward_galera.analyse.fence_release import data_at_risk, is_down, members_without_pod, would_stop_all
+from hasteward_galera.analyse.fence_release import (
+    data_at_risk,
+    evidence_against_operator,
+    is_down,
+    members_without_pod,
+    risk_of_recovery,
+    would_stop_all,
+)
 from hasteward_galera.collect.triage import collect
 from hasteward_galera.diagnose.gate import next_command_behind_fence
 from hasteward_galera.evidence import Evidence
@@ -27,7 +39,8 @@ from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.fence import begun_entries
 from hasteward_galera.heal.gate import Gate, gated
 from hasteward_galera.heal.members import read_now
-from hasteward_galera.plan.kinds import StepKind
+from hasteward_galera.plan.kinds import AGAINST_OPERATOR, StepKind
+from hasteward_galera.resources import claim_of, config_claim_of
 
 #: undoing one of these lets servers start, or the operator act
 _FENCING_STEPS = (StepKind.STOP_ALL, StepKind.GATE, StepKind.ORPHAN, StepKind.UNFORCE, StepKind.SUSPEND)
@@ -48,11 +61,14 @@ class Rollback:
     def before(self, context: EngineContext, act: Act, record: Record) -> None:
         """Make it safe to undo `act`. Raise Held if lifting the fence could lose data.
 
-        In an outage, servers are stopped before their files are restored. Before the operator is resumed,
-        GaleraReady is set to True if the operator would otherwise stop a serving cluster.
+        In an outage, servers are stopped before their files are restored. The helper pods that a dead run has
+        started for later steps are deleted. Before the operator is resumed, GaleraReady is set to True if the
+        operator would otherwise stop a serving cluster.
         """
         if act.kind in {StepKind.JOIN, StepKind.FIRST} and is_down(self._read(context)):
             self._fence_and_stop(context, record)
+        if act.kind == StepKind.STOP_ALL and record.run != context.run.id:
+            self.client.end_helpers(context, _opened_claims(record))
         if act.kind in _FENCING_STEPS and _has_fenced(record) and not self.decided:
             if not self.order.force:
                 self._require_safe_release(context, record)
@@ -65,26 +81,57 @@ class Rollback:
         """Raise Held, and keep the fence, if letting the stopped members start could lose data.
 
         The volumes are read for this. A `forceClusterBootstrapInPod` that the undo would restore counts as
-        set. The fence also stays if the cluster is down and a new repair is about to be planned.
+        set. The fence also stays if the cluster is down and a new repair is about to be planned. If helper
+        pods cannot start, it stays only for evidence against the operator.
         """
         evidence = self._read(context)
         cluster = self.client.cluster
         if is_down(evidence):
+            has_stopped = bool(begun_entries(record, StepKind.STOP_ALL))
+            # To stop the servers now would be in vain, because their files could not be read.
+            if not has_stopped and self._gives_back(context, record, evidence):
+                return
             self._fence_and_stop(context, record)
             if self.order.replans:  # servers that start for a moment can lose their positions
                 raise self._held_error("it is not repaired yet")
         elif not members_without_pod(evidence):
             return
         evidence = _require_inventory(collect(replace(context, depth=Depth.DEEP), cluster))
-        for entry in begun_entries(record, StepKind.UNFORCE):
-            forced = evidence.cluster.forced_pod or entry.memo["was"]
-            evidence = replace(evidence, cluster=replace(evidence.cluster, forced_pod=forced))
+        evidence = _with_former_force(evidence, record)
         analysis = analyse(evidence)
-        if stake := data_at_risk(evidence, analysis.verdict):
-            self._fence(context, record)
-            raise self._held_error(
-                stake.reason, next_command_behind_fence(cluster, evidence, analysis, stake)
-            )
+        stake = data_at_risk(evidence, analysis.verdict)
+        if stake is None or self._gives_back(context, record, evidence):
+            return
+        self._fence(context, record)
+        if helper_failure(context) and (sign := _sign_against_operator(evidence, record)):
+            stake = risk_of_recovery(sign)
+        raise self._held_error(stake.reason, next_command_behind_fence(cluster, evidence, analysis, stake))
+
+    def _gives_back(self, context: EngineContext, record: Record, evidence: Evidence) -> bool:
+        """Tell whether a cluster that is down goes back to the operator unread, and say so if it does.
+
+        That needs a helper pod that cannot start, unchanged data, and no evidence against the operator.
+        """
+        if self.order.replans or not self.order.may_release_unread or helper_failure(context) is None:
+            return False
+        was_judged = AGAINST_OPERATOR in record.preconditions
+        if not was_judged or not is_down(evidence) or _has_changed_data(record):
+            return False
+        if _sign_against_operator(_with_former_force(evidence, record), record):
+            return False
+        text = (
+            f"MariaDB {self.client.cluster} goes back to its operator unexamined: no data was changed, and"
+            " nothing shows that the operator's recovery would lose any"
+        )
+        context.reporter.emit(Warned("undo.unexamined", text))
+        return True
+
+    def without_helper(self, context: EngineContext, act: Act, error: HastewardError) -> None:
+        """Deal with files that cannot be restored for lack of a helper pod: raise Held, unless forced."""
+        why = f"the files of {act.member} were changed, and cannot be restored: {error.message}"
+        if not self.order.force:
+            raise self._held_error(why) from error
+        context.reporter.emit(Warned("undo.not_restored", why))
 
     def _held_error(self, why: str, hint: str = "") -> Held:
         """Build the error that says why the rollback leaves the fence in place."""
@@ -113,6 +160,35 @@ class Rollback:
         """Fence a cluster that is down and stop its servers, so that their files can be read and restored."""
         self._fence(context, record)
         Gate(self.client).stop_servers(context)
+
+
+def _opened_claims(record: Record) -> set[str]:
+    """Return the PVCs that the repair's steps open in helper pods."""
+    kinds = {StepKind.CAPTURE, StepKind.JOIN, StepKind.FIRST}
+    members = {entry.act.member for entry in record.entries if entry.act.kind in kinds}
+    return {claim for name in members for claim in (claim_of(name), config_claim_of(name, shared=False))}
+
+
+def _with_former_force(evidence: Evidence, record: Record) -> Evidence:
+    """Return the evidence with the `forceClusterBootstrapInPod` that the undo will restore."""
+    for entry in begun_entries(record, StepKind.UNFORCE):
+        forced = evidence.cluster.forced_pod or entry.memo["was"]
+        evidence = replace(evidence, cluster=replace(evidence.cluster, forced_pod=forced))
+    return evidence
+
+
+def _sign_against_operator(evidence: Evidence, record: Record) -> str:
+    """Return the evidence against the operator's recovery of an outage, from the plan or from now; or ""."""
+    if not is_down(evidence):
+        return ""
+    from_plan = record.preconditions.get(AGAINST_OPERATOR, "")
+    return from_plan or evidence_against_operator(evidence, analyse(evidence).verdict)
+
+
+def _has_changed_data(record: Record) -> bool:
+    """Tell whether a step has begun that no undo reverses, as in a repair that was given up."""
+    irreversible = [entry for entry in record.entries if entry.act.reversal is Reversal.FORWARD_ONLY]
+    return any(entry.state is not ActState.PENDING for entry in irreversible)
 
 
 def _require_inventory(evidence: Evidence) -> Evidence:
@@ -151,4 +227,9 @@ class GuardedStep:
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Undo the wrapped step, after the rollback has checked that this loses no data."""
         self.rollback.before(context, act, record)
-        self.step.undo(context, act, record, memo)
+        try:
+            self.step.undo(context, act, record, memo)
+        except HastewardError as error:
+            if not helper_failure(context, quoted_in=error.message):
+                raise
+            self.rollback.without_helper(context, act, error)

@@ -20,6 +20,7 @@ from hasteward import (
     Warned,
     capture,
     end_helper,
+    helper_failure,
     start_helper,
 )
 from hasteward_galera.analyse import Standing, analyse
@@ -48,7 +49,7 @@ class HelperPod(ClusterStep):
         """Start the helper pod unless it exists. Raise Refused if another pod uses the volumes."""
         del record, memo
         body: Json = json.loads(act.args["manifest"])
-        self.client.free_volumes(context, pvcs_in_use(body), str(body["metadata"]["name"]))
+        self.client.free_volumes(context, pvcs_in_use(body), besides={str(body["metadata"]["name"])})
         context.check_lease()
         start_helper(context, self.client.cluster.namespace, body)
 
@@ -120,6 +121,8 @@ class RecheckPosition(VolumeStep):
             )
             if standing is not Standing.UNKNOWN:
                 break
+            if failure := helper_failure(context, quoted_in=reason):
+                raise failure
             wait.sleep(POLL_SECONDS, reason)
         raise self.client.refused(
             "holds_more",

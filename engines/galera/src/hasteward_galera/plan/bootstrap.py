@@ -6,6 +6,7 @@ removed, everything can be undone, unless servers that accepted writes were stop
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass, replace
 
 from hasteward import (
@@ -14,6 +15,7 @@ from hasteward import (
     Act,
     Authority,
     ClusterRef,
+    Json,
     Known,
     Refused,
     Remediation,
@@ -22,6 +24,7 @@ from hasteward import (
     Target,
     Treatment,
     Unread,
+    manifest,
 )
 from hasteward_galera.analyse import (
     Analysis,
@@ -36,13 +39,14 @@ from hasteward_galera.analyse import (
     serves_without_history,
 )
 from hasteward_galera.analyse.components import primary_servers
+from hasteward_galera.analyse.fence_release import evidence_against_operator
 from hasteward_galera.diagnose.commands import logs_command, patch_command, repair_command
 from hasteward_galera.diagnose.outage import await_recovery
 from hasteward_galera.diagnose.space import space_advice
 from hasteward_galera.evidence import BY_STOP, Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import listed
-from hasteward_galera.facts.helpers import as_argument, reader_pod, writer_pod
-from hasteward_galera.plan.kinds import StepKind
+from hasteward_galera.facts.helpers import reader_pod, writer_pod
+from hasteward_galera.plan.kinds import AGAINST_OPERATOR, HELPERS, StepKind
 from hasteward_galera.plan.member import doubt_argument
 
 _READ_ONLY = Reversal.READ_ONLY
@@ -74,7 +78,7 @@ def plan_bootstrap(
         )
     _check_stateful_set(cluster, evidence, target)
     acts = _StartPlan(cluster, evidence, analysis, target, tuple(serving), run).acts()
-    return Treatment(target, acts, _preconditions(analysis, target))
+    return Treatment(target, acts, _preconditions(analysis, target) | _outage_facts(evidence, analysis))
 
 
 def _check_may_stop_serving(
@@ -149,6 +153,13 @@ def _preconditions(analysis: Analysis, target: Target) -> dict[str, str]:
     return {"others": target.member, "history": position.uuid if position is not None else ""}
 
 
+def _outage_facts(evidence: Evidence, analysis: Analysis) -> dict[str, str]:
+    """Return the precondition by which an undo without helper pods decides whether to lift the fence."""
+    if analysis.outage is None:
+        return {}
+    return {AGAINST_OPERATOR: evidence_against_operator(evidence, analysis.verdict)}
+
+
 def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run: str = "") -> RepairPlan:
     """Plan to stop all servers during an outage, before it is decided how to repair it.
 
@@ -182,14 +193,15 @@ def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run
         why = f"{listed([member.name for member in unread])} can be read only while stopped"
     target = Target(first.name, first.ordinal, Remediation.NONE, f"no server is Primary, and {why}")
     _check_stateful_set(cluster, evidence, target)
-    treatment = Treatment(target, _hold_steps(cluster, evidence, first.name, run))
+    acts = _hold_steps(evidence, first.name, _helper_checks(cluster, evidence, analysis, run))
+    treatment = Treatment(target, acts, _outage_facts(evidence, analysis))
     notes = ["clients are not affected: no server accepts connections"]
     if doubt := outage.recovery.reason or analysis.hazard:
         notes.append(f"the cluster is not left to mariadb-operator: {doubt}")
     return RepairPlan((treatment,), notes=tuple(notes), harmless=True)
 
 
-def _hold_steps(cluster: ClusterRef, evidence: Evidence, name: str, run: str) -> tuple[Act, ...]:
+def _hold_steps(evidence: Evidence, name: str, helper_checks: dict[str, str]) -> tuple[Act, ...]:
     """Plan to suspend the MariaDB, set the gate and stop all servers, omitting what is already in place.
 
     This hold keeps the cluster stopped until its repair is decided. The steps are recorded under the member
@@ -200,7 +212,7 @@ def _hold_steps(cluster: ClusterRef, evidence: Evidence, name: str, run: str) ->
         acts.append(replace(suspend(name), id="hold-suspend", args={"release": "resume the MariaDB"}))
     for gate in _gate_steps(evidence, name):
         acts.append(replace(gate, id="hold-gate", args={"release": "leave all members running"}))
-    stop_args = {"release": "keep the new pods", **_helper_manifests(cluster, evidence, run)}
+    stop_args = {"release": "keep the new pods", **helper_checks}
     acts.append(replace(stop_all(name), id="hold-stop", args=stop_args))
     return tuple(acts)
 
@@ -327,9 +339,9 @@ class _StartPlan:
         started again as they were, one side would overwrite the other.
         """
         name = self.target.member
-        manifests = _helper_manifests(self.cluster, self.evidence, self.run)
+        helper_checks = _helper_checks(self.cluster, self.evidence, self.analysis, self.run)
         text = "read the position of every member, unless it was read since they are stopped"
-        positions = Act("positions", StepKind.POSITIONS, name, text, _READ_ONLY, manifests)
+        positions = Act("positions", StepKind.POSITIONS, name, text, _READ_ONLY)
         gate = _gate_steps(self.evidence, name)
         idle = Act("idle", StepKind.IDLE, name, "wait until the operator is idle", _READ_ONLY)
         if not self.serving:
@@ -337,7 +349,8 @@ class _StartPlan:
             start = data.value.position if isinstance(data, Known) else None
             text = "wait until the operator is idle, or cannot start another member"
             args = {"position": f"{start.uuid}:{start.seqno}" if start is not None else ""}
-            return [*gate, stop_all(name), replace(idle, text=text, args=args), positions]
+            stop = replace(stop_all(name), args=helper_checks)
+            return [*gate, stop, replace(idle, text=text, args=args), positions]
         reject = f"let {listed(self.serving)} refuse all statements, and apply what they have received"
         hold = "delete all pods: an outage until the files are captured and the cluster is started"
         server = server_of(self.evidence.member(name))
@@ -346,7 +359,7 @@ class _StartPlan:
             idle,
             *gate,
             Act("reject", StepKind.REJECT, name, reject, _REVERSIBLE, args),
-            Act("stop", StepKind.HOLD, name, hold, _FORWARD_ONLY),
+            Act("stop", StepKind.HOLD, name, hold, _FORWARD_ONLY, helper_checks),
             positions,
         ]
 
@@ -388,17 +401,30 @@ class _StartPlan:
         return "incomplete or without a position" if was_read and not has_position else ""
 
 
-def _helper_manifests(cluster: ClusterRef, evidence: Evidence, run: str) -> dict[str, str]:
-    """Return the manifests of the helper pods that read and prepare the members, as arguments of a step.
+def _helper_checks(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run: str) -> dict[str, str]:
+    """Return the arguments of a stop by which the repair checks that its helper pods will start.
 
-    With them, the repair tests whether the pods can be created before it changes anything.
+    Core checks before the first change. That must not delay a fence against a recovery that may lose data, so
+    then the stop itself checks, behind the fence. With evidence against the operator there is no check: the
+    servers are stopped whatever it would show.
     """
-    manifests = {}
+    manifests = _helper_manifests(cluster, evidence, run)
+    if analysis.outage is None or not analysis.hazard:
+        return {f"{MANIFEST} {body['metadata']['name']}": json.dumps(body) for body in manifests}
+    if evidence_against_operator(evidence, analysis.verdict):
+        return {}
+    return {HELPERS: json.dumps(manifests)}
+
+
+def _helper_manifests(cluster: ClusterRef, evidence: Evidence, run: str) -> list[Json]:
+    """Return the manifests of the helper pods that read and prepare the members once all are stopped."""
+    manifests = []
     with_pvc = [member for member in evidence.members if isinstance(member.claim, Known)]
     for member in with_pvc:
         for make_helper in (reader_pod, writer_pod):
-            helper = make_helper(cluster, evidence.cluster, member, run)
-            manifests[f"{MANIFEST} {helper.name}"] = as_argument(cluster, helper, run)
+            # The member's pod will be gone, so only its volume ties the helper pod to a node.
+            helper = replace(make_helper(cluster, evidence.cluster, member, run), node="")
+            manifests.append(manifest(cluster.namespace, helper, run))
     return manifests
 
 

@@ -6,6 +6,12 @@ from enum import StrEnum
 
 from hasteward import CAPTURE, HOLD, RELEASE
 
+#: The precondition that holds the evidence against the operator's recovery at the time of the plan, or "".
+#: Much of it is in the logs of pods, which the stop deletes. Journals of 0.2.2 lack it.
+AGAINST_OPERATOR = "against operator"
+#: the argument of a stop with the manifests of helper pods, as a JSON list, to be checked behind the fence
+HELPERS = "helpers"
+
 
 class StepKind(StrEnum):
     """What a step does."""

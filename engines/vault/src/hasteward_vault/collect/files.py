@@ -22,7 +22,7 @@ from hasteward import (
     short,
 )
 from hasteward_vault.analyse.leadership import status_of
-from hasteward_vault.collect.pods import at_files
+from hasteward_vault.collect.pods import at_files, helpers_started
 from hasteward_vault.collect.scripts import ask_server, script
 from hasteward_vault.evidence import Evidence, MemberEvidence, NeedsHelper, RaftLog, SetFacts
 from hasteward_vault.facts.answers import parse_volume
@@ -49,15 +49,23 @@ def with_files(
     a helper pod, and so `deep`.
     """
     list_claims = cache(lambda: attempt("the list of PVCs", partial(_list_pvcs, context, cluster)))
+    crashed = [member.name for member in evidence.members if deep and _needs_helper(member)]
     members = []
-    for member in evidence.members:
-        status = status_of(member)
-        if has_leader and status is not None and not status.sealed:
-            members.append(member)
-            continue
-        with_log = _with_log(context, cluster, evidence.stateful_set, member, deep=deep)
-        members.append(with_log if has_leader else _with_claim(evidence, with_log, list_claims))
+    with helpers_started(context, cluster, evidence.stateful_set, crashed):
+        for member in evidence.members:
+            status = status_of(member)
+            if has_leader and status is not None and not status.sealed:
+                members.append(member)
+                continue
+            with_log = _with_log(context, cluster, evidence.stateful_set, member, deep=deep)
+            members.append(with_log if has_leader else _with_claim(evidence, with_log, list_claims))
     return replace(evidence, members=tuple(members))
+
+
+def _needs_helper(member: MemberEvidence) -> bool:
+    """Return whether the member has files that only a helper pod can read, because its server has crashed."""
+    has_crashed = isinstance(member.pod, Known) and member.pod.value.crashed and not member.pod.value.alive
+    return has_crashed and not member.deleted
 
 
 def _with_claim(

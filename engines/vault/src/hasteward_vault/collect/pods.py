@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -12,11 +12,14 @@ from hasteward import (
     ClusterRef,
     DrillOptions,
     EngineContext,
+    HastewardError,
+    Helper,
     Mount,
     PodRef,
     RunFailed,
     helper_like,
     helper_pod,
+    helper_pods,
 )
 from hasteward_vault.evidence import SetFacts
 from hasteward_vault.facts.objects import name_of
@@ -55,7 +58,33 @@ def at_files(
     pod = list_pods(context, cluster, stateful_set).get(member)
     if pod is None or not stateful_set.claim:
         raise RunFailed(f"{member} has no pod with a PVC that a helper pod could mount", code="vault.files")
-    helper = replace(
+    with helper_pod(context, cluster.namespace, _helper(context, cluster, stateful_set, pod)) as place:
+        yield place
+
+
+@contextlib.contextmanager
+def helpers_started(
+    context: EngineContext, cluster: ClusterRef, stateful_set: SetFacts, members: Sequence[str]
+) -> Iterator[None]:
+    """Start the helper pods of these members side by side, for `at_files` to use within the block.
+
+    A failure shows when `at_files` needs the pod.
+    """
+    pods: Mapping[str, Mapping[str, Any]] = {}
+    if len(members) > 1 and stateful_set.claim:
+        with contextlib.suppress(HastewardError):
+            pods = list_pods(context, cluster, stateful_set)
+    helpers = [_helper(context, cluster, stateful_set, pods[name]) for name in members if name in pods]
+    with helper_pods(context, cluster.namespace, helpers):
+        yield
+
+
+def _helper(
+    context: EngineContext, cluster: ClusterRef, stateful_set: SetFacts, pod: Mapping[str, Any]
+) -> Helper:
+    """Describe the helper pod that mounts the volume of a member's `pod`."""
+    member = name_of(pod)
+    return replace(
         helper_like(dict(pod), stateful_set.container, DrillOptions()),
         name=f"hasteward-{member}-{context.run.id}",
         mounts=(Mount(f"{stateful_set.claim}-{member}", stateful_set.data),),
@@ -65,5 +94,3 @@ def at_files(
         idle=_HELPER_IDLE_SECONDS,
         cluster=cluster,
     )
-    with helper_pod(context, cluster.namespace, helper) as place:
-        yield place

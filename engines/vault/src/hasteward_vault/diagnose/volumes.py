@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from hasteward import Absent, ClusterRef, Diagnosis, Health, Known, Severity, Unread, size
 from hasteward_vault.analyse import Analysis, Question, status_of
 from hasteward_vault.analyse.leadership import crash_loops
@@ -22,10 +24,13 @@ _COPY_BACK = (
     "copy its files from /proc/*/fd in its container back to its volume; a restart without that gives up"
     " whatever only it has"
 )
+_FIX = "fix what keeps it from starting or from being read"
 _FIX_OR_GIVE_UP = (
-    "fix what keeps it from starting or from being read, such as the owner or mode of its files; if that is"
-    " impossible, copy its volume and delete its PVC and pod, which gives up whatever only it has"
+    f"{_FIX}, such as the owner or mode of its files; if that is impossible, copy its volume and delete its"
+    " PVC and pod, which gives up whatever only it has"
 )
+#: an error of the programs that read the member's files
+_FILE_ERROR = re.compile(r"\b(ls|dd): .*(Permission denied|Input/output error|I/O error|needs cleaning)")
 
 
 def is_stuck(member: MemberEvidence) -> bool:
@@ -107,12 +112,27 @@ def crash_remedy(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence
     if not analysis.leader and isinstance(member.log, Absent):
         return logs
     if not analysis.leader:
-        return "\n".join([logs, *_failed_read(member), _FIX_OR_GIVE_UP])
+        return "\n".join([logs, *_failed_read(member), _way_out(member)])
+    if _is_unread_for_outside_cause(member):
+        return "\n".join([logs, *_failed_read(member), _FIX])
     if isinstance(member.log, Unread):
         cause = f"{member.log.reason}\nfix that if you can; otherwise"
     else:
         cause = "if that log blames its files,"
     return f"{logs}\n{cause} {rebuild(cluster, evidence, analysis, member)}"
+
+
+def _is_unread_for_outside_cause(member: MemberEvidence) -> bool:
+    """Return whether the member's files are unread although nothing shows a fault of its volume.
+
+    The cause may be a full node, a quota or the network. To give up the volume would then be a needless loss.
+    """
+    log = member.log
+    return isinstance(log, Unread) and not isinstance(log, Illegible) and not _FILE_ERROR.search(log.reason)
+
+
+def _way_out(member: MemberEvidence) -> str:
+    return _FIX if _is_unread_for_outside_cause(member) else _FIX_OR_GIVE_UP
 
 
 def _failed_read(member: MemberEvidence) -> list[str]:
@@ -133,7 +153,7 @@ def return_remedy(cluster: ClusterRef, evidence: Evidence, question: Question) -
     if is_full(member):
         return enlarge(cluster, evidence, member)
     describe = f"kubectl describe pod {member.name} -n {cluster.namespace}"
-    return _if_hanging(cluster, member) or "\n".join([describe, *_failed_read(member), _FIX_OR_GIVE_UP])
+    return _if_hanging(cluster, member) or "\n".join([describe, *_failed_read(member), _way_out(member)])
 
 
 def about_lost_data(evidence: Evidence) -> list[Diagnosis]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from hasteward.domain.quota import parse_quantity, pod_usage
 from hasteward_lab.api import events
 from hasteward_lab.api.resources import CLAIMS, NODES, PODS
 from hasteward_lab.api.store import now
@@ -15,10 +16,11 @@ if TYPE_CHECKING:
     from hasteward_lab.faults import FaultTable
 
 Object = dict[str, Any]
+_DISK = "ephemeral-storage"
 
 
 class Scheduler(Controller):
-    """The default scheduler: least pods first, node selectors and cordons honoured."""
+    """The default scheduler: least pods first, node selectors, cordons and disk space honoured."""
 
     watches = (PODS, NODES, CLAIMS)
     # A scheduling fault expires without an event.
@@ -37,7 +39,8 @@ class Scheduler(Controller):
     def _schedule(self, pod: Object) -> None:
         """Assign a pod to a node, or record why it cannot be scheduled.
 
-        A node where the pod's PVCs are already in use is preferred, then the node with the fewest pods.
+        A node where the pod's PVCs are already in use comes first, then a node that the pod prefers, then the
+        node with the fewest pods.
         """
         if pod["spec"].get("schedulingGates"):
             self.store.modify(PODS, pod["metadata"]["namespace"], pod["metadata"]["name"], _mark_gated)
@@ -45,12 +48,19 @@ class Scheduler(Controller):
         problem = self._pvc_problem(pod)
         nodes = self.store.listing(NODES)
         eligible = [] if self._faults.unschedulable(pod["metadata"]["name"]) else _eligible_nodes(pod, nodes)
+        full = [node["metadata"]["name"] for node in nodes if not self._has_room(pod, node)]
+        too_full = [name for name in eligible if name in full]
+        eligible = [name for name in eligible if name not in full]
         if problem or not eligible:
-            self._mark_unschedulable(pod, problem or _no_node_message(pod, nodes))
+            self._mark_unschedulable(pod, problem or _no_node_message(pod, nodes, len(too_full)))
             return
         assigned_nodes = [other["spec"].get("nodeName") for other in self.store.listing(PODS)]
         pvc_nodes = self._nodes_using_pvcs(pod)
-        chosen = min(eligible, key=lambda name: (name not in pvc_nodes, assigned_nodes.count(name), name))
+        preferred = _preferred_nodes(pod)
+        chosen = min(
+            eligible,
+            key=lambda name: (name not in pvc_nodes, name not in preferred, assigned_nodes.count(name), name),
+        )
 
         def bind(item: Object) -> None:
             item["spec"]["nodeName"] = chosen
@@ -63,6 +73,20 @@ class Scheduler(Controller):
         if bound:
             message = f"Successfully assigned {meta['namespace']}/{meta['name']} to {chosen}"
             events.record(self.store, bound, "Normal", "Scheduled", message, component="default-scheduler")
+
+    def _has_room(self, pod: Object, node: Object) -> bool:
+        """Return whether the node has the disk space that the pod requests, among what it advertises."""
+        requested = pod_usage(pod["spec"], _DISK)
+        if not requested:
+            return True
+        taken = sum(
+            pod_usage(other["spec"], _DISK)
+            for other in self.store.listing(PODS)
+            if other["spec"].get("nodeName") == node["metadata"]["name"]
+            and other.get("status", {}).get("phase") not in {"Succeeded", "Failed"}
+        )
+        allocatable = node.get("status", {}).get("allocatable") or {}
+        return taken + requested <= parse_quantity(allocatable.get(_DISK, 0))
 
     def _nodes_using_pvcs(self, pod: Object) -> set[str]:
         """Return the nodes where the pod's PVCs are in use; a node-local volume can only be mounted there."""
@@ -139,11 +163,21 @@ def _matches_affinity(pod: Object, node: Object) -> bool:
     return not fields or any(node["metadata"]["name"] in row.get("values", []) for row in fields)
 
 
-def _no_node_message(pod: Object, nodes: list[Object]) -> str:
-    """Return the scheduler's message for a pod that fits on no node."""
+def _preferred_nodes(pod: Object) -> set[str]:
+    """Return the nodes that the `matchFields` of the pod's preferred node affinity name."""
+    affinity = (pod["spec"].get("affinity") or {}).get("nodeAffinity") or {}
+    names: set[str] = set()
+    for term in affinity.get("preferredDuringSchedulingIgnoredDuringExecution") or []:
+        for row in term["preference"].get("matchFields") or []:
+            names.update(row.get("values", []))
+    return names
+
+
+def _no_node_message(pod: Object, nodes: list[Object], full: int) -> str:
+    """Return the scheduler's message for a pod that fits on no node. `full` nodes lack only disk space."""
     cordoned = sum(not _is_schedulable(node) for node in nodes)
     mismatched = sum(_is_schedulable(node) and not _selects(pod, node) for node in nodes)
-    reasons = []
+    reasons = [f"{full} Insufficient {_DISK}"] if full else []
     if cordoned:
         reasons.append(f"{cordoned} node(s) were unschedulable")
     if mismatched:
