@@ -228,7 +228,7 @@ If a token expires during a run, hasteward renews it after the 401, and repeats 
 
 An exec that is silent for 10 seconds is pinged, so that a load balancer does not cut it as idle.
 No ping gets through while the database reads nothing of a load that has filled the connection's buffers.
-A lost connection exits with status 4.
+If the connection to the API server or to a member is lost, the command exits with status 4.
 
 Without `-n`, hasteward uses the context's namespace. Without `-e`, hasteward asks every engine for its
 clusters. If all engines answer and exactly one has the cluster, that engine is used.
