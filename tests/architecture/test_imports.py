@@ -26,7 +26,11 @@ UNDOCUMENTED = {
 }
 #: what these two document beyond their top level; they do not mark their internals by an underscore
 DOCUMENTED = {
-    "kubernetes": ("kubernetes.client.", "kubernetes.config.ConfigException"),
+    "kubernetes": (
+        "kubernetes.client.",
+        "kubernetes.config.ConfigException",
+        "kubernetes.utils.tcp_keepalive_",
+    ),
     "typer": ("typer.core.TyperCommand", "typer.core.TyperGroup"),
 }
 

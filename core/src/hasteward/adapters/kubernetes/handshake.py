@@ -13,7 +13,7 @@ from typing import Any
 from urllib.parse import quote, unquote, urlencode, urlsplit
 
 from kubernetes.client.rest import is_socks_proxy_url
-from kubernetes.utils.keepalive import tcp_keepalive_socket_options
+from kubernetes.utils import tcp_keepalive_socket_options
 
 from hasteward.adapters.kubernetes.api_errors import (
     TRIES_OF_THROTTLED,
