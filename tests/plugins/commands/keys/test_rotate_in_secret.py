@@ -19,7 +19,8 @@ from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import WrongPassword
 from hasteward_lab.lab import Lab
 
-pytestmark = pytest.mark.servers
+# A rotation looks for other repositories with the same Secret, if it may.
+pytestmark = [pytest.mark.servers, pytest.mark.denied("hasteward-backup", "list backuprepositories")]
 PASSWORD = "correct horse battery"
 PAGE = Path(__file__).parents[4] / "docs" / "operate" / "repositories.md"
 SECRETS = "/api/v1/namespaces/db/secrets"
@@ -93,7 +94,7 @@ def rotating(cluster: Cluster, backend: Backend, environment: dict[str, str], tm
     return start
 
 
-@pytest.mark.denied("hasteward-backup", "list backuprepositories", "update secrets")
+@pytest.mark.denied("hasteward-backup", "update secrets")
 def test_the_role_to_read_a_password_does_not_replace_it_and_with_update_it_does(
     cluster: Cluster, rotating: Any, location: Path, open_at: Callable[..., ResticRepository]
 ) -> None:
