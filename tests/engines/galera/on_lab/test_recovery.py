@@ -114,7 +114,7 @@ def test_nodes_without_room_leave_the_outage_to_the_operator(tmp_path: Path) -> 
         set_disk_space(site, None)
         before = (site.pods(), site.declared())
 
-        refusal = site.hasteward("repair", status=21)
+        (refusal,) = site.hasteward("repair", status=21)["errors"]
 
         assert refusal["code"] == "helper.would_not_start"
         assert "Insufficient ephemeral-storage" in refusal["message"]
