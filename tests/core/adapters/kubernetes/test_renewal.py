@@ -179,3 +179,25 @@ def test_a_failed_oidc_refresh_leaves_the_kubeconfig_and_shows_no_token(lab: Lab
     assert kubeconfig.read_text() == before
     config = user["auth-provider"]["config"]
     assert [key for key in ("id-token", "refresh-token") if config[key] in caught.value.message] == []
+
+
+@pytest.mark.servers
+def test_an_issuer_without_an_authority_in_the_kubeconfig_must_be_trusted_by_the_machine(
+    lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv("REQUESTS_CA_BUNDLE", raising=False)
+    with Issuer(lab.state, lab.new_token) as issuer:
+        user = issuer.log_in()
+        del user["auth-provider"]["config"]["idp-certificate-authority-data"]
+        kubeconfig = lab.write_kubeconfig(tmp_path / "kubeconfig", user=user)
+        lab.expire_tokens()
+        with opened(kubeconfig) as api, pytest.raises(ApiUnauthorized, match="the auth-provider of user admin failed"):
+            api.list(CONFIG_MAPS, "db")
+        assert issuer.discoveries == 0
+
+        monkeypatch.setenv("SSL_CERT_FILE", str(lab.state.ca))
+        with opened(kubeconfig) as api:
+            api.list(CONFIG_MAPS, "db")
+
+    assert issuer.refreshes == 1
+    assert "idp-certificate-authority" not in kubeconfig.read_text()

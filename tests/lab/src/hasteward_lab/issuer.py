@@ -31,6 +31,8 @@ class Issuer(HTTPServer):
         #: the only one that is valid
         self.refresh_token = secrets.token_hex(8)
         self.refreshes = 0
+        #: how often it was asked for its token endpoint
+        self.discoveries = 0
         self._authority = state.ca.read_bytes()
         self._thread = threading.Thread(target=self.serve_forever, args=(0.02,))
 
@@ -60,6 +62,7 @@ class _Request(BaseHTTPRequestHandler):
     server: Issuer
 
     def do_GET(self) -> None:
+        self.server.discoveries += 1
         self._answer(200, {"issuer": self.server.url, "token_endpoint": f"{self.server.url}/token"})
 
     def do_POST(self) -> None:

@@ -9,6 +9,7 @@ import base64
 import binascii
 import copy
 import os
+import ssl
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -206,6 +207,7 @@ class AuthProvider:
         from kubernetes.config.kube_config import ConfigNode, KubeConfigLoader  # only it takes a persister
 
         user = self._user
+        _require_verified_issuer(_provider_config(body))
         minimal_kubeconfig: dict[str, Any] = {
             "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],
             "clusters": [{"name": "it", "cluster": {"none": ""}}],
@@ -279,6 +281,18 @@ def impersonation(user: KubeconfigEntry) -> Iterator[tuple[str, str]]:
 def _provider_config(user_body: dict[str, Any]) -> dict[str, Any]:
     provider = user_body.get("auth-provider") or {}
     return provider.get("config") or {}
+
+
+def _require_verified_issuer(config: dict[str, Any]) -> None:
+    """Name this machine's certificate authorities in the `config` of an OIDC provider that names none.
+
+    The library would otherwise ask an unverified server where to send the refresh token.
+    """
+    from requests.utils import DEFAULT_CA_BUNDLE_PATH
+
+    if "idp-issuer-url" in config and "idp-certificate-authority-data" not in config:
+        trusted = os.environ.get("REQUESTS_CA_BUNDLE") or ssl.get_default_verify_paths().cafile
+        config.setdefault("idp-certificate-authority", trusted or DEFAULT_CA_BUNDLE_PATH)
 
 
 def _save_tokens(user: KubeconfigEntry, config: dict[str, Any]) -> None:
