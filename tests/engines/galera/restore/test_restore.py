@@ -63,6 +63,19 @@ def test_every_member_counts_the_checksums_of_every_table_before_anything_is_swa
     assert result.outcome.checks[-2:] == agreed
 
 
+def test_a_member_that_applies_slowly_is_waited_for_but_not_for_ever(site: Site) -> None:
+    before = site.content()
+    site.database.sync_timeouts = 1_000_000
+    with pytest.raises(HastewardError, match="ERROR 1205") as caught:
+        site.restore(ENGINE)
+    assert ("--stall-timeout" in caught.value.hint, site.content()) == (True, before)
+
+    site.database.sync_timeouts = 4
+    site.restore(ENGINE)
+
+    assert (site.database.sync_timeouts, site.content() != before) == (0, True)
+
+
 def test_a_member_that_holds_something_else_stops_a_restore(site: Site) -> None:
     before = site.content()
     site.database.apart.add("db-2")

@@ -105,6 +105,8 @@ class Database:
     schemas: dict[str, Schema] = field(default_factory=shop)
     accounts: dict[str, str] = field(default_factory=lambda: {"clerk": "SELECT ON shop.*"})
     apart: set[str] = field(default_factory=set)
+    #: how many more waits for a member's queue time out
+    sync_timeouts: int = 0
     table_bytes: int = 16384
     argvs: list[Sequence[str]] = field(default_factory=list)
     datadir: str = "/var/lib/mysql/"
@@ -303,6 +305,9 @@ class Database:
         return [f"{part.encode().hex()}\t{body.hex()}" for part, body in marks.items()]
 
     def _checksums(self, pod: PodRef, tables: str) -> list[str]:
+        if self.sync_timeouts:
+            self.sync_timeouts -= 1
+            raise SqlError("ERROR 1205 (HY000) at line 1: Lock wait timeout exceeded")
         lines = []
         for schema, table in re.findall(_TWO, tables):
             body = self._schema(schema).tables[table] + ("!" if pod.name in self.apart else "")

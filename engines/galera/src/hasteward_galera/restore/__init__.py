@@ -16,8 +16,10 @@ from hasteward import (
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
+    RunFailed,
     StepDone,
     Unproven,
+    Wait,
     Warned,
     counted,
     noted,
@@ -35,6 +37,8 @@ from hasteward_sql.mysql.facts.quoting import qualified
 
 #: wait until the member has applied what was written through another one
 _SYNC_WAIT = "SET SESSION wsrep_sync_wait = 15"
+#: A member that has not caught up within `repl.causal_read_timeout`, 30 s by default, reports a lock timeout.
+_STILL_BEHIND = "ERROR 1205"
 _SEQUENCE_QUERY = (
     "SELECT next_not_cached_value, cycle_count, IF(increment, 1, @@global.auto_increment_increment) FROM "
 )
@@ -116,10 +120,30 @@ class _Members:
         servers = [replace(self.server, place=pod_of(self.cluster, name)) for name in names]
         lines: dict[str, list[str]] = {name: [] for name in names}
         for query in queries:
-            answers = mysql.plain_each(context, servers, f"{_SYNC_WAIT}; {query}")
+            answers = _query_when_caught_up(context, servers, query)
             for name, answer in zip(names, answers, strict=True):
                 lines[name] += answer.splitlines()
         return lines
+
+
+def _query_when_caught_up(context: EngineContext, servers: Sequence[mysql.Server], query: str) -> list[str]:
+    """Run a query on each server once it has applied all commits, and return the outputs.
+
+    A slow member must not cost the whole load, so it gets as long as a stalled stream.
+    """
+    wait = Wait(context, "restore", "all members to apply the loaded rows", context.tuning.stall_seconds)
+    while True:
+        try:
+            return mysql.plain_each(context, servers, f"{_SYNC_WAIT}; {query}")
+        except RunFailed as error:
+            if _STILL_BEHIND not in error.message:
+                raise
+            if wait.is_over:
+                error.add_hint(
+                    "that member still applies the loaded rows; --stall-timeout gives it more time"
+                )
+                raise
+        wait.sleep(1)
 
 
 def _sequences_agree(own: str, other: str) -> bool:
