@@ -191,7 +191,10 @@ def test_an_issuer_without_an_authority_in_the_kubeconfig_must_be_trusted_by_the
         del user["auth-provider"]["config"]["idp-certificate-authority-data"]
         kubeconfig = lab.write_kubeconfig(tmp_path / "kubeconfig", user=user)
         lab.expire_tokens()
-        with opened(kubeconfig) as api, pytest.raises(ApiUnauthorized, match="the auth-provider of user admin failed"):
+        with (
+            opened(kubeconfig) as api,
+            pytest.raises(ApiUnauthorized, match="the auth-provider of user admin failed"),
+        ):
             api.list(CONFIG_MAPS, "db")
         assert issuer.discoveries == 0
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from hasteward import Act, ActState, EngineContext, Known, Memo, Record, Warned
 from hasteward_galera.analyse import Standing, analyse, has_no_socket, is_full, server_of
+from hasteward_galera.analyse.components import possible_writers, primary_servers
 from hasteward_galera.analyse.fence_release import is_down
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.triage import read_cluster
@@ -25,6 +27,8 @@ from hasteward_sql.mysql.facts.quoting import option_file
 
 #: how long to retry what may resolve by itself
 _PATIENCE_SECONDS = 15.0
+#: mariabackup pauses for ten seconds before it sends anything
+_STANDSTILL_SECONDS = 30.0
 
 
 class Restart(ClusterStep):
@@ -99,6 +103,8 @@ class _JoinWatcher:
     #: from the last successful poll
     evidence: Evidence | None = None
     has_restarted: bool = False
+    #: the progress of the transfer while no server accepts queries, and the monotonic time of its last change
+    standstill: tuple[_TransferProgress | None, float] | None = None
 
     def poll(self) -> str:
         """Return why the member has not joined yet, or "" if the wait is over.
@@ -117,6 +123,7 @@ class _JoinWatcher:
             context.reporter.emit(Warned("heal.not_synced", text))
             return ""
         self._restart_after_failed_transfer(evidence)
+        self._warn_of_stuck_donor(evidence)
         self.primary_watch.check(evidence)
         why = why_not_joined(evidence, self.member, others_of(self.record))
         if why and _ran_out_of_space(evidence, self.member):
@@ -125,6 +132,35 @@ class _JoinWatcher:
             context.reporter.emit(Warned("heal.not_synced", text))
             return ""
         return why
+
+    def _warn_of_stuck_donor(self, evidence: Evidence) -> None:
+        """Say once how to end an outage in which the only Primary server neither serves nor sends its data.
+
+        A donor stays so for good if it was not Primary at the moment when its transfer ended. It is left to a
+        person, because a donor with `wsrep_sst_donor_rejects_queries` looks the same in a slow transfer.
+        """
+        servers = primary_servers(evidence)
+        if (
+            possible_writers(evidence)
+            or len(servers) != 1
+            or any(server.ready for server in servers.values())
+        ):
+            self.standstill = None
+            return
+        now = self.context.clock.monotonic()
+        progress = _transfer_progress(evidence, self.member)
+        if self.standstill is None or self.standstill[0] != progress:
+            self.standstill = (progress, now)
+        elif now - self.standstill[1] > _STANDSTILL_SECONDS:
+            self.standstill = (progress, math.inf)
+            (donor,) = servers
+            cluster = self.client.cluster
+            text = (
+                f"the cluster is down: {donor} accepts no queries, and sends nothing to {self.member}; to"
+                f" start it anew, run this, and then repair again: kubectl delete pod {donor}"
+                f" -n {cluster.namespace}"
+            )
+            self.context.reporter.emit(Warned("heal.donor_stuck", text))
 
     def _restart_after_failed_transfer(self, evidence: Evidence) -> None:
         """Delete the member's pod, at most once, if its server has given up joining."""
