@@ -196,6 +196,7 @@ from .kit.kubernetes.helper_pods import manifest as manifest
 from .kit.kubernetes.helper_pods import start_helper as start_helper
 from .kit.kubernetes.helper_pods import end_helper as end_helper
 from .kit.kubernetes.helper_pods import is_helper as is_helper
+from .kit.kubernetes.admission import BESIDE_MEMBER as BESIDE_MEMBER
 from .kit.kubernetes.helper_failures import helper_failure as helper_failure
 from .kit.kubernetes.trial_pods import require_helpers as require_helpers
 from .kit.scratch.capture_pod import capture_pod as capture_pod

@@ -152,7 +152,7 @@ def test_a_pod_whose_volume_is_being_provisioned_is_waited_for() -> None:
 @pytest.mark.parametrize(
     ("helper", "reason", "seconds", "advice"),
     [
-        (HELPER, "0/3 nodes: too many pods", 30, "kubectl describe nodes"),
+        (HELPER, "0/3 nodes: too many pods", 30, "take this pod: kubectl describe nodes"),
         (HELPER, "0/3 nodes: pod has unbound immediate PersistentVolumeClaims", 60, HELPER.name),
         (replace(HELPER, mounts=(), purpose="restoring"), "0/3 nodes: too many pods", 60, "describe nodes"),
     ],

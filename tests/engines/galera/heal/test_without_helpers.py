@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
-from hasteward import HastewardError, Held, PhaseStarted, RepairRequest, testing
+from hasteward import PODS, HastewardError, Held, PhaseStarted, RepairRequest, testing
 from hasteward.pipelines.undo.run import undo
 from hasteward.ports.kubernetes import CONFIG_MAPS
 from hasteward.testing.conformance.heal import HealConformance
@@ -26,11 +26,12 @@ class _Addressed(HealConformance):
 
 ENGINE = _Addressed().addressed()
 WHERE = "-e galera -c db -n db"
+MAY_LOSE = "which may lose data that only one member has"
 MAKE_ROOM = "let a node take this pod, which requests ephemeral-storage 4Gi: kubectl describe nodes"
 CHOICES = [
     MAKE_ROOM,
     f"either let the helper pods start and then go on, which gives up nothing: hasteward repair {WHERE}",
-    f"or give the cluster back to its operator, which may lose that data: hasteward undo {WHERE} --force",
+    f"or give the cluster back to its operator, {MAY_LOSE}: hasteward undo {WHERE} --force",
 ]
 
 
@@ -97,6 +98,17 @@ def test_a_node_without_room_is_found_before_anything_is_changed() -> None:
 
     assert (error.code, error.hint) == ("helper.would_not_start", MAKE_ROOM)
     assert all(write.endswith("-trial") for write in world.kubernetes.writes)
+
+
+def test_a_full_quota_is_found_first_because_gated_pods_will_count_too() -> None:
+    world = world_of(outage())
+    full = "exceeded quota: q, requested: pods=1, used: pods=3, limited: pods=3"
+    world.kubernetes.admission = lambda resource, _body: full if resource == PODS else ""
+
+    with pytest.raises(HastewardError) as caught:
+        world.repair(ENGINE, RepairRequest())
+
+    assert (caught.value.code, world.kubernetes.writes) == ("helper.not_admitted", [])
 
 
 def test_in_doubt_the_fence_comes_before_the_trial_and_no_server_is_stopped() -> None:
@@ -207,6 +219,8 @@ def test_a_fence_of_the_last_release_stays_because_its_journal_has_no_evidence()
     data[key] = json.dumps(journal)
 
     assert (failed_repair(world, "hasteward-").hint.splitlines(), is_held(world)) == (CHOICES, True)
+    with pytest.raises(Held, match="the journal does not say whether"):
+        world.undo(ENGINE)
 
 
 @pytest.mark.parametrize(

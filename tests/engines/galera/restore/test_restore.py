@@ -10,6 +10,7 @@ from hasteward import Refused, RestoreOptions, testing
 from hasteward.domain.errors import HastewardError, Unproven
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.pipelines.undo.run import undo
+from hasteward.ports.kubernetes import ApiUnavailable
 from hasteward.testing.faults import away
 
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE, PASSWORD, World
@@ -61,6 +62,22 @@ def test_every_member_counts_the_checksums_of_every_table_before_anything_is_swa
         "db-0, db-1, db-2 are Synced after the restore",
     )
     assert result.outcome.checks[-2:] == agreed
+
+
+@pytest.mark.parametrize(("also_reviews", "status"), [(True, 4), (False, 21)])
+def test_members_that_are_unread_for_a_lost_connection_are_no_outage(
+    site: Site, also_reviews: bool, status: int
+) -> None:
+    def cut(call: str) -> None:
+        if call == "exec" or (also_reviews and call == "may get pods"):
+            raise ApiUnavailable("Connection refused")
+
+    site.on_call = cut
+
+    with pytest.raises(HastewardError, match="Connection refused") as caught:
+        site.backup(ENGINE)
+
+    assert caught.value.exit_code == status
 
 
 def test_a_member_that_applies_slowly_is_waited_for_but_not_for_ever(site: Site) -> None:

@@ -23,6 +23,8 @@ from hasteward.ports.kubernetes import (
     Resource,
 )
 
+#: An annotation for a `MANIFEST`: the member keeps a pod, perhaps a gated one, and so its part of a quota.
+BESIDE_MEMBER = "hasteward.prplanit.com/beside-member"
 #: the highest requests of a pod that runs beside a member: a node seldom has room for two members
 _MODEST_REQUESTS = {"cpu": "100m", "memory": "256Mi", "ephemeral-storage": "64Mi"}
 #: limits for a quota that demands them although the member has none
@@ -143,7 +145,7 @@ def try_creating(context: EngineContext, namespace: str, body: Json) -> None:
     """Raise Refused if the API server would not admit a pod or a PVC. Nothing is created.
 
     Pods that use the same PVCs are deleted before the new pod starts, so their part of a quota counts as
-    free.
+    free, unless the new pod has the annotation `BESIDE_MEMBER`.
     """
     resource = _KINDS[body["kind"]]
     try:
@@ -153,7 +155,8 @@ def try_creating(context: EngineContext, namespace: str, body: Json) -> None:
     if refusal is None:
         return
     exceeded = parse_shortages(refusal.message)
-    if exceeded and resource == PODS:
+    is_beside_member = BESIDE_MEMBER in (body["metadata"].get("annotations") or {})
+    if exceeded and resource == PODS and not is_beside_member:
         replaced_specs = [
             pod["spec"]
             for pod in context.kubernetes.list(PODS, namespace)
@@ -250,7 +253,11 @@ def _not_admitted_error(
 ) -> HastewardError:
     """Return the error for an object that is not admitted, and remember it as a failure of this run."""
     hint = "let the admission policy allow objects with the label app.kubernetes.io/managed-by=hasteward"
-    if "quota" in refusal.message:
+    if "must specify" in refusal.message:
+        hint = (
+            "give the database's pods the resources that the quota demands, or add a LimitRange with defaults"
+        )
+    elif "quota" in refusal.message:
         hint = f"raise the quota, or free a part of it: kubectl describe resourcequota -n {namespace}"
     error = Refused(
         f"a {body['kind']} that is needed is not admitted: {refusal.message}",

@@ -77,9 +77,11 @@ def start_advice(pod: Json, helper: Json) -> str:
     if not reason or "volume" in reason.lower():
         selector = f"--field-selector involvedObject.name={metadata['name']}"
         return f"kubectl get events -n {metadata['namespace']} {selector}"
+    if "Insufficient" not in reason:
+        return "let a node take this pod: kubectl describe nodes"
     amounts = {name: pod_usage(helper["spec"], name) for name in RESOURCES}
     stated = [f"{name} {format_quantity(amount)}" for name, amount in amounts.items() if amount]
-    requests = ", ".join(stated) or "no resources"
+    requests = ", ".join(stated) or "the defaults of its namespace"
     return f"let a node take this pod, which requests {requests}: kubectl describe nodes"
 
 

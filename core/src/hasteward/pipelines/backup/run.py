@@ -40,6 +40,7 @@ from hasteward.domain.snapshots.origins import DataOrigin
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import NO_DATA, text_tag
 from hasteward.pipelines.backup.gaps import Baseline
+from hasteward.pipelines.backup.lost_connection import lost_connection_named
 from hasteward.pipelines.backup.sink import SnapshotSink, SnapshotTreeSink
 from hasteward.pipelines.backup.start import BackupStart, RepositoryBusy
 from hasteward.pipelines.common.approval import guarded, with_shared_host
@@ -281,7 +282,8 @@ def save_dump(
             start.before_plan()
         approve = partial(_approve_and_wait, context, sink if is_stream else None, start)
         dump_context = replace(context, reporter=sink.comparison, approve=approve)
-        return spec.dump(context=dump_context, cluster=cluster, sink=sink, options=dump_options)
+        with lost_connection_named(context, cluster):
+            return spec.dump(context=dump_context, cluster=cluster, sink=sink, options=dump_options)
 
     known = Baseline(
         usual_size=options.usual_size,

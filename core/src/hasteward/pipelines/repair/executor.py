@@ -289,7 +289,7 @@ def _advice_behind_fence(run: RepairRun, journal: StoredJournal, held: Held) -> 
     return (
         f"{failure.hint}\n"
         f"either let the helper pods start and then go on, which gives up nothing: {repair}\n"
-        "or give the cluster back to its operator, which may lose that data:"
+        "or give the cluster back to its operator, which may lose data that only one member has:"
         f" hasteward undo {run.cluster.flags} --force"
     )
 

@@ -44,6 +44,7 @@ from hasteward_galera.resources import claim_of, config_claim_of
 
 #: undoing one of these lets servers start, or the operator act
 _FENCING_STEPS = (StepKind.STOP_ALL, StepKind.GATE, StepKind.ORPHAN, StepKind.UNFORCE, StepKind.SUSPEND)
+_NOT_RECORDED = "the volumes cannot be read now, and the journal does not say whether its recovery was safe"
 
 
 @dataclass(slots=True)
@@ -103,8 +104,8 @@ class Rollback:
         if stake is None or self._gives_back(context, record, evidence):
             return
         self._fence(context, record)
-        if helper_failure(context) and (sign := _sign_against_operator(evidence, record)):
-            stake = risk_of_recovery(sign)
+        if helper_failure(context) and is_down(evidence):
+            stake = risk_of_recovery(_sign_against_operator(evidence, record) or _NOT_RECORDED)
         raise self._held_error(stake.reason, next_command_behind_fence(cluster, evidence, analysis, stake))
 
     def _gives_back(self, context: EngineContext, record: Record, evidence: Evidence) -> bool:
@@ -179,8 +180,6 @@ def _with_former_force(evidence: Evidence, record: Record) -> Evidence:
 
 def _sign_against_operator(evidence: Evidence, record: Record) -> str:
     """Return the evidence against the operator's recovery of an outage, from the plan or from now; or ""."""
-    if not is_down(evidence):
-        return ""
     from_plan = record.preconditions.get(AGAINST_OPERATOR, "")
     return from_plan or evidence_against_operator(evidence, analyse(evidence).verdict)
 

@@ -10,6 +10,7 @@ import json
 from dataclasses import dataclass, replace
 
 from hasteward import (
+    BESIDE_MEMBER,
     MANIFEST,
     Absent,
     Act,
@@ -422,9 +423,11 @@ def _helper_manifests(cluster: ClusterRef, evidence: Evidence, run: str) -> list
     with_pvc = [member for member in evidence.members if isinstance(member.claim, Known)]
     for member in with_pvc:
         for make_helper in (reader_pod, writer_pod):
-            # The member's pod will be gone, so only its volume ties the helper pod to a node.
+            # The member's gated pod has no node, so only its volume ties the helper pod to one.
             helper = replace(make_helper(cluster, evidence.cluster, member, run), node="")
-            manifests.append(manifest(cluster.namespace, helper, run))
+            body = manifest(cluster.namespace, helper, run)
+            body["metadata"]["annotations"][BESIDE_MEMBER] = "true"
+            manifests.append(body)
     return manifests
 
 

@@ -16,13 +16,13 @@ from hasteward_lab.api.resources import (
     CLUSTERS,
     ENDPOINTS,
     NAMESPACES,
-    NODES,
     PODS,
     SECRETS,
 )
 from hasteward_lab.kubelet.network import GATEWAY
 from hasteward_lab.kubelet.sandbox import Image, Mount
 from hasteward_lab.kubelet.status import is_ready
+from hasteward_lab.nodes import add_nodes
 from hasteward_lab.postgres import config, level, objects, package
 from hasteward_lab.postgres.door import Door
 from hasteward_lab.postgres.instance.recovery import application
@@ -267,10 +267,7 @@ class PostgresCluster:
             if not store.find(NAMESPACES, "", name):
                 body = {"metadata": {"name": name}, "status": {"phase": "Active"}}
                 store.create(NAMESPACES, body, status=True)
-        for serial in range(1, int(spec["instances"]) + 1):
-            conditions = [{"type": "Ready", "status": "True", "reason": "KubeletReady"}]
-            node = {"metadata": {"name": f"node-{serial}"}, "status": {"conditions": conditions}}
-            self._desk.create(NODES, node, status=True)
+        add_nodes(store, int(spec["instances"]))
         cluster = store.create(CLUSTERS, objects.cluster(lab.cluster, lab.namespace, spec))
         install_plugin(store, cluster)
         self._make_secrets(cluster)
