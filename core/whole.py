@@ -37,7 +37,7 @@ OPTIONAL_PLUGINS = ("hosts", "notices", "operator", "s3")
 _CAN_BE_LEFT_OUT = sorted(("kubernetes", *OPTIONAL_PLUGINS))
 #: the lines of the metadata that ``without=kubernetes`` removes
 _OF_KUBERNETES = re.compile(
-    rb"^Requires-Dist: (?:kubernetes|urllib3|websocket-client|websockets)(?![\w.-]).*\n", re.MULTILINE
+    rb"^Requires-Dist: (?:kubernetes|certifi|urllib3|websocket-client|websockets)(?![\w.-]).*\n", re.MULTILINE
 )
 #: what the root adds; the project in the folder NAME is the distribution hasteward-NAME
 PARTS = {

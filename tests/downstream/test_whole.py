@@ -140,7 +140,7 @@ def run_without_kubernetes(*argv: str) -> subprocess.CompletedProcess[str]:
     kubeconfig.parent.mkdir(exist_ok=True)
     kubeconfig.write_text("{}")
     return subprocess.run(
-        [sys.executable, "-c", LACKING, "kubernetes urllib3 websocket websockets", *argv],
+        [sys.executable, "-c", LACKING, "kubernetes certifi urllib3 websocket websockets", *argv],
         capture_output=True,
         text=True,
         check=False,
@@ -160,8 +160,9 @@ def test_without_kubernetes_a_command_that_needs_it_prints_how_to_add_what_was_l
     assert (done.returncode, error) == (4, "error: this needs the Kubernetes client, which is not installed")
     assert (without_engine.returncode, without_engine.stderr) == (4, done.stderr)
     added = set(map(Requirement, shlex.split(command.removeprefix("  next: pip install "))))
-    # urllib3 comes with the client
-    assert added == {line for line in required(whole) - required(plain) if line.name != "urllib3"}
+    # these two come with the client
+    left_out = required(whole) - required(plain)
+    assert added == {line for line in left_out if line.name not in {"certifi", "urllib3"}}
 
 
 def test_without_kubernetes_a_machine_with_a_kubeconfig_is_a_plain_host() -> None:

@@ -288,11 +288,11 @@ def _require_verified_issuer(config: dict[str, Any]) -> None:
 
     The library would otherwise ask an unverified server where to send the refresh token.
     """
-    from requests.utils import DEFAULT_CA_BUNDLE_PATH
+    import certifi
 
     if "idp-issuer-url" in config and "idp-certificate-authority-data" not in config:
         trusted = os.environ.get("REQUESTS_CA_BUNDLE") or ssl.get_default_verify_paths().cafile
-        config.setdefault("idp-certificate-authority", trusted or DEFAULT_CA_BUNDLE_PATH)
+        config.setdefault("idp-certificate-authority", trusted or certifi.where())
 
 
 def _save_tokens(user: KubeconfigEntry, config: dict[str, Any]) -> None:
