@@ -99,7 +99,8 @@ def test_with_the_majority_lost_for_good_a_survivor_goes_on_by_force_and_the_oth
         bao.repair(FakeRepository(), instance=ordinal, force=True)
     bao.lab.start(others[0])
     lose(bao, others[0])
-    report = bao.until(lambda found: found.authority is Authority.MAJORITY_LOST)
+    # An empty server that tries to join members without a leader may not answer for over a minute.
+    report = bao.until(lambda found: found.authority is Authority.MAJORITY_LOST, seconds=180)
     assert [(d.id, d.severity) for d in report.diagnoses if d.id == "vault-majority-lost"]
     with pytest.raises(Refused, match="name the member to continue with"):
         bao.repair(FakeRepository(), instance=ordinal)
