@@ -68,7 +68,7 @@ class Rollback:
         """
         if act.kind in {StepKind.JOIN, StepKind.FIRST} and is_down(self._read(context)):
             self._fence_and_stop(context, record)
-        if act.kind == StepKind.STOP_ALL and record.run != context.run.id:
+        if act.kind in _FENCING_STEPS and record.run != context.run.id:
             self.client.end_helpers(context, _opened_claims(record))
         if act.kind in _FENCING_STEPS and _has_fenced(record) and not self.decided:
             if not self.order.force:

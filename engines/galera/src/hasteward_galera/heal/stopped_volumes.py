@@ -113,7 +113,7 @@ class OfflineStep(ClusterStep):
             evidence.cluster,
             member,
             tuple(mounts),
-            name=f"hasteward-{'start' if write else 'save'}-{name}-{context.run.id[:8]}",
+            name=f"hasteward-{'start' if write else 'save'}-{name}-{context.run.id}",
             seconds=_HELPER_SECONDS,
             idle=_IDLE_SECONDS,
             purpose=f"opening the volumes of {name} by a helper pod",
