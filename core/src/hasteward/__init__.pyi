@@ -325,11 +325,20 @@ from .ports.comparison import ComparedTable as ComparedTable
 from .ports.comparison import RowCounts as RowCounts
 from .ports.comparison import TableNote as TableNote
 
+# Suggested commands
+from .domain.suggestion import Suggestion as Suggestion
+from .domain.suggestion import ShellCommand as ShellCommand
+from .domain.suggestion import Hint as Hint
+from .domain.suggestion import Flags as Flags
+from .domain.suggestion import Placeholder as Placeholder
+from .domain.suggestion import Syntax as Syntax
+from .domain.suggestion import suggestions_in as suggestions_in
+from .cli.suggestions import pasteable as pasteable
+
 # Text and small files
 from .cli.paint import Paint as Paint
 from .cli.common_text import dry_run as dry_run
 from .cli.render.prometheus import gauge as gauge
-from .cli.suggestions import pasteable as pasteable
 from .domain.units import size as size
 from .domain.units import rounded_size as rounded_size
 from .domain.units import short_age as short_age

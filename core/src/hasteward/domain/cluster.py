@@ -6,6 +6,7 @@ import re
 from dataclasses import dataclass
 
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.suggestion import Flags
 
 _DNS_LABEL = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 
@@ -36,9 +37,9 @@ class ClusterRef:
                 raise InvalidInput(f"{text!r} is not [ENGINE/]NAMESPACE/CLUSTER", code="setting.invalid")
 
     @property
-    def flags(self) -> str:
+    def flags(self) -> Flags:
         """The command-line options that name the cluster, for commands in messages."""
-        return f"-e {self.engine} -c {self.name} -n {self.namespace}"
+        return Flags(engine=self.engine, cluster=self.name, namespace=self.namespace)
 
     def __str__(self) -> str:
         return f"{self.engine}/{self.namespace}/{self.name}"

@@ -30,6 +30,8 @@ from datetime import datetime
 from enum import IntEnum
 from typing import Self
 
+from hasteward.domain.suggestion import Hint
+
 
 class ExitCode(IntEnum):
     """The exit status. Scripts must treat an unknown one as a failure."""
@@ -115,7 +117,7 @@ class HastewardError(Exception):
 
     def add_hint(self, line: str) -> None:
         """Append a line to the hint."""
-        self.hint = f"{self.hint}\n{line}".lstrip()
+        self.hint = Hint.of_lines([self.hint, line])
 
 
 class RunFailed(HastewardError):
