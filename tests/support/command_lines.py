@@ -12,7 +12,8 @@ from hasteward.config.setting import Setting
 
 #: the built-in commands and their settings
 CATALOG = Catalog()
-COMMANDS = tuple(CATALOG.specs())
+#: without `restic`, which replaces the process that runs it
+COMMANDS = tuple(name for name in CATALOG.specs() if name != "restic")
 SETTINGS = tuple(CATALOG.every_setting())
 BY_NAME = {setting.name: setting for setting in SETTINGS}
 

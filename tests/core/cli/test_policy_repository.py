@@ -224,3 +224,12 @@ def test_a_standalone_database_gives_its_options_too(cli: Cli) -> None:
     assert "container = server   (from the object of wiki)" in done.err
     assert "db_user = admin   (from --db-user)" in done.err
     assert opened(cli) == {"/near"}
+
+
+def test_restic_refuses_a_repository_on_a_pvc_that_is_not_mounted_here(cli: Cli) -> None:
+    declare(cli, "inside", volumeClaim="backups")
+
+    done = cli("restic", "--backups-path", "kubernetes:inside", "prune")
+
+    assert (done.code, done.out, cli.asked) == (3, "", [])
+    assert done.err.startswith("error: kubernetes:inside is on the PersistentVolumeClaim backups")

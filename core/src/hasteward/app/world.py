@@ -123,7 +123,7 @@ def require_in_reach(request: RepositoryRequest) -> None:
         raise InvalidInput(
             f"{request.name} is on the PersistentVolumeClaim {request.claim}, which is not mounted at"
             f" {request.location} here",
-            hint="this needs the volume itself; data leaves the cluster only by `hasteward export`",
+            hint="run this in a pod that mounts it there; data leaves the cluster only by `hasteward export`",
             code="repository.in_cluster",
         )
 

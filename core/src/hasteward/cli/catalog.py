@@ -166,6 +166,8 @@ class Catalog:
                     settings.append(setting)
         if QUIET not in command.settings and self._has_other_quiet(name, settings):
             settings.remove(QUIET)
+        if command.own_flags:
+            settings = [_beside_program(setting, command) for setting in settings]
         return list(dict.fromkeys(settings))
 
     def _has_other_quiet(self, name: str, settings: list[Setting]) -> bool:
@@ -217,6 +219,13 @@ class Catalog:
             for engine, options in engine_settings(self.plugins().options).items()
             if command.engine in {"", engine}
         }
+
+
+def _beside_program(setting: Setting, command: Command) -> Setting:
+    """Return a setting as it applies to a command that leaves other flags and its output to a program."""
+    if setting.name in {"output", "report"}:
+        return replace(setting, has_flag=False, env=(), in_file=False)
+    return setting if setting.flag in command.own_flags else replace(setting, has_flag=False, short="")
 
 
 def plugin_settings(plugins: Plugins) -> list[Setting]:

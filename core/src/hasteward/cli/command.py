@@ -164,6 +164,9 @@ class Command:
     cluster_is_filter: bool = False
     #: False if silence is normal, as for a server or a dialogue; only built-in commands show their waits
     shows_waits: bool = True
+    #: For a command that runs another program: each spelling of a flag that is ours, and the flag that it
+    #: stands for. All other words become the command's only argument, and its output has no other format.
+    own_flags: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def about_cluster(self) -> bool:

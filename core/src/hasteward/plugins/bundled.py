@@ -41,6 +41,7 @@ DEFAULT_PLUGINS = (
     "hasteward_commands.fleet",
     "hasteward_commands.keys",
     "hasteward_s3",
+    "hasteward_commands.restic",
     "hasteward_hosts.first_config",
     "hasteward_hosts.jobs",
     "hasteward_hosts.timer",

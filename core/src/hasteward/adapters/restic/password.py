@@ -59,6 +59,11 @@ class Password:
             )
         return value
 
+    def has_outer_spaces(self) -> bool:
+        """Return whether there are two variants of the password, with and without spaces around it."""
+        given = self._obtain().strip("\r\n")
+        return given != given.strip()
+
     def refused(self, value: str) -> bool:
         """Record that the repository has rejected `value`, and return whether there is a variant to try.
 

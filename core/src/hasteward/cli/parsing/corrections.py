@@ -10,6 +10,8 @@ import shlex
 from collections.abc import Mapping, Sequence
 
 from hasteward.cli.catalog import Catalog
+from hasteward.cli.command import Command
+from hasteward.cli.parsing import help_text
 from hasteward.cli.parsing.global_flags import LEADING
 from hasteward.cli.shared import SHARED
 from hasteward.config.setting import Kind
@@ -40,6 +42,8 @@ def correct_arguments(arguments: Sequence[str], catalog: Catalog) -> list[str]:
         return words
     end = start + len(verb.split())
     words[start:end] = verb.split()
+    if command.own_flags:
+        return [*words[:end], *_own_flags_first(words[end:], command)]
     if words[end : end + 1] == ["help"]:
         words[end] = "--help"
     replacements = {"-o": "--output"}
@@ -50,6 +54,33 @@ def correct_arguments(arguments: Sequence[str], catalog: Catalog) -> list[str]:
     ):
         words = replace_options(words, replacements)
     return words
+
+
+def _own_flags_first(words: Sequence[str], command: Command) -> list[str]:
+    """Sort the words of a command that runs another program: our flags, ``--``, and the program's words.
+
+    A ``--`` before the program's first word is ours. A later one is the program's.
+    """
+    switches = {setting.flag for setting in command.settings if setting.kind is Kind.BOOLEAN}
+    ours: list[str] = []
+    theirs: list[str] = []
+    remaining = iter(words)
+    for word in remaining:
+        spelling, equals, value = word.partition("=")
+        if word == "--":
+            theirs += [word, *remaining] if theirs else remaining
+        elif flag := command.own_flags.get(spelling):
+            ours.append(f"{flag}{equals}{value}")
+            if not equals and flag not in switches:
+                following = next(remaining, None)
+                if following is None:
+                    return ours  # the parser says that the value is missing
+                ours.append(following)
+        else:
+            theirs.append(word)
+    if "--" not in words and theirs in ([], ["-h"], ["--help"], [help_text.ALL]):
+        return [*ours, *(theirs or ["--help"])]
+    return [*ours, "--", *theirs]
 
 
 def replace_options(words: Sequence[str], replacements: Mapping[str, str]) -> list[str]:

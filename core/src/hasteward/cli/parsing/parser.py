@@ -248,7 +248,7 @@ class VerbCommand(TyperCommand):
 
     def _add_leading_flags(self, ctx: Any, given: dict[str, Any]) -> None:
         """Add the flags that precede the command to `given`. A flag after the command takes precedence."""
-        accepted = {setting.name for setting in (*self.settings, *self._unused)}
+        accepted = {setting.name for setting in (*self.settings, *self._unused) if setting.has_flag}
         for setting in LEADING:
             value = ctx.find_root().params.get(setting.name)
             if value in (None, ()):
