@@ -143,12 +143,17 @@ class PlannedRecovery:
 
 @dataclass(frozen=True, slots=True)
 class RecoveryWindow:
-    """The period to which the logs in `source` allow a recovery. `notes` say what may be inexact."""
+    """The period to which the logs in `source` allow a recovery. `notes` say what may be inexact.
+
+    With `RecoveryOptions.monitoring`, the period may really begin with an older backup. `logs_since` is then
+    the time before which the server has no logs.
+    """
 
     source: str
     earliest: datetime
     latest: datetime
     notes: tuple[str, ...] = ()
+    logs_since: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 #: Only the flag counts: a default cluster for other commands must not narrow a monitoring check.
 _ONLY_CLUSTER = replace(
     NAME,
-    help="Only this cluster. Problems of this machine and its repositories are still reported.",
+    help="Only this cluster, and what can be recovered of it. Problems of this machine and its repositories"
+    " are still reported.",
     env=(),
     in_file=False,
 )
@@ -47,8 +48,8 @@ def _work(inputs: Inputs) -> Work:
     from hasteward_commands.status.text import status
 
     text = partial(status, wide=inputs.wide)
-    # With --watch, results are compared without their time.
-    timeless = partial(replace, time=inputs.execution.begun)
+    # With --watch, results are compared without their time, and without the periods that end now.
+    timeless = partial(replace, time=inputs.execution.begun, recoverable=())
     name = "".join(inputs.typed("cluster"))
     if inputs.settings.flag("fleet"):
         from hasteward_commands.fleet.settings import fleet_of

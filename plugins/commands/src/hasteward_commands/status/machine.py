@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from hasteward.app.output.results import ClusterData
@@ -23,8 +23,9 @@ from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
 from hasteward_commands.fleet.results import FleetClusterData
 from hasteward_commands.fleet.settings import repositories_of, stall_seconds
 from hasteward_commands.repositories.command import configured_repositories
-from hasteward_commands.status.point_in_time import recovery_of_named
+from hasteward_commands.status.point_in_time import RecoveryCheck, recovery_of_named
 from hasteward_commands.status.reasons import NoteData
+from hasteward_commands.status.recoverable import RecoverableData, recoverable_of
 from hasteward_commands.status.results import ClusterStatusData
 from hasteward_commands.verify.archive_failures import verdict_on_machine
 
@@ -50,6 +51,7 @@ class LocalMachine:
         self._listings = Listings(self._run, stall_seconds(inputs))
         self._evidence = list(_broken_plugins(self._run.plugins))
         self._summaries: dict[ClusterData, list[FleetClusterData]] = {}
+        self._checks: dict[ClusterRef, RecoveryCheck] = {}
         self.named: dict[str, ClusterRequest] = {}
         self._named_inputs: dict[str, Inputs] = {}
         try:
@@ -121,7 +123,7 @@ class LocalMachine:
                 evidence.append(Evidence(contents.name, tuple(contents.facts(now))))
             elif contents.unread:
                 self._run.warn("repository.unread", f"{contents.name} is not evaluated: {contents.unread}")
-        evidence += recovery_of_named(self._run, self._named_inputs, self._listings)
+        evidence += recovery_of_named(self._run, self._named_inputs, self._listings, self.note_check)
         return [item for item in evidence if isinstance(item.subject, str) or self._fleet.shows(item.subject)]
 
     def with_last_backup(self, row: ClusterStatusData) -> ClusterStatusData:
@@ -130,6 +132,21 @@ class LocalMachine:
         proven = [summary.last_proven for summary in summaries if summary.last_proven]
         verified = [summary.last_verified for summary in summaries if summary.last_verified]
         return replace(row, last_backup=max(proven, default=None), last_verified=max(verified, default=None))
+
+    def note_check(self, cluster: ClusterRef, check: RecoveryCheck) -> None:
+        """Remember the check of a cluster's point-in-time recovery, for `recoverable`."""
+        self._checks[cluster] = check
+
+    def recoverable(self, clusters: Iterable[ClusterData]) -> tuple[RecoverableData, ...]:
+        """Return what can be recovered of the clusters, if ``--cluster`` has selected them."""
+        if not self.only:
+            return ()
+        now, repositories = self._run.clock.now(), list(self._repositories())
+        refs = dict.fromkeys(ClusterRef(each.engine, each.namespace, each.name) for each in clusters)
+        return tuple(
+            recoverable_of(ref, repositories, self._checks.get(ref, RecoveryCheck()).window, now)
+            for ref in refs
+        )
 
     def pin_notes(self, cluster: ClusterData) -> Iterator[NoteData]:
         """Yield a note for each repository that keeps backups of the cluster because data was lost since."""

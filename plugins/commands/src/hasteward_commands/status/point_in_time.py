@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
@@ -19,6 +19,8 @@ from hasteward.cli.shared.selection import POINT_IN_TIME
 from hasteward.config.resolve import Origin
 from hasteward.domain.errors import DependencyError, HastewardError, Refused, Untried
 from hasteward.domain.hosts.container import LABEL_PREFIX
+from hasteward.domain.reading import Absent, Known, Reading, Unread
+from hasteward.domain.recovery.coverage import ServerWindow
 from hasteward.domain.snapshots.gaps import truncate_text
 from hasteward.ports.recovery import RecoveryOptions
 from hasteward.ports.request import Confirmation
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
     from hasteward.app.storage.contents import Listings
     from hasteward.app.world import World
     from hasteward.cli.inputs import Inputs
+    from hasteward.domain.cluster import ClusterRef
     from hasteward.ports.context import RestoreSource
     from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.logs import SavedChain
@@ -40,6 +43,8 @@ PUBLISHED = "last-recovery-check"
 _OFF = "recovery.off"
 _CHECK_SECONDS = 60
 _MAX_TEXT_BYTES = 600
+_UNCHECKED = Unread("the server's own logs were not checked")
+_NO_RECOVERY = Absent("there is no point-in-time recovery for this kind of cluster")
 _BOOLEANS = dict.fromkeys(("true", "yes", "on", "1"), True)
 _BOOLEANS |= dict.fromkeys(("false", "no", "off", "0"), False)
 
@@ -49,7 +54,8 @@ class RecoveryCheck:
     """Whether the present can be recovered. If it can, `code` is ""; otherwise it is the error's.
 
     With `unread`, the error has only kept the check from finding out. `has_archive` means that somebody has
-    set up a WAL archive, now or before: to switch it off is one way to lose the recovery.
+    set up a WAL archive, now or before: to switch it off is one way to lose the recovery. `window` is the
+    period that the server's own logs cover. It changes all the time, and is not published.
     """
 
     code: str = ""
@@ -57,6 +63,7 @@ class RecoveryCheck:
     hint: str = ""
     unread: bool = False
     has_archive: bool = False
+    window: Reading[ServerWindow] = field(default=_UNCHECKED, compare=False)
 
     @classmethod
     def published(cls, cluster: FoundCluster) -> RecoveryCheck:
@@ -75,7 +82,8 @@ class RecoveryCheck:
     @property
     def annotations(self) -> dict[str, str | None]:
         """The annotation with which the operator publishes this check; None removes it."""
-        return {PUBLISHED: json.dumps(asdict(self)) if self != RecoveryCheck() else None}
+        published = {name: value for name, value in asdict(self).items() if name != "window"}
+        return {PUBLISHED: json.dumps(published) if self != RecoveryCheck() else None}
 
     def after(self, earlier: RecoveryCheck) -> RecoveryCheck:
         """Return this check with what an earlier one knew. A known problem outlasts a check that failed."""
@@ -109,14 +117,17 @@ def check_recovery(
     finally:
         run.release()
     text = truncate_text(run.recorder.clean(check.text), _MAX_TEXT_BYTES)
-    return replace(check, text=text, hint=run.recorder.clean(check.hint))
+    window = check.window
+    if check.code:
+        window = Absent(text) if check.code == _OFF else Unread(text)
+    return replace(check, text=text, hint=run.recorder.clean(check.hint), window=window)
 
 
 def _check(
     run: Execution, request: ClusterRequest, listings: Listings | None, *, wanted: bool | None
 ) -> RecoveryCheck:
     """Ask the engine for the window of recovery, and classify its answer."""
-    unsupported = _UNSUPPORTED if wanted else RecoveryCheck()
+    unsupported = _UNSUPPORTED if wanted else RecoveryCheck(window=_NO_RECOVERY)
     archives = False
     try:
         engine = run.plugins.engine(request.cluster.engine)
@@ -124,7 +135,7 @@ def _check(
         if not (layout.recovers and engine.supports("recovery_window")):
             return unsupported
         if request.via is None and not (layout.recovers_in_pods or wanted):
-            return RecoveryCheck()
+            return unsupported
         archives = engine.info.archives is not None and engine.info.archives(request.options)
         context = run.context(request)
         may_skip = engine.supports("skip_reason")
@@ -142,7 +153,10 @@ def _check(
         return RecoveryCheck(
             error.code, error.message, error.hint, unread=not is_verdict, has_archive=archives and has_logs
         )
-    return RecoveryCheck(has_archive=archives) if window else unsupported
+    if window is None:
+        return unsupported
+    period = ServerWindow(window.earliest, window.latest, window.logs_since)
+    return RecoveryCheck(has_archive=archives, window=Known(period, run.recorder.clean(window.source)))
 
 
 def _monitoring_options(
@@ -179,8 +193,16 @@ def _monitoring_options(
     return RecoveryOptions(backups=backups, chains=chains, monitoring=True)
 
 
-def recovery_of_named(run: Execution, named: Mapping[str, Inputs], listings: Listings) -> list[Evidence]:
-    """Check the clusters of the configuration file, given by the names of their tables."""
+def recovery_of_named(
+    run: Execution,
+    named: Mapping[str, Inputs],
+    listings: Listings,
+    checked: Callable[[ClusterRef, RecoveryCheck], None] = lambda *_: None,
+) -> list[Evidence]:
+    """Check the clusters of the configuration file, given by the names of their tables.
+
+    `checked` is told each check, including those that give no evidence.
+    """
     world = replace(run.world, loaded=run.plugins)
 
     def evidence_of(name: str) -> Evidence:
@@ -189,6 +211,7 @@ def recovery_of_named(run: Execution, named: Mapping[str, Inputs], listings: Lis
         wanted = None if setting.value is None else bool(setting.value)
         check = check_recovery(world, request, listings, wanted=wanted)
         check = _with_remembered_archive(request, check, wanted=wanted)
+        checked(request.cluster, check)
         # A default for all clusters is meant for those that can have it, and not for directories.
         is_exempt = check == _UNSUPPORTED and setting.origin is not Origin.TABLE
         if is_exempt or (not check.code and wanted is not False):

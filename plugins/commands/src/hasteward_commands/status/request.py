@@ -167,7 +167,9 @@ class StatusRequest:
 
         evidence = [_coverage_evidence(cluster, policy) for _, cluster, policy in listed]
         evidence += promises.evidence
-        evidence += map_in_threads(listed, partial(self._recovery_evidence, run, search), self.at_once)
+        evidence += map_in_threads(
+            listed, partial(self._recovery_evidence, run, search, machine), self.at_once
+        )
         evidence += [Evidence(cluster.cluster, verdict_on_object(cluster)) for cluster in clusters]
         for cluster, row in zip(clusters, rows, strict=True):
             # Looking for the leftovers of dead runs costs API calls, so it needs a suspicion.
@@ -186,7 +188,9 @@ class StatusRequest:
         row = published_health(cluster) if self.published else check_health(run, request, engine, cluster)
         return replace(row, policy=policy, kind=run.plugins.kind(engine.info.name, request.options))
 
-    def _recovery_evidence(self, run: Execution, search: Search, listed: _ListedCluster) -> Evidence:
+    def _recovery_evidence(
+        self, run: Execution, search: Search, machine: LocalMachine | None, listed: _ListedCluster
+    ) -> Evidence:
         """Return whether a cluster in Kubernetes has point-in-time recovery, as checked or published."""
         engine, cluster, _ = listed
         check = RecoveryCheck.published(cluster)
@@ -195,6 +199,8 @@ class StatusRequest:
             check = check_recovery(world, search.request(engine, cluster), wanted=wanted_by(cluster)).after(
                 check
             )
+        if machine:
+            machine.note_check(cluster.cluster, check)
         return Evidence(cluster.cluster, recovery_of_listed(cluster, check))
 
     def _add_named_clusters(
@@ -352,6 +358,7 @@ def _complete_status(
         reasons=reasons_of(evidence, data.time),
         uncovered=_uncovered_rows(evidence, scheduled),
         notes=tuple(notes),
+        recoverable=machine.recoverable(row.cluster for row in rows) if machine else (),
     )
 
 

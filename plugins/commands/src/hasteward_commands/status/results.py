@@ -11,6 +11,7 @@ from hasteward.app.output.results import ClusterData
 from hasteward.domain.errors import ExitCode
 from hasteward_commands.fleet.results import FleetData
 from hasteward_commands.status.reasons import NoteData, ReasonData, UncoveredData
+from hasteward_commands.status.recoverable import RecoverableData
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +70,8 @@ class StatusData(Result):
     `broken` are the promises of policies that are not kept. `unjudged` says why prunes and checks could not
     be judged; it is empty if they could.
 
-    With ``--fleet`` nothing is triaged, and `fleet` is the answer; otherwise it is null.
+    With ``--fleet`` nothing is triaged, and `fleet` is the answer; otherwise it is null. `recoverable` is
+    only filled with ``--cluster``.
     """
 
     clusters: tuple[ClusterStatusData, ...]
@@ -81,6 +83,7 @@ class StatusData(Result):
     reasons: tuple[ReasonData, ...] = ()
     uncovered: tuple[UncoveredData, ...] = ()
     notes: tuple[NoteData, ...] = ()
+    recoverable: tuple[RecoverableData, ...] = ()
 
     @property
     def status(self) -> ExitCode:

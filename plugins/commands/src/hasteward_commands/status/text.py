@@ -16,6 +16,7 @@ from hasteward.scheduling.attention import DAMAGED, GAP, HEALTH
 from hasteward.scheduling.promise import TaskKind
 from hasteward_commands.fleet import text as fleet_text
 from hasteward_commands.status.reasons import UNLISTED
+from hasteward_commands.status.recoverable import recoverable_lines
 from hasteward_commands.triage.state import TriageState
 
 if TYPE_CHECKING:
@@ -67,6 +68,7 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
     yield from _uncovered_lines(data, paint)
     yield from _note_lines(data, paint)
     yield from _unlisted_lines(data, paint)
+    yield from recoverable_lines(data.recoverable, paint)
 
 
 def _uncovered_lines(data: StatusData, paint: Paint) -> Iterable[str]:

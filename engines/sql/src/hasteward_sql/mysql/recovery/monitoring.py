@@ -2,9 +2,18 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import UTC, datetime
 
-from hasteward import EngineContext, RecoveryOptions, RecoveryWindow, Refused, RestoreSource, Untried
+from hasteward import (
+    EngineContext,
+    HastewardError,
+    RecoveryOptions,
+    RecoveryWindow,
+    Refused,
+    RestoreSource,
+    Untried,
+)
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.recovery.base_backups import (
     earliest_recovery_time,
@@ -12,7 +21,7 @@ from hasteward_sql.mysql.recovery.base_backups import (
     why_unfit,
 )
 from hasteward_sql.mysql.recovery.base_choice import check_format
-from hasteward_sql.mysql.recovery.binlog.logs import find_logs, list_logs
+from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs, find_logs, list_logs
 from hasteward_sql.mysql.recovery.log_choice import with_saved
 
 _BACK_UP = "remove the cause, and back up the whole server; recovery is possible from then on"
@@ -40,9 +49,15 @@ def newest_window(
         raise _unusable(base, reason)
     first = earliest_recovery_time(logs, base.manifest)
     last = max(first, logs.now)
-    return RecoveryWindow(
-        "the binary logs", datetime.fromtimestamp(first, UTC), datetime.fromtimestamp(last, UTC)
-    )
+    earliest, latest, logs_since = (datetime.fromtimestamp(time, UTC) for time in (first, last, _begin(logs)))
+    return RecoveryWindow("the binary logs", earliest, latest, logs_since=logs_since)
+
+
+def _begin(logs: BinaryLogs) -> int:
+    """Return the Unix time at which the logs begin; for all we know 0, if they cannot be read here."""
+    with suppress(HastewardError):
+        return logs.begins_at(next(file for file, size in logs.sizes.items() if size))
+    return 0
 
 
 def _newest_base(options: RecoveryOptions) -> RestoreSource:
