@@ -14,7 +14,7 @@ def test_an_option_needs_a_backend_and_its_value_is_not_repeated() -> None:
 
     assert (refused.value.message, refused.value.hint, refused.value.code) == (
         "'--token' is not of the form BACKEND.NAME=VALUE",
-        "restic options   # lists them",
+        "hasteward restic -- options   # lists them",
         "repository.option",
     )
 

@@ -14,6 +14,7 @@ from hasteward.cli.shared import BASIC, CLUSTER, REPOSITORY, SHARED
 from hasteward.cli.shared.output import QUIET
 from hasteward.config.setting import Setting, engine_settings, setting_of
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.suggestion import Suggestion
 from hasteward.hookspecs import CommandSpec
 from hasteward.plugins import Plugins, built_in, installed_entry_points, load, switched_off
 
@@ -140,7 +141,7 @@ class Catalog:
         if command is None:
             self.plugins().require_command(name)
             raise InvalidInput(
-                f"there is no command {name!r}", hint="hasteward --help", code="command.unknown"
+                f"there is no command {name!r}", hint=Suggestion("", help=True), code="command.unknown"
             )
         return command
 

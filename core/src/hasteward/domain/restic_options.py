@@ -6,6 +6,7 @@ import re
 from dataclasses import dataclass
 
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.suggestion import Suggestion
 
 #: an extended option of restic
 OPTION = r"[a-z0-9]+\.[a-z0-9-]+=.*"
@@ -29,7 +30,7 @@ class ResticOptions:
             if not re.fullmatch(OPTION, option):
                 raise InvalidInput(
                     f"{option.partition('=')[0]!r} is not of the form BACKEND.NAME=VALUE",
-                    hint="restic options   # lists them",
+                    hint=Suggestion("restic", passed=["options"]) + "   # lists them",
                     code="repository.option",
                 )
 

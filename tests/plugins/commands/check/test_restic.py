@@ -220,7 +220,7 @@ def test_a_damaged_lock_is_reported_because_it_blocks_backups(
     assert data.findings == (f"lock {LOCK[6:]}: its file is damaged, so no backup can begin",)
     assert data.damaged == ()
     (advice,) = data.next
-    by_hand(*advice.partition(f"restic -r {location} ")[2].split())
+    by_hand(*advice.partition(f"hasteward restic --backups-path {location} -- ")[2].split())
     assert check().result().whole
 
 
@@ -235,7 +235,7 @@ def test_what_it_advises_brings_the_older_backups_back(
     found: RepositoryCheckData = check().result()
     assert {one.cluster for one in found.damaged} == {"b"}
 
-    by_hand(*found.next[0].partition(f"restic -r {location} ")[2].split())
+    by_hand(*found.next[0].partition(f"hasteward restic --backups-path {location} -- ")[2].split())
     _back_up(open_at(location), "b", 4, data)
     again = check(everything=True).result()
     assert (again.findings, again.damaged) == ((), ())

@@ -20,6 +20,7 @@ from hasteward.domain.errors import (
     RunFailed,
     WrongPassword,
 )
+from hasteward.domain.suggestion import Hint
 
 # restic's exit statuses
 _NO_REPOSITORY = 10
@@ -218,7 +219,7 @@ def _error_from_status(
                 f"the repository at {where} is locked{by}",
                 hint="a prune needs the repository to itself, so run this again when the other command has"
                 " ended, or wait longer with --retry-lock SECONDS; the lock of a killed command expires"
-                " after 30 minutes\n" + _unlock_hint(location),
+                " after 30 minutes\n" + _unlock_hint(location, named),
             )
         case _ if outcome.wrong_password:
             return WrongPassword(
@@ -240,17 +241,17 @@ def _error_from_status(
         )
     message = f"{doing} failed: {reason or f'restic exited with {outcome.status}'}"
     if "invalid lock file" in reason:
-        return RunFailed(message, hint=_unlock_hint(location), code="restic.failed")
+        return RunFailed(message, hint=_unlock_hint(location, named), code="restic.failed")
     if _FULL.search(reason):
         return _storage_full_error(message, location, named)
     return index_missing(message, location, named) or _error_from_message(message, reason, doing)
 
 
-def _unlock_hint(location: str) -> str:
-    command = restic_command(location, "unlock", "--remove-all")
-    return (
+def _unlock_hint(location: str, named: Sequence[str]) -> str:
+    return Hint(
         "to remove the lock now, first make sure that every backup, copy and prune of this repository has"
-        f" ended, on all hosts and in all containers; then: {command}"
+        " ended, on all hosts and in all containers; then: ",
+        restic_command(location, named, "unlock", "--remove-all"),
     )
 
 
@@ -286,11 +287,16 @@ def _storage_full_error(message: str, location: str, named: Sequence[str]) -> Ha
     if _OUTSIDE_REPOSITORY.search(message) and not (disk and disk.is_tight()):
         hint = "free some space at that path, which is not in the repository; TMPDIR moves temporary files"
     elif disk:
-        hint = f"see what a prune would remove (add your --keep options, if any): {prune}\n{otherwise}"
+        hint = Hint(
+            "see what a prune would remove (add your --keep options, if any): ", prune, "\n", otherwise
+        )
     else:
-        hint = (
+        hint = Hint(
             "a prune needs some space on the server for its lock and a new index. To see what it would"
-            f" remove: {prune}\n{otherwise}"
+            " remove: ",
+            prune,
+            "\n",
+            otherwise,
         )
     return RunFailed(message, hint=hint, code="restic.full")
 
@@ -370,10 +376,10 @@ def stalled(
 def _create_hint(location: str, named: Sequence[str]) -> str:
     """Return the hint for a missing repository: check the volume or location first, then create it."""
     path = local_path(location)
-    create = f"create it: {command_for(location, named, 'init')}"
+    create = Hint("create it: ", command_for(location, named, "init"))
     if path is not None and not path.is_dir():
-        return f"the directory does not exist: is the volume mounted? if it is, {create}"
-    return f"if there were backups, check the location and its volume or bucket; if not, {create}"
+        return "the directory does not exist: is the volume mounted? if it is, " + create
+    return "if there were backups, check the location and its volume or bucket; if not, " + create
 
 
 def _signal_name(number: int) -> str:

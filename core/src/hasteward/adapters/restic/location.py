@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
 from hasteward.domain.errors import Refused
+from hasteward.domain.suggestion import Flags, Suggestion
 from hasteward.domain.text import without_passwords
 from hasteward.kit.fstab import unmounted_volume
 
@@ -23,23 +23,24 @@ def redact_location(text: str) -> str:
     return without_passwords(text)
 
 
-def command_for(location: str, named: Sequence[str], *words: str) -> str:
-    """Return a hasteward command line for this repository, to suggest in a hint.
+def command_for(location: str, named: Sequence[str], *words: str) -> Suggestion:
+    """Return a hasteward command for this repository, to suggest in a hint.
 
     `words` are the subcommand and its options. `named` are the flags by which the user selected the
     repository. Without them the location is used, unless it contains a password.
     """
-    repository_flags = named
+    return Suggestion(words[0], _repository_flags(location, named), Flags.of_words(words[1:]))
+
+
+def restic_command(location: str, named: Sequence[str], *words: str) -> Suggestion:
+    """Return the command that runs restic with `words` on this repository. See `command_for`."""
+    return Suggestion("restic", _repository_flags(location, named), passed=words)
+
+
+def _repository_flags(location: str, named: Sequence[str]) -> Flags:
     if not named and redact_location(location) == location:
-        repository_flags = ["--backups-path", location]
-    return shlex.join(["hasteward", *words[:1], *repository_flags, *words[1:]])
-
-
-def restic_command(location: str, *words: str) -> str:
-    """Return a restic command line for this repository, to suggest in a hint. It shows no password."""
-    from hasteward.adapters.restic.program import program_name
-
-    return shlex.join([program_name(), "-r", redact_location(location), *words])
+        return Flags(backups_path=location)
+    return Flags.of_words(named)
 
 
 def backend_of(location: str) -> str:

@@ -20,6 +20,7 @@ from hasteward.adapters.restic.location import restic_command
 from hasteward.adapters.restic.locks import run_locking
 from hasteward.adapters.restic.process import Launcher, ResticStalled
 from hasteward.domain.errors import HastewardError, RepositoryLocked, Unproven
+from hasteward.domain.suggestion import Hint
 
 _MISSING_PACK = re.compile(r"pack [0-9a-f]+: does not exist")
 _CHECK_FOUND_ERRORS = "repository contains errors"
@@ -49,7 +50,7 @@ def clean_up(launcher: Launcher, snapshots: Sequence[str]) -> Unproven:
     except Unproven as repair_error:
         error.message += f"; {repair_error.message}"
         steps.append(repair_error.hint)
-    error.hint = "\n".join([*steps, error.hint])
+    error.hint = Hint.of_lines([*steps, error.hint])
     return error
 
 
@@ -109,8 +110,8 @@ def _all_indexed_packs_exist(launcher: Launcher) -> bool:
 
 
 def _step_for_a_person(launcher: Launcher, *words: str) -> str:
-    command = restic_command(launcher.location, *words)
-    return f"with the right to delete, while no other command uses the repository: {command}"
+    command = restic_command(launcher.location, launcher.named, *words)
+    return Hint("with the right to delete, while no other command uses the repository: ", command)
 
 
 def _mark(launcher: Launcher) -> Path:

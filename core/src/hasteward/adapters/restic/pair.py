@@ -20,6 +20,7 @@ from hasteward.adapters.stores.address import Address
 from hasteward.adapters.stores.credentials import Keys, role_of, source_of
 from hasteward.adapters.stores.variables import credentials_for, without_credentials
 from hasteward.domain.errors import DependencyError, InvalidInput
+from hasteward.domain.suggestion import Hint, Suggestion
 
 #: the name of the rclone remote
 _REMOTE = "hasteward"
@@ -62,7 +63,7 @@ def reading_from(target: Launcher, source: Launcher) -> Launcher:
         raise InvalidInput(
             f"the password of {redact_location(source.location)} begins or ends with a space, which restic"
             " does not support for a second repository",
-            hint="replace the password: hasteward key rotate",
+            hint=Hint("replace the password: ", Suggestion("key rotate")),
             code="repository.password_blank",
         )
     target = _with_login_in_url(target)

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from hasteward.domain.errors import DependencyError
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.kit.xdg import xdg_path
 
 #: the first version with --stdin-from-command and the exit codes 10 and 11
@@ -18,7 +19,7 @@ OLDEST = (0, 17, 0)
 #: cannot save a stream to a path with directories, which all our paths have (restic issue 5324)
 BROKEN = (0, 18, 0)
 _VERSION = re.compile(r"(\d+)\.(\d+)(?:\.(\d+))?")
-_HINT = "install restic 0.17 or newer (not 0.18.0): hasteward install-restic"
+_HINT = Hint("install restic 0.17 or newer (not 0.18.0): ", Suggestion("install-restic"))
 _ANSWER_SECONDS = 30
 
 

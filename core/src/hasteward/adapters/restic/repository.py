@@ -30,6 +30,7 @@ from hasteward.adapters.stores.variables import with_credentials
 from hasteward.domain.errors import HastewardError, InvalidInput, RepositoryLocked, RunFailed, Unproven
 from hasteward.domain.restic_options import ResticOptions
 from hasteward.domain.snapshots.listing import METADATA_TYPES, Snapshot, SnapshotTags
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.repository import LockPurpose, Repository, RepositoryInfo, Saved, SaveStream
 from hasteward.ports.tree import TreeNode, Walk
 
@@ -220,7 +221,7 @@ class ResticRepository:
         except ValueError as error:
             raise RunFailed(
                 f"restic's answer about {self._where} was not understood",
-                hint="check restic's version: hasteward doctor",
+                hint=Hint("check restic's version: ", Suggestion("doctor")),
                 code="restic.answer",
             ) from error
 
@@ -295,7 +296,7 @@ class ResticRepository:
         except ValueError as error:
             raise RunFailed(
                 f"restic's list of the snapshots in {self._where} was not understood",
-                hint="check restic's version: hasteward doctor",
+                hint=Hint("check restic's version: ", Suggestion("doctor")),
                 code="restic.answer",
             ) from error
         if self._witness and self._id and snapshots:

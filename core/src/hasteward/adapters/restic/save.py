@@ -29,6 +29,7 @@ from hasteward.adapters.restic.lock_loss import discard_snapshots
 from hasteward.adapters.restic.process import PIPE_BYTES, Launcher, ResticProcess, ResticStalled, enlarge_pipe
 from hasteward.domain.errors import HastewardError, InvalidInput, Unproven
 from hasteward.domain.snapshots.listing import HOST, METADATA_TYPES, SnapshotTags, SnapshotType
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.repository import Saved
 
 # /dev/fd/N and not <&N, because dash refuses descriptors above 9. echo runs in a subshell, so that the
@@ -191,13 +192,13 @@ class ResticSaveStream:
                 raise self._store_error(self._process.failure(self._doing, self._launcher.location))
             raise Unproven(
                 f"restic ended without naming a snapshot of {self._path}",
-                hint="check the repository: hasteward check",
+                hint=Hint("check the repository: ", Suggestion("check")),
                 code="proof.no_snapshot",
             )
         raise Unproven(
             f"snapshot {snapshot[:8]} of {self._path} holds {size} of {self._written} bytes"
             f" (restic exited with {outcome.status}){self._discard(snapshot)}",
-            hint="the repository may have lost data: hasteward check",
+            hint=Hint("the repository may have lost data: ", Suggestion("check")),
             code="proof.size",
         )
 

@@ -21,6 +21,7 @@ from hasteward.adapters.restic.process import Launcher, ResticStalled
 from hasteward.adapters.restic.save import snapshot_flags
 from hasteward.domain.errors import RunFailed, Unproven
 from hasteward.domain.snapshots.listing import SnapshotTags
+from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.units import some_of
 from hasteward.ports.repository import Saved
 from hasteward.ports.tree import DAMAGED_PARENT, Walk
@@ -147,7 +148,7 @@ def restore_tree(
         if damaged := [reason for reason in reasons if _DAMAGED.search(reason)]:
             raise index_missing(f"{doing} failed", launcher.location, launcher.named) or Unproven(
                 f"{path} in the repository is damaged: {some_of(damaged, '; ')}",
-                hint="hasteward get backups   # select another snapshot",
+                hint=Suggestion("get backups") + "   # select another snapshot",
                 code="proof.tree",
             )
         if reasons:

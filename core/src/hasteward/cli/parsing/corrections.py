@@ -6,7 +6,6 @@ A harmless correction is applied. Otherwise the error shows the corrected comman
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Mapping, Sequence
 
 from hasteward.cli.catalog import Catalog
@@ -16,6 +15,7 @@ from hasteward.cli.parsing.global_flags import LEADING
 from hasteward.cli.shared import SHARED
 from hasteward.config.setting import Kind
 from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.suggestion import ShellCommand, Suggestion
 
 
 class BadUsage(HastewardError):
@@ -126,7 +126,7 @@ def unexpected_words(
     what, flag = ("the snapshot", "--snapshot") if is_id else ("the cluster's name", "-c")
     if not (is_id or about_cluster) or len(extra) > 1:
         return BadUsage(
-            f"unexpected argument for {command}: {' '.join(extra)!r}", hint=f"hasteward {command} --help"
+            f"unexpected argument for {command}: {' '.join(extra)!r}", hint=Suggestion(command, help=True)
         )
     words = list(arguments)
     last_occurrence = max(index for index, word in enumerate(words) if word == extra[0])
@@ -135,5 +135,5 @@ def unexpected_words(
     has_secret = any(word.partition("=")[0] in secret_flags for word in words)
     return BadUsage(
         f"{command} takes {what} after {flag}",
-        hint=f"hasteward {command} --help" if has_secret else shlex.join(["hasteward", *words]),
+        hint=Suggestion(command, help=True) if has_secret else ShellCommand("hasteward", *words),
     )

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.adapters.restic.failures import index_missing
-from hasteward.adapters.restic.program import program_name
+from hasteward.adapters.restic.location import restic_command
 from hasteward.app.execution import Execution, launcher_of
 from hasteward.app.output.document import Result
 from hasteward.app.output.report import error_data
@@ -20,6 +20,7 @@ from hasteward.domain.events import PhaseStarted, Progress, StepDone
 from hasteward.domain.snapshots.damage import known_damage, shorten_id
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotType, entries
 from hasteward.domain.snapshots.log_chains import log_chains
+from hasteward.domain.suggestion import Hint
 from hasteward.domain.units import counted, some_of
 from hasteward.pipelines.snapshots.hold import shared_lock
 from hasteward.ports.repository import LockPurpose, Repository
@@ -146,7 +147,7 @@ class RepositoryCheckData(Result):
             lost = self.findings[0]
         error = Unproven(
             f"the repository at {self.location} is damaged: {lost}",
-            hint="; ".join(self.next),
+            hint=Hint.of_lines(self.next, "; "),
             code="check.damaged",
         )
         return (error_data(error),)
@@ -232,8 +233,8 @@ class CheckRequest:
             last=records.last,
             findings=inspection.findings,
             next=(
-                *_repair_steps(info.location, inspection.access, inspection.damage, damaged_backups),
-                *_log_repair_steps(info.location, damaged_logs),
+                *_repair_steps(self.repository, inspection.access, inspection.damage, damaged_backups),
+                *_log_repair_steps(self.repository, damaged_logs),
             ),
             damaged=tuple(_damaged_data(backup) for backup in damaged_backups),
             clusters=_cluster_summaries(snapshots, damaged_backups),
@@ -358,20 +359,20 @@ def _access_findings(access: AccessDamage) -> Iterator[str]:
 
 
 def _repair_steps(
-    location: str, access: AccessDamage, findings: Findings, backups: list[DamagedBackup]
+    repository: RepositoryRequest, access: AccessDamage, findings: Findings, backups: list[DamagedBackup]
 ) -> Iterator[str]:
     """Yield the steps by which the user can repair the damage, in the order in which to take them."""
-    restic = shlex.join([program_name(), "-r", location])
+    restic = partial(restic_command, repository.location, repository.words)
     if access.keys:
         yield "restore the file in keys/ from a copy of the repository, or remove it if nobody needs the key"
     if access.locks:
-        yield f"when no other restic is running: {restic} unlock --remove-all"
+        yield "when no other restic is running: " + restic("unlock", "--remove-all")
     if findings.undelivered:
         yield "find out why the backend does not deliver these files, then check again: the rest was not read"
     if findings.broken:
-        yield f"{restic} repair packs {' '.join(sorted(findings.broken))}"
+        yield restic("repair", "packs", *sorted(findings.broken))
     elif findings.packs or findings.trees or (findings.no_index and not findings.undelivered):
-        yield f"{restic} repair index"
+        yield restic("repair", "index")
     if findings.snapshots:
         names = ", ".join(sorted(findings.snapshots))
         yield f"restore these files in snapshots/ from a copy of the repository, or remove them: {names}"
@@ -384,14 +385,16 @@ def _repair_steps(
         )
 
 
-def _log_repair_steps(location: str, damaged_logs: Iterable[DamagedLogsData]) -> Iterator[str]:
+def _log_repair_steps(
+    repository: RepositoryRequest, damaged_logs: Iterable[DamagedLogsData]
+) -> Iterator[str]:
     """Yield what to do about damaged pieces of saved logs."""
-    restic = shlex.join([program_name(), "-r", location])
     for logs in damaged_logs:
         if logs.hole:
             yield f"then back up {logs.cluster}, so that its newer logs can be recovered"
-        short_ids = " ".join(piece[:8] for piece in logs.pieces[:_MAX_NAMED_PIECES])
-        yield f"remove the pieces that the next check still finds damaged: {restic} forget {short_ids}"
+        short_ids = [piece[:8] for piece in logs.pieces[:_MAX_NAMED_PIECES]]
+        forget = restic_command(repository.location, repository.words, "forget", *short_ids)
+        yield "remove the pieces that the next check still finds damaged: " + forget
 
 
 def _damaged_logs(snapshots: Sequence[Snapshot], pieces: Sequence[Snapshot]) -> tuple[DamagedLogsData, ...]:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from hasteward.adapters.programs import run_program
 from hasteward.domain.errors import DependencyError, InvalidInput, Unproven
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.text import without_passwords
 
 BY_HAND = "give a file of restic's releases, 0.17 or newer and not 0.18.0, with --from and --sha256"
@@ -39,8 +40,11 @@ class DistributionPackage:
     def fetch(self, folder: Path) -> Path:
         """Download and unpack the package in `folder`, and return the path of the restic binary."""
         script = Path(__file__).with_name("fetch-restic")
-        update = "let the restic on PATH download its newest release: hasteward install-restic --self-update"
-        hint = f"{update}\nor {BY_HAND}" if shutil.which("restic") else BY_HAND
+        update = Hint(
+            "let the restic on PATH download its newest release: ",
+            Suggestion("install-restic", self_update=True),
+        )
+        hint = update + "\nor " + BY_HAND if shutil.which("restic") else BY_HAND
         return _run_download(
             folder / "bin" / "restic", ["sh", str(script), str(folder)], "the download by apt", hint
         )

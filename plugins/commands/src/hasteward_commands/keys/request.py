@@ -17,6 +17,7 @@ from hasteward.app.world import is_out_of_reach
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed, WrongPassword
 from hasteward.domain.events import StepDone
 from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.text import without_passwords
 from hasteward.ports.keys import Key, KeyRing, PasswordPlace
 from hasteward.ports.request import (
@@ -122,7 +123,7 @@ class KeyAddRequest:
         if added is None:
             raise RunFailed(
                 f"a key was added, but the password from {new.source} does not open it",
-                hint="remove the newest: hasteward key list",
+                hint=Hint("remove the newest: ", Suggestion("key list")),
                 code="key.not_added",
             )
         return KeyChangeData(KeyData.of(added), (), new.source, dry_run=False, plan=plan_data(plan))
@@ -144,14 +145,14 @@ class KeyRemoveRequest:
             how_many = "several keys" if matches else "no key"
             raise InvalidInput(
                 f"there {'are' if matches else 'is'} {how_many} whose id begins with {self.key!r}",
-                hint="hasteward key list",
+                hint=Suggestion("key list"),
                 code="key.unknown",
             )
         key = matches[0]
         if key.current:
             raise InvalidInput(
                 f"key {key.short_id} belongs to the password that was given",
-                hint="to replace it: hasteward key rotate",
+                hint=Hint("to replace it: ", Suggestion("key rotate")),
                 code="key.in_use",
             )
         label = f"key {key.short_id} (made {key.created:%Y-%m-%d %H:%M} UTC by {key.user} on {key.host})"

@@ -13,6 +13,7 @@ from hasteward.adapters.restic.locks import run_locking
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher
 from hasteward.domain.errors import InvalidInput, RunFailed
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.keys import Key
 
 #: restic tries at most this many keys, so with more of them a password may not be found
@@ -60,7 +61,7 @@ class ResticKeys:
         except ValueError as error:
             raise RunFailed(
                 f"restic's list of the keys of {self._where} was not understood",
-                hint="check restic's version: hasteward doctor",
+                hint=Hint("check restic's version: ", Suggestion("doctor")),
                 code="restic.answer",
             ) from error
         keys = [
@@ -74,7 +75,7 @@ class ResticKeys:
         if len(self.list(password)) >= MOST_KEYS:
             raise InvalidInput(
                 f"the repository at {self._where} has {MOST_KEYS} keys, and restic tries no more than that",
-                hint="remove one that is not needed: hasteward key list",
+                hint=Hint("remove one that is not needed: ", Suggestion("key list")),
                 code="key.too_many",
             )
         launcher = replace(self._launcher_with(password), passwords={"--new-password-file": new})

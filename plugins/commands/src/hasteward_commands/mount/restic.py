@@ -12,6 +12,7 @@ from pathlib import Path
 
 from hasteward.adapters.restic.process import Launcher, ResticProcess
 from hasteward.domain.errors import DependencyError, InvalidInput
+from hasteward.domain.suggestion import ShellCommand, Suggestion
 
 _DEVICE = Path("/dev/fuse")
 _POLL_SECONDS = 0.2
@@ -27,8 +28,8 @@ def require_fuse() -> str:
         reason = f"{_DEVICE} is missing or not accessible" if program else "the program fusermount is missing"
         raise DependencyError(
             f"nothing can be mounted on this machine: {reason}",
-            hint="apt-get install fuse3, and in a container --device /dev/fuse; or write a backup to a file:"
-            " hasteward export",
+            hint="apt-get install fuse3, and in a container --device /dev/fuse; or write a backup to a file: "
+            + Suggestion("export"),
             code="mount.no_fuse",
         )
     return program
@@ -38,7 +39,7 @@ def require_empty(directory: Path) -> None:
     """Raise InvalidInput unless the directory exists and is empty."""
     if not directory.is_dir():
         raise InvalidInput(
-            f"{directory} is not a directory", hint=f"mkdir {directory}", code="mount.directory"
+            f"{directory} is not a directory", hint=ShellCommand("mkdir", directory), code="mount.directory"
         )
     if any(directory.iterdir()):
         raise InvalidInput(f"{directory} is not empty", hint="name an empty one", code="mount.directory")

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import re
-import subprocess
 
 import pytest
 
@@ -71,8 +70,8 @@ def test_a_check_names_a_damaged_piece_and_the_job_saves_it_again() -> None:
         assert re.search(
             rf"Saved logs of standalone/here/{site.name}: 1 damaged piece; no recovery gets past", text
         )
-        for command in re.findall(r"restic -r \S+ (?:repair packs|forget) [0-9a-f ]+", text):
-            subprocess.run(command.split(), env=tool.environment, cwd=tool.folder, check=True)
+        for command in re.findall(r"hasteward (restic .*-- (?:repair packs|forget) [0-9a-f ]+)", text):
+            tool.said(*command.split())
         tool.said("check", "--read-data")
 
         site.save_logs()
