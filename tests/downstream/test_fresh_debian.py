@@ -192,15 +192,12 @@ def test_the_readme_leads_to_a_first_backup(debian: Debian) -> None:
     readme = steps((ROOT / "README.md").read_text())
     # CI runs `make`, and tests/docs/test_quickstart.py runs the triage.
     here = [step for step in readme if not step.command.startswith(("make ", "hasteward triage"))]
-    install, restic, *first_backup, fewer_engines = here
-    ensurepath = "PATH=~/.local/bin:$PATH"
+    install, restic, init, timer, *later = here
     debian.sh(f"{SERVER}apt-get install --yes pipx", online=True)
     debian.sh(START)
 
-    debian.sh(f"{ensurepath}; {install.command}; {restic.command}", online=True)
-    output = debian.sh("\n".join([ensurepath, *(step.command for step in first_backup)]))
-    debian.sh(fewer_engines.command, online=True)
+    debian.sh(f"{install.command}; {restic.command}", online=True)
+    debian.sh(f"{init.command}; {timer.command}")
+    debian.sh("hasteward run --due")  # what the timer would start within five minutes
 
-    assert list(unprinted_lines(first_backup[-1:], [output])) == []
-    engines = json.loads(debian.sh(f"{ensurepath}; hasteward engines --output json"))["data"]["engines"]
-    assert [engine["name"] for engine in engines] == ["cnpg", "vault"]
+    assert list(unprinted_lines(later, [debian.sh(step.command) for step in later])) == []

@@ -20,7 +20,13 @@ def commands() -> tuple[CommandSpec, ...]:
             "console",
             "Serve the web console and the HTTP API.",
             f"{__name__}.command:COMMAND",
+            section="Look around",
             suggest_for=("ui", "web", "dashboard"),
         ),
-        CommandSpec("get locks", "List the locks of a repository.", f"{__name__}.locks:COMMAND"),
+        CommandSpec(
+            "get locks",
+            "List the locks of a repository.",
+            f"{__name__}.locks:COMMAND",
+            section="Repositories",
+        ),
     )

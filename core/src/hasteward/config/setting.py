@@ -53,6 +53,8 @@ class Setting:
     completes: str = ""
     #: whether two different values of the flag are refused, because users expect that both count
     one_per_run: bool = False
+    #: whether only hasteward itself passes the flag, so that only ``--help-all`` shows it
+    internal: bool = False
 
     @property
     def is_command(self) -> bool:

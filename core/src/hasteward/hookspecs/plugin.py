@@ -59,6 +59,8 @@ class CommandSpec:
     deletes: bool = False
     #: with `context`: complete command lines for its ``--help``
     examples: tuple[str, ...] = ()
+    #: whether only hasteward itself runs it, so that only ``hasteward --help-all`` lists it
+    internal: bool = False
 
 
 class PluginSpec:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from hasteward.domain.option import Kind, OptionSpec
 from hasteward.hookspecs import CommandSpec, hookimpl
 
-#: loaded before the installed plugins; ``hasteward --help`` lists their commands in this order
+#: loaded before the installed plugins; ``hasteward --help`` lists the commands of a section in this order
 DEFAULT_PLUGINS = (
     "hasteward_commands.triage",
     "hasteward_commands.capture",

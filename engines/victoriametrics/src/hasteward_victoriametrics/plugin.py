@@ -53,6 +53,7 @@ class VictoriaMetricsEngine(EngineSpec):
                 "Restore a backup of VictoriaMetrics into an empty directory.",
                 "hasteward_victoriametrics.restore:restore",
                 context=True,
+                section="Backup and restore",
                 details="The directory must be empty, because vmrestore deletes files that are not in the"
                 " backup. To resume an interrupted restore, run the same command again.",
                 observed=True,

@@ -76,7 +76,7 @@ def commands() -> tuple[CommandSpec, ...]:
             "notify test",
             "Send a test notification by email or chat.",
             f"{__name__}.command:COMMAND",
-            section="Unattended",
+            section="Schedules and notifications",
         ),
     )
 

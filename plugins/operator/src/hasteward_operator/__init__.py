@@ -104,6 +104,10 @@ def commands() -> tuple[CommandSpec, ...]:
     """Register ``hasteward serve``."""
     return (
         CommandSpec(
-            "serve", "Run the operator.", f"{__name__}.command:COMMAND", section="Unattended", mode=""
+            "serve",
+            "Run the operator.",
+            f"{__name__}.command:COMMAND",
+            section="Schedules and notifications",
+            mode="",
         ),
     )

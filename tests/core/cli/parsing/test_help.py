@@ -10,7 +10,7 @@ import pytest
 from command_lines import BY_NAME, CATALOG, COMMANDS
 
 from hasteward.cli.catalog import installed
-from hasteward.cli.parsing import parser
+from hasteward.cli.parsing import help_text, parser
 
 pytestmark = pytest.mark.no_cover
 
@@ -122,7 +122,9 @@ def test_help_is_short_names_every_flag_and_has_examples_that_parse(
 ) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     page = short_help(command, capsys)
-    flags = {setting.name: setting.flag for setting in installed().settings_of(command)}
+    flags = {
+        setting.name: setting.flag for setting in installed().settings_of(command) if not setting.internal
+    }
     examples = page.partition("Examples:\n")[2].partition("\n\n")[0].splitlines()
 
     # `config show` lists the flags of all other commands.
@@ -191,15 +193,41 @@ def test_defaults_are_shown() -> None:
     assert BY_NAME["method"].default == "dump"
 
 
-def test_root_help_lists_every_command_and_those_of_plugins(cli: Any) -> None:
+def listed_commands(page: str) -> list[str]:
+    return re.findall(r"^  (?!hasteward)([a-z][a-z-]*(?: [a-z]+)?)  ", page, re.MULTILINE)
+
+
+def test_root_help_begins_with_how_to_start_and_ends_with_other_plugins(cli: Any) -> None:
     done = cli("--help")
 
     assert done.code == 0
-    specs = CATALOG.specs()
-    sections = [spec.section for spec in specs.values()]
-    ordered = sorted(specs, key=lambda name: sections.index(specs[name].section))
-    assert re.findall(r"^  ([a-z][a-z-]*(?: [a-z]+)?)  ", done.out, re.MULTILINE) == [*ordered, "extra"]
-    assert "Something more." in done.out
+    steps = re.findall(r"^  hasteward (.*?) +#", done.out.partition("Get started:")[0], re.MULTILINE)
+    asked = [parser.parse(step.split(), CATALOG.plugins) for step in steps]
+    assert [step.command for step in asked] == ["config init", "timer install", "get status"]
+    listed = listed_commands(done.out)
+    assert (listed[0], sorted(listed)) == ("config init", sorted({*CATALOG.specs(), "extra"} - {"worker"}))
+    assert re.search(r"Other commands:\n  extra +Something more.\n\n", done.out)
+
+
+def test_each_of_our_commands_is_in_a_section_for_people() -> None:
+    specs = installed().specs().values()
+
+    assert [spec.name for spec in specs if spec.section not in help_text.SECTIONS] == ["worker"]
+
+
+@pytest.mark.parametrize("argv", [("--help-all",), ("--config", "file", "--help-all"), ("--help-all", "get")])
+def test_help_all_also_lists_the_internal_commands(argv: tuple[str, ...], cli: Any) -> None:
+    assert set(listed_commands(cli(*argv).out)) == {*CATALOG.specs(), "extra"}
+
+
+@pytest.mark.parametrize("command", ["backup", "restore", "undo", "config show"])
+def test_only_help_all_shows_the_flags_that_the_operator_passes(command: str, cli: Any) -> None:
+    settings = CATALOG.settings_of(command)
+    flags = {setting.flag for setting in settings if setting.help.startswith("Set by the operator")}
+
+    assert flags
+    assert flags.isdisjoint(cli(*command.split(), "--help").out.split())
+    assert flags <= set(cli(*command.split(), "--help-all").out.split())
 
 
 @pytest.mark.parametrize("argv", [(), ("-h",), ("get",), ("get", "-h"), ("config",)])

@@ -19,7 +19,7 @@ class LabPlugin(PluginSpec):
     def commands(self) -> tuple[CommandSpec, ...]:
         """Declare the command without importing it."""
         text = "A cluster in a box: the Kubernetes API emulated, the databases real."
-        return (CommandSpec("lab", text, "hasteward_lab.plugin:main"),)
+        return (CommandSpec("lab", text, "hasteward_lab.plugin:main", section="This installation"),)
 
 
 plugin = LabPlugin()

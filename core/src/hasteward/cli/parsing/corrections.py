@@ -31,7 +31,7 @@ def correct_arguments(arguments: Sequence[str], catalog: Catalog) -> list[str]:
     kubectl's ``-o json`` is only translated if the command has no ``-o`` of its own.
     """
     words = list(arguments)
-    start = _command_index(words)
+    start = command_index(words)
     if start is None:
         return words
     if words[start] == "help":
@@ -95,7 +95,7 @@ def _takes_value(word: str) -> bool:
     return any(setting.kind is not Kind.BOOLEAN for setting in matches)
 
 
-def _command_index(words: Sequence[str]) -> int | None:
+def command_index(words: Sequence[str]) -> int | None:
     """Return the index of the command: the first word that is neither an option nor an option's value."""
     is_value = False
     for index, word in enumerate(words):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -16,8 +16,24 @@ if TYPE_CHECKING:
     from hasteward.hookspecs import CommandSpec
     from hasteward.plugins import Broken
 
-#: like ``--help``, but it explains every option
+#: like ``--help``, but it explains every option, and also shows what is internal
 ALL = "--help-all"
+#: the headings of ``hasteward --help``, in order; those that plugins bring follow them
+SECTIONS = (
+    "Get started",
+    "Backup and restore",
+    "Look around",
+    "Schedules and notifications",
+    "When something is wrong",
+    "Repositories",
+    "This installation",
+)
+#: a command, its flags, and what it is for
+_FIRST_STEPS = (
+    ("config init", " --backups-path /backups", "find its databases"),
+    ("timer install", "", "back them up every night"),
+    ("get status", "", "see that it works"),
+)
 #: the environment variables in the help of an option
 _VARIABLES = re.compile(r"(?<=\[)env: [\w, ]+(; )?")
 _SHARED = {"cluster": CLUSTER, "repository": REPOSITORY, "output": BASIC}
@@ -25,21 +41,29 @@ _SHARED = {"cluster": CLUSTER, "repository": REPOSITORY, "output": BASIC}
 _UNUSED = "Accepted"
 
 
-def commands(formatter: Any, specs: Iterable[CommandSpec], clashes: Iterable[Broken]) -> None:
+def first_steps(formatter: Any, names: Collection[str]) -> None:
+    """Write how to start, unless one of the commands for that is switched off, and so not in `names`."""
+    if all(name in names for name, _, _ in _FIRST_STEPS):
+        steps = [(f"hasteward {name}{flags}", f"# {text}") for name, flags, text in _FIRST_STEPS]
+        with formatter.section("To protect this server, run"):
+            formatter.write_dl(steps, col_max=50)
+
+
+def commands(formatter: Any, specs: Sequence[CommandSpec], clashes: Iterable[Broken]) -> None:
     """Write the list of commands by section, and a warning for each plugin whose command clashes."""
-    sections: dict[str, list[CommandSpec]] = {}
-    width = 0
+    sections: dict[str, list[CommandSpec]] = {title: [] for title in SECTIONS}
     for spec in specs:
         sections.setdefault(spec.section, []).append(spec)
-        width = max(width, len(spec.name))
+    width = max((len(spec.name) for spec in specs), default=0)
     for title, section in sections.items():
-        with formatter.section(title):
-            formatter.write_dl([(spec.name.ljust(width), spec.help) for spec in section])
+        if section:
+            with formatter.section(title):
+                formatter.write_dl([(spec.name.ljust(width), spec.help) for spec in section])
     formatter.write_paragraph()
     formatter.write_text(
-        "`hasteward COMMAND --help` shows a command's main options, with examples. A flag overrides the"
-        " environment, which overrides the configuration file. `hasteward config show` prints the result."
-        " With --quiet, a run prints only problems. With --verbose, it prints every step."
+        f"`hasteward COMMAND --help` shows a command's main options, with examples; {ALL} shows everything."
+        " A flag overrides the environment, which overrides the configuration file. `hasteward config show`"
+        " prints the result. With --quiet, a run prints only problems. With --verbose, it prints every step."
     )
     for clash in clashes:
         formatter.write_text(f"warning: plugin {clash.name}: {clash.reason}")
@@ -69,21 +93,30 @@ class CommandHelp:
         self._write_statuses(formatter)
 
     def write(self, formatter: Any) -> None:
-        """Write the short help, which explains the essential options and only names the others."""
+        """Write the short help, which explains the essential options and only names the others.
+
+        It leaves out the internal ones.
+        """
         own, shared = split(self.command, self.settings)
         essential = self._essential_options(own)
         self._write_options(formatter, "Options", essential, brief=True)
         self._write_examples(formatter)
         with formatter.section("More options"):
             for subject, options in {"command": own, "engines": self.of_engines, **shared}.items():
-                if rest := [setting for setting in options if setting not in essential]:
+                if rest := [
+                    setting for setting in options if setting not in essential and not setting.internal
+                ]:
                     formatter.write(_flag_list(subject, rest, formatter.width))
         formatter.write_paragraph()
         formatter.write(f"All options and exit statuses: hasteward {self.name} {ALL}\n")
 
     def _essential_options(self, own: Sequence[Setting]) -> list[Setting]:
         """Return the options that the command declares as essential, and then those that plugins do."""
-        options = {option.name: option for option in (*self.settings, *self.of_engines) if option.has_flag}
+        options = {
+            option.name: option
+            for option in (*self.settings, *self.of_engines)
+            if option.has_flag and not option.internal
+        }
         names = list(self.command.essential)
         if not names:
             names += ["cluster", "namespace"]

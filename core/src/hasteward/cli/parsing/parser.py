@@ -20,7 +20,12 @@ from hasteward.cli.catalog import Catalog
 from hasteward.cli.command import Argument, Command, PlainForm
 from hasteward.cli.parsing import help_text
 from hasteward.cli.parsing.completers import completer
-from hasteward.cli.parsing.corrections import correct_arguments, replace_options, unexpected_words
+from hasteward.cli.parsing.corrections import (
+    command_index,
+    correct_arguments,
+    replace_options,
+    unexpected_words,
+)
 from hasteward.cli.parsing.global_flags import LEADING, unused_flags
 from hasteward.cli.shared import BASIC, SHARED
 from hasteward.config.setting import Kind, KnownSettings, Setting, engine_settings
@@ -41,7 +46,7 @@ _RESTIC_FLAGS = {
     "--password-file": "--restic-password-file",
     "--password-command": "--restic-password-command",
 }
-_ABOUT = "Triage, repair, backup and restore of database clusters."
+_ABOUT = "Back up and restore databases and files, on a server or in Kubernetes. Triage and repair clusters."
 
 
 @dataclass(frozen=True, slots=True)
@@ -333,14 +338,18 @@ class Group(TyperGroup):
     def __init__(self, catalog: Catalog, prefix: str = "", **more: Any) -> None:
         self.prefix = prefix
         self._catalog = catalog
+        self._wants_full_help = False
         super().__init__(context_settings=dict(_CONTEXT_SETTINGS), rich_markup_mode=None, **more)
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Show the help text if there are no arguments."""
-        return super().parse_args(ctx, ["--help"] if args in ([], [help_text.ALL]) else args)
+        """Show the help text if there are no arguments, or ``--help-all`` precedes the command."""
+        self._wants_full_help = help_text.ALL in args[: command_index(args)]
+        return super().parse_args(ctx, ["--help"] if self._wants_full_help or not args else args)
 
     def _specs(self) -> list[CommandSpec]:
-        return [spec for name, spec in self._catalog.specs().items() if name.startswith(self.prefix)]
+        """Return the commands to list, complete and suggest."""
+        specs = [spec for name, spec in self._catalog.specs().items() if name.startswith(self.prefix)]
+        return [spec for spec in specs if self._wants_full_help or not spec.internal]
 
     def list_commands(self, ctx: Any) -> list[str]:
         """Return the words that can follow this group's prefix on the command line."""
@@ -362,8 +371,10 @@ class Group(TyperGroup):
         return ContributedCommand(spec, catalog.target(spec))
 
     def format_options(self, ctx: Any, formatter: Any) -> None:
-        """Print the commands, without importing them."""
+        """Print how to start, and the commands, without importing them."""
         del ctx
+        if not self.prefix:
+            help_text.first_steps(formatter, self._catalog.specs())
         help_text.commands(formatter, self._specs(), self._catalog.plugins().clashes)
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:

@@ -52,6 +52,7 @@ USUAL_SIZE = per_run(
     "Set by the operator: the size of earlier backups. If the new backup is at least half as large,"
     " hasteward does not list the snapshots, and so cannot warn of known damage.",
     metavar="BYTES",
+    internal=True,
 )
 BASELINE = per_run(
     "baseline",
@@ -59,6 +60,7 @@ BASELINE = per_run(
     "Set by the operator with --usual-size: the `baseline` from the result of the last backup. If that"
     " backup had a gap, other databases or other sizes, hasteward does list the snapshots.",
     metavar="TEXT",
+    internal=True,
 )
 ACCEPTED = per_run(
     "accepted",
@@ -66,6 +68,7 @@ ACCEPTED = per_run(
     "Set by the operator from the cluster's annotation: the id of a gap to accept, as with `hasteward"
     " accept`. An id that matches no gap of the last backup is ignored.",
     metavar="ID",
+    internal=True,
 )
 LOST_AT = per_run(
     "lost_at",
@@ -73,6 +76,7 @@ LOST_AT = per_run(
     "Set by the operator: the id of a table at which an earlier backup has lost its connection. A second"
     " loss there is taken for a crash.",
     metavar="ID",
+    internal=True,
 )
 RESTART_CHAIN = per_run(
     "restart_chain",
@@ -86,6 +90,7 @@ LAST_PIECE = per_run(
     "Set by the operator with --method logs: the `snapshot` from the result of the last run. hasteward then"
     " does not list the other snapshots, and so does not notice a newer backup.",
     metavar="ID",
+    internal=True,
 )
 SAVE_CONFIG = lasting(
     "save_config",

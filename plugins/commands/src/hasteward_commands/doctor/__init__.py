@@ -13,6 +13,6 @@ def commands() -> tuple[CommandSpec, ...]:
             "doctor",
             "Check that everything hasteward needs is in place.",
             f"{__name__}.command:COMMAND",
-            section="This installation",
+            section="Get started",
         ),
     )

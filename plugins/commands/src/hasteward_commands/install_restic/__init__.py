@@ -13,6 +13,6 @@ def commands() -> tuple[CommandSpec, ...]:
             "install-restic",
             "Install a supported version of restic for hasteward's own use.",
             f"{__name__}.command:COMMAND",
-            section="This installation",
+            section="Get started",
         ),
     )

@@ -13,7 +13,7 @@ def commands() -> tuple[CommandSpec, ...]:
             "get repositories",
             "List the known repositories and their state.",
             f"{__name__}.command:COMMAND",
-            section="Look around",
+            section="Repositories",
             suggest_for=("repositories", "get repository"),
         ),
     )

@@ -107,6 +107,7 @@ OBJECT = per_run(
     "Set by the operator: the DatabaseRestore that this run belongs to. Each runs at most once.",
     metavar="NAME/UID",
     form="[a-z0-9.-]+/[0-9a-f-]+",
+    internal=True,
 )
 MANIFEST = per_run(
     "manifest",
@@ -115,6 +116,7 @@ MANIFEST = per_run(
     " does not list the snapshots, and so cannot warn of known damage.",
     metavar="ID",
     form=_FULL_ID,
+    internal=True,
 )
 #: settings that a command to repeat this restore needs, in addition to those that lead to the cluster
 _REPEATED = (

@@ -29,6 +29,6 @@ def commands() -> tuple[CommandSpec, ...]:
             "config init",
             "Find this machine's databases, and set up their backups.",
             f"{__name__}.command:COMMAND",
-            section="Unattended",
+            section="Get started",
         ),
     )

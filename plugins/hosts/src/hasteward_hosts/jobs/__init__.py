@@ -23,13 +23,13 @@ def commands() -> tuple[CommandSpec, ...]:
             "Run the jobs of the configuration file.",
             f"{__name__}.command:COMMAND",
             observed=True,
-            section="Unattended",
+            section="Schedules and notifications",
         ),
         CommandSpec(
             "get jobs",
             "List the jobs of the configuration file, with their last and next run.",
             f"{__name__}.listing:COMMAND",
-            section="Unattended",
+            section="Schedules and notifications",
         ),
     )
 

@@ -13,7 +13,7 @@ def commands() -> tuple[CommandSpec, ...]:
             "serve",
             "With --local, run the jobs of this machine.",
             f"{__name__}.command:COMMAND",
-            section="Unattended",
+            section="Schedules and notifications",
             mode="local",
         ),
     )

@@ -16,7 +16,9 @@ if TYPE_CHECKING:
 def commands() -> tuple[CommandSpec, ...]:
     """Declare ``timer install``, ``timer status`` and ``timer remove``."""
     return tuple(
-        CommandSpec(f"timer {verb}", text, f"{__name__}.command:{verb.upper()}", section="Unattended")
+        CommandSpec(
+            f"timer {verb}", text, f"{__name__}.command:{verb.upper()}", section="Schedules and notifications"
+        )
         for verb, text in (
             ("install", "Let systemd or cron run the jobs when they are due."),
             ("status", "Show whether the timer is installed and running."),

@@ -22,9 +22,10 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "worker",
-            "Internal: run a command in a Job that mounts a repository's PVC.",
+            "Run a command in a Job that mounts a repository's PVC.",
             f"{__name__}.command:COMMAND",
-            section="Unattended",
+            section="Internal",
+            internal=True,
         ),
     )
 

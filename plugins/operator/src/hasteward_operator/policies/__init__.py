@@ -26,7 +26,7 @@ def commands() -> tuple[CommandSpec, ...]:
             "get policies",
             "List the backup policies, and how many clusters each has.",
             f"{__name__}.command:COMMAND",
-            section="Look around",
+            section="Schedules and notifications",
             suggest_for=("policies", "get policy"),
         ),
     )
