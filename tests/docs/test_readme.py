@@ -8,6 +8,7 @@ import re
 import shlex
 import shutil
 import subprocess
+import sys
 import tomllib
 import uuid
 from collections.abc import Callable, Iterator
@@ -22,6 +23,9 @@ from hasteward_lab.ports import free_port
 ROOT = Path(__file__).parents[2]
 GUIDE = ROOT / "docs/developers/engines.md"
 Client = Callable[..., str]
+needs_consul = pytest.mark.skipif(
+    not shutil.which("consul"), reason="needs consul, which `make setup` fetches with micromamba"
+)
 
 
 def first_block(page: Path, language: str) -> str:
@@ -87,9 +91,7 @@ def consul(office: Office) -> Iterator[Client]:
 
 @pytest.mark.servers
 @pytest.mark.always
-@pytest.mark.skipif(
-    not shutil.which("consul"), reason="needs consul, which `make setup` fetches with micromamba"
-)
+@needs_consul
 def test_it_backs_up_verifies_restores_and_runs_on_a_schedule(office: Office, consul: Client) -> None:
     def run(line: str) -> str:
         done = office(*shlex.split(line.partition("hasteward ")[2]))
@@ -113,3 +115,19 @@ def test_it_backs_up_verifies_restores_and_runs_on_a_schedule(office: Office, co
     run("hasteward triage -c main")
     listed = office.data("get", "backups", "-e", "consul", "--type", "backup")["backups"]
     assert [backup["verdict"] for backup in listed] == ["loads", "loads"]
+
+
+@pytest.mark.servers
+@pytest.mark.timeout(600)
+@needs_consul
+def test_it_passes_the_conformance_test_of_the_guide(tmp_path: Path) -> None:
+    _, engine, test, *_ = GUIDE.read_text(encoding="utf-8").split("```python\n")
+    (tmp_path / "hasteward_consul.py").write_text(engine.partition("```")[0])
+    (tmp_path / "test_conformance.py").write_text(test.partition("```")[0])
+
+    command = [sys.executable, "-m", "pytest", "--verbose", "--show-capture=no"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+
+    assert done.returncode == 0, done.stdout
+    for subject in ("dry_run_of_a_backup", "dry_run_of_a_restore", "same_evidence", "the_old_or_the_new"):
+        assert re.search(rf"{subject}\w* PASSED", done.stdout)

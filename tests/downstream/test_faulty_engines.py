@@ -142,6 +142,16 @@ def the_dump_does_not_ask(patch: Patch, _tests: Any) -> None:
     )
 
 
+def the_plan_is_left_to_chance(patch: Patch, _tests: Any) -> None:
+    for hook in (module("dump"), module("restore")):
+        honest = hook.Plan
+        patch.setattr(
+            hook,
+            "Plan",
+            lambda _title, *rest, plan=honest, **more: plan(f"dice {uuid.uuid4()}", *rest, **more),
+        )
+
+
 def the_dump_leaves_a_file(patch: Patch, _tests: Any) -> None:
     honest = module("dump").dump
 
@@ -266,6 +276,8 @@ DEFECTS = [
     (triage_rolls_dice, "test_the_same_evidence_gives_the_same_report", "id"),
     (the_dump_is_believed, NO_BACKUP, "Success after truncated data"),
     (the_dump_does_not_ask, "test_a_dry_run_of_a_backup_touches_nothing_and_shows_the_plan", "dry_run"),
+    (the_plan_is_left_to_chance, "test_a_dry_run_of_a_backup_touches_nothing_and_shows_the_plan", "dice"),
+    (the_plan_is_left_to_chance, "test_a_dry_run_of_a_restore_touches_nothing_and_shows_the_plan", "dice"),
     (the_dump_leaves_a_file, "test_a_backup_is_proven_and_leaves_the_cluster_as_it_was", "residue"),
     (the_load_goes_straight_into_the_store, OLD_OR_NEW, "is live although"),
     (the_swap_is_not_looked_at, OLD_OR_NEW, "exits with 1"),

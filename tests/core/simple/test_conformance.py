@@ -9,7 +9,15 @@ from pathlib import Path
 import pytest
 
 from hasteward import DrillOptions
-from hasteward.testing import HEALTHY, DrillConformance, EngineConformance, ScratchPods, ViaConformance, World
+from hasteward.testing import (
+    HEALTHY,
+    DrillConformance,
+    EngineConformance,
+    ScratchPods,
+    TriageConformance,
+    ViaConformance,
+    World,
+)
 
 from tests.core.simple.notebook import SAVED, Notebook, notebook_world
 
@@ -46,6 +54,22 @@ class TestWithPrograms(OnAHost, DrillConformance):
         world = super().world(state)
         world.drill = DrillOptions(programs="/usr/bin")
         return world
+
+
+def test_the_time_in_a_clients_error_does_not_count_as_another_report(tmp_path: Path) -> None:
+    class Talkative(Notebook):
+        health_command = "test -s notes || { date +%s.%N >&2; exit 1; }"
+
+    class OfTalkative(OnAHost, TriageConformance):
+        engine = Talkative()
+        folder = tmp_path
+        stack = ExitStack()
+
+    tests = OfTalkative()
+    first, second = (tests.world("empty").triage(tests.addressed()) for _ in range(2))
+
+    assert first != second
+    tests.test_the_same_evidence_gives_the_same_report()
 
 
 @pytest.mark.long

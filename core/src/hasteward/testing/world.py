@@ -98,6 +98,8 @@ class World:
     host: FakeHost | None = None
     drill: DrillOptions = field(default_factory=lambda: DrillOptions(namespace="drills"))
     read: Callable[[str, str], Any] = _no_database
+    _last_run: Run | None = field(default=None, init=False, repr=False, compare=False)
+    _repeats_run: bool = field(default=False, init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         """Give the fake API server this world's clock, so that all fakes share one."""
@@ -122,19 +124,25 @@ class World:
 
     def context(self) -> EngineContext:
         """Create the context of a new run, which has its own id and starts one virtual second later."""
-        self.runs += 1
-        self.clock.sleep(1)
-        run = Run(f"{self.runs:016x}", self.clock.now())
+        if self._last_run is None or not self._repeats_run:
+            self.runs += 1
+            self.clock.sleep(1)
+            self._last_run = Run(f"{self.runs:016x}", self.clock.now())
+        self._repeats_run = False
         return EngineContext(
             self.kubernetes,
             self.clock,
             self.reporter,
-            run,
+            self._last_run,
             self.approval,
             options=self.options,
             host=self.host or NoHost(),
             via=None if self.host is None else self.host.place,
         )
+
+    def repeat_run(self) -> None:
+        """Give the next run the id and the start of the last one, because a plan may contain both."""
+        self._repeats_run = True
 
     def next_run(self) -> None:
         """Prepare the next run: remove all faults, and let the Lease of a dead run expire."""

@@ -14,10 +14,12 @@ from hasteward import plugins
 from hasteward.domain.capability import Capability, Unsupported
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.option import Value
+from hasteward.domain.plan import Plan
 from hasteward.hookspecs import EngineSpec
 from hasteward.plugins import Engine, Plugins
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.faults import FAILURES, FailNth, Killed, KillNth
+from hasteward.testing.reporter import Approval
 from hasteward.testing.streams import Loss, StreamFault
 from hasteward.testing.world import World
 
@@ -86,6 +88,17 @@ def offering(engine: Engine, *wanted: Capability) -> Engine:
 
 Make = Callable[[], World]
 Act = Callable[[World], Any]
+
+
+def real_plans(world: World, act: Act) -> list[Plan]:
+    """Repeat the dry run that `world` has just had as a real run, and return the plans that it shows.
+
+    Another world would not do: a real server has another port there, and its dump may have another size.
+    """
+    world.repeat_run()
+    world.approval = Approval(answer=True)
+    act(world)
+    return world.approval.plans
 
 
 def attempt(world: World, act: Act, fault: str) -> Attempt:

@@ -14,7 +14,7 @@ from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.plugins import Engine
 from hasteward.ports.drill import Inventory
 from hasteward.ports.kubernetes import PODS, PodRef
-from hasteward.testing.conformance.base import Conformance, everything
+from hasteward.testing.conformance.base import Conformance, everything, real_plans
 from hasteward.testing.conformance.scratch import changes, created, state_of
 from hasteward.testing.faults import Killed
 from hasteward.testing.reporter import Approval
@@ -57,21 +57,18 @@ class DrillConformance(Conformance):
     def test_a_dry_run_of_a_drill_creates_nothing_and_shows_the_plan(self) -> None:
         """A dry run changes nothing, and shows the same plan as a real run."""
         engine = self.drilling()
-        dry = self.saved()
-        real = self.saved()
-        dry.approval = Approval(answer=False)
-        real.approval = Approval(answer=True)
-        before = dry.picture()
-        writes = list(dry.kubernetes.writes)
+        world = self.saved()
+        approval = world.approval = Approval(answer=False)
+        before = world.picture()
+        writes = list(world.kubernetes.writes)
 
-        result = dry.verify(engine)
-        real.verify(engine)
+        result = world.verify(engine)
 
         assert result.result is None
-        assert dry.picture() == before
-        assert dry.kubernetes.writes == writes
-        assert dry.approval.plans == real.approval.plans
-        assert [plan for plan in dry.approval.plans if plan.title and plan.steps]
+        assert world.picture() == before
+        assert world.kubernetes.writes == writes
+        assert [plan for plan in approval.plans if plan.title and plan.steps]
+        assert approval.plans == real_plans(world, lambda same: same.verify(engine))
 
     def test_a_changed_byte_in_the_repository_is_found(self) -> None:
         """With the middle byte of the largest section changed, `verify` reports what differs."""

@@ -11,7 +11,7 @@ from hasteward.domain.snapshots.manifest import covers
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.plugins import Engine
-from hasteward.testing.conformance.base import Conformance, everything
+from hasteward.testing.conformance.base import Conformance, everything, real_plans
 from hasteward.testing.faults import Killed
 from hasteward.testing.reporter import Approval
 from hasteward.testing.world import World
@@ -38,19 +38,17 @@ class DumpConformance(Conformance):
     def test_a_dry_run_of_a_backup_touches_nothing_and_shows_the_plan(self) -> None:
         """A dry run changes nothing, and shows the same plan as a real run."""
         engine = self.addressed(Capability.DUMP)
-        dry = self.world()
-        real = self.world()
-        dry.approval = Approval(answer=False)
-        before = dry.picture()
+        world = self.world()
+        approval = world.approval = Approval(answer=False)
+        before = world.picture()
 
-        result = dry.backup(engine)
-        real.backup(engine)
+        result = world.backup(engine)
 
         assert result.dry_run
-        assert dry.picture() == before
-        assert dry.kubernetes.writes == []
-        assert dry.approval.plans == real.approval.plans
-        assert [plan for plan in dry.approval.plans if plan.title and plan.steps]
+        assert world.picture() == before
+        assert world.kubernetes.writes == []
+        assert [plan for plan in approval.plans if plan.title and plan.steps]
+        assert approval.plans == real_plans(world, lambda same: same.backup(engine))
 
     def test_a_backup_that_fails_or_is_killed_is_not_there(self) -> None:
         """Every call fails once in every way, every stream is broken at several positions, and the process is

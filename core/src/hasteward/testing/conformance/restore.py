@@ -12,7 +12,7 @@ from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.plugins import Engine
 from hasteward.ports.context import RestoreOptions
-from hasteward.testing.conformance.base import Conformance, everything, kills
+from hasteward.testing.conformance.base import Conformance, everything, kills, real_plans
 from hasteward.testing.reporter import Approval
 from hasteward.testing.world import World
 
@@ -64,21 +64,18 @@ class RestoreConformance(Conformance):
         confirmation.
         """
         engine = self.addressed(Capability.DUMP, Capability.RESTORE)
-        dry = self.damaged()
-        real = self.damaged()
-        dry.approval = Approval(answer=False)
-        real.approval = Approval(answer=True)
-        before = dry.picture()
-        writes = list(dry.kubernetes.writes)
+        world = self.damaged()
+        approval = world.approval = Approval(answer=False)
+        before = world.picture()
+        writes = list(world.kubernetes.writes)
 
-        result = dry.restore(engine)
-        real.restore(engine)
+        result = world.restore(engine)
 
         assert result.dry_run
-        assert dry.picture() == before
-        assert dry.kubernetes.writes == writes
-        assert dry.approval.plans == real.approval.plans
-        assert [plan for plan in dry.approval.plans if plan.gives_up]
+        assert world.picture() == before
+        assert world.kubernetes.writes == writes
+        assert [plan for plan in approval.plans if plan.gives_up]
+        assert approval.plans == real_plans(world, lambda same: same.restore(engine))
 
     def test_a_restore_that_nobody_agreed_to_touches_nothing(self) -> None:
         """Without a confirmation nothing changes, and the refusal is passed on."""

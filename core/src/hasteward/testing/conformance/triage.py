@@ -22,6 +22,7 @@ from hasteward.testing.conformance.base import (
     lost_streams,
 )
 from hasteward.testing.faults import away
+from hasteward.testing.recording import Recording
 from hasteward.testing.world import World
 
 
@@ -58,10 +59,24 @@ class TriageConformance(Conformance):
             assert world.kubernetes.writes == [], state
 
     def test_the_same_evidence_gives_the_same_report(self) -> None:
-        """Triage is deterministic, so that scripts can compare two reports."""
+        """Triage is deterministic, so that scripts can compare two reports.
+
+        Real servers differ in their ports, and in the times that their clients print. So the whole report is
+        compared with a world that gets the first one's options and answers, and the verdict with any other.
+        """
         engine = self.addressed(Capability.TRIAGE)
         for state in (HEALTHY, *self.states):
-            assert self.world(state).triage(engine) == self.world(state).triage(engine), state
+            first = self.world(state)
+            recording = first.streams.program = Recording(first.streams.program)
+            report = first.triage(engine)
+            twin = self.world(state)
+            twin.options = first.options
+            twin.streams.program = recording.replay
+            if twin.host and first.host:
+                twin.host.place = first.host.place
+
+            assert twin.triage(engine) == report, state
+            assert _verdict(self.world(state).triage(engine)) == _verdict(report), state
 
     def test_a_cluster_that_does_not_exist_is_bad_input(self) -> None:
         """A cluster that does not exist is not reported as down. On a host, where the user chooses the name,
@@ -113,6 +128,15 @@ class TriageConformance(Conformance):
                 ]
 
         assert problems == []
+
+
+def _verdict(report: TriageReport) -> object:
+    """Return what a report decides, without the texts that may quote a server."""
+    members = [
+        (member.member, member.role, member.health, member.remediation) for member in report.assessments
+    ]
+    diagnoses = [(diagnosis.id, diagnosis.severity) for diagnosis in report.diagnoses]
+    return report.authority, members, diagnoses, report.newest, report.primaries, report.donors
 
 
 def _cannot_be_started(*_command: object) -> NoReturn:
