@@ -164,6 +164,19 @@ def test_an_unforeseen_error_names_its_step_and_cluster_and_advises_no_repetitio
     assert (text.count("at step"), "again" in text) == (1, False)
 
 
+def test_a_failure_outside_any_step_leads_to_doctor(cli: Any, there: tuple[str, ...]) -> None:
+    @hookimpl
+    def dump() -> None:
+        raise RunFailed("the client has said no")
+
+    cli.toy.dump = dump
+
+    done = cli("backup", *there)
+
+    assert "it failed" not in done.err
+    assert "  next: hasteward doctor -e toy -c box -n db" in done.err
+
+
 def test_the_traceback_is_shown_only_with_verbose(cli: Any, where: tuple[str, ...]) -> None:
     cli.toy.trouble = ZeroDivisionError("one")
 

@@ -123,3 +123,13 @@ def test_the_password_in_an_address_is_never_shown(password: str) -> None:
 @pytest.mark.parametrize("address", ["https://host:8000/a@b", "https://host/a:b@c", "s3:https://host/x"])
 def test_an_address_without_a_password_is_shown_as_it_is(address: str) -> None:
     assert settings(["backups_path"], {"backups_path": address}, {}).resolved("backups_path").shown == address
+
+
+@pytest.mark.parametrize(("name", "cause"), [("dump.sql", "larger than 1 MiB"), (".", "Is a directory")])
+def test_a_wrong_file_is_not_blamed_on_its_permissions(name: str, cause: str, tmp_path: Path) -> None:
+    (tmp_path / "dump.sql").write_bytes(b"#" * (1024**2 + 1))
+
+    with pytest.raises(InvalidInput, match=cause) as refused:
+        read(str(tmp_path / name), {}, BY_NAME)
+
+    assert refused.value.hint.startswith("check that --config or HASTEWARD_CONFIG names the right file")

@@ -498,7 +498,7 @@ class Execution:
             error = as_hasteward_error(failure)
         if isinstance(error, WrongPassword) and self.password_source:
             error.hint = f"the password was taken from {self.password_source}; give this repository's own"
-        only_cluster = str(next(iter(self._clusters))) if len(self._clusters) == 1 else ""
+        only_cluster = next(iter(self._clusters)) if len(self._clusters) == 1 else None
         locate_failure(error, step=self.recorder.step.text, cluster=only_cluster)
         return self._end(error.exit_code, None, error)
 

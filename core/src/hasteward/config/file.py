@@ -112,9 +112,12 @@ def read(named: str, environ: Mapping[str, str], known: Mapping[str, Setting]) -
             code="config.missing",
         ) from None
     except OSError as error:
+        hint = "check that --config or HASTEWARD_CONFIG names the right file, which holds settings in TOML"
+        if isinstance(error, PermissionError):
+            hint = "correct its permissions, or run the command with sudo"
         raise InvalidInput(
             f"the configuration file {path} cannot be read: {error.strerror}",
-            hint="correct its permissions, or run the command with sudo",
+            hint=hint,
             code="config.unreadable",
         ) from error
     document = _parse_toml(file)

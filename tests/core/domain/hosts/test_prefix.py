@@ -13,6 +13,7 @@ from hasteward.domain.hosts.prefix import (
     is_place,
     is_this_machine,
     keeps_pipes,
+    local_path_variable,
     place_name,
     stays_here,
 )
@@ -167,3 +168,16 @@ def test_any_other_word_may_lead_elsewhere(prefix: str) -> None:
 )
 def test_a_shell_of_sudo_is_told_from_the_options_of_other_programs(prefix: str, has_shell: bool) -> None:
     assert has_sudo_shell(shlex.split(prefix)) is has_shell
+
+
+@pytest.mark.parametrize(
+    ("prefix", "path"),
+    [
+        ("sudo -u db env PATH=/a 'PATH=/my db:/bin'", "/my db:/bin"),
+        ("env LD_LIBRARY_PATH=/lib", ""),
+        ("ssh far env PATH=/opt/db", ""),
+        ("docker exec -i -e PATH=/opt/db db", ""),
+    ],
+)
+def test_only_a_path_of_this_machine_is_taken_from_a_prefix(prefix: str, path: str) -> None:
+    assert local_path_variable(shlex.split(prefix)) == path

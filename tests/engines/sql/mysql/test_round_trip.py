@@ -227,7 +227,7 @@ def test_wrong_names_are_said_with_the_right_ones(shop: Any, steward: Any) -> No
         steward.backup(secret_file="/nowhere/secret")
     with pytest.raises(InvalidInput, match="cannot be read: it is larger than 1 MiB"):
         steward.backup(secret_file="/dev/zero")
-    with pytest.raises(RunFailed, match=r"ERROR 1045 .*Access denied") as caught:
+    with pytest.raises(RunFailed, match=r"^the database client in .* ERROR 1045 .*Access denied") as caught:
         steward.backup(secret_file=None)
     advice, option_files = caught.value.hint.splitlines()
     assert advice == "give the password with --secret-file FILE; --db-user NAME is its user"

@@ -207,7 +207,8 @@ def test_everything_comes_back_is_verified_and_can_be_undone(
             assert client.shop.orders.count_documents({}) == 3
     assert b"hasteward_" not in keeper.repository.files[keeper.backup().snapshot]
     keeper.options["db_port"] = 1  # a drill does not connect to the source
-    verdict = keeper.verify(programs=programs)
+    # without --programs: the scratch server is found on the PATH of --via
+    verdict = replace(keeper, via=HostRef(("env", f"PATH={programs}:/usr/bin:/bin"))).verify()
     assert (verdict.result, verdict.differences) == ("verified", ())
     keeper.options["db_port"] = server.port
 

@@ -12,6 +12,7 @@ from hasteward.app import traits
 from hasteward.app.output.document import dumps
 from hasteward.app.output.event_lines import Line
 from hasteward.app.output.results import SCHEMA_VERSION, Envelope, ErrorData, Report, WarningData
+from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
     DependencyError,
     ExitCode,
@@ -26,6 +27,7 @@ from hasteward.domain.errors import (
     Unproven,
     WrongPassword,
 )
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.optional import provides
 
 #: the first class that matches determines the category
@@ -83,17 +85,20 @@ def _raised_at(error: Exception) -> str:
     return f" at {'/'.join(PurePath(ours[-1].filename).parts[-3:])}:{ours[-1].lineno}"
 
 
-def locate_failure(error: HastewardError, *, step: str, cluster: str) -> None:
-    """Name the `step` and the `cluster` in the hint of an error that nobody foresaw. Both may be "".
+def locate_failure(error: HastewardError, *, step: str, cluster: ClusterRef | None) -> None:
+    """Name the `step` and the `cluster` in the hint of an error that nobody foresaw. The step may be "".
 
-    Such an error is a bug, or passes on the words of another program and has no advice.
+    Such an error is a bug, or passes on the words of another program and has no advice. Outside of any step,
+    the run was only looking at the cluster, which ``doctor`` does in more detail.
     """
-    is_unforeseen = error.code == "internal" or (isinstance(error, RunFailed) and not error.hint)
-    places = [f"at step {step}"] if step else []
-    if cluster and cluster not in error.message:
-        places.append(f"in {cluster}")
-    if is_unforeseen and places:
-        error.hint = f"it failed {' '.join(places)}; {error.hint}".removesuffix("; ")
+    lacks_advice = isinstance(error, RunFailed) and not error.hint
+    if step and (lacks_advice or error.code == "internal"):
+        where = f" in {cluster}" if cluster and str(cluster) not in error.message + step else ""
+        error.hint = Hint.of_lines([f"it failed at step {step}{where}", error.hint], "; ")
+    elif lacks_advice and cluster:
+        error.hint = Hint(
+            "to check the connection, login and programs: ", Suggestion("doctor", cluster.flags)
+        )
 
 
 def error_data(error: HastewardError) -> ErrorData:

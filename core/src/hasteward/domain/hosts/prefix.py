@@ -125,6 +125,12 @@ def keeps_pipes(prefix: Sequence[str]) -> bool:
     return bool(re.fullmatch(_PIPES_ONLY, "".join(f"{word} " for word in words)))
 
 
+def local_path_variable(prefix: Sequence[str]) -> str:
+    """Return the PATH that a prefix such as ``env PATH=/opt/db/bin`` sets on this machine; "" if none."""
+    values = [word.removeprefix("PATH=") for word in prefix if word.startswith("PATH=")]
+    return values[-1] if values and keeps_pipes(prefix) else ""
+
+
 def has_ssh(prefix: Sequence[str]) -> bool:
     """Return whether a prefix logs in to a host with ssh."""
     return bool(ssh_destination(prefix))

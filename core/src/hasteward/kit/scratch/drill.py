@@ -9,6 +9,7 @@ from typing import Any
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
+from hasteward.domain.hosts.prefix import local_path_variable
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.units import size
@@ -96,7 +97,9 @@ def on_this_machine(
     if not context.approve(kind.plan(cluster, manifest, "on this machine")):
         yield None
         return
-    programs = options.programs or kind.programs(manifest)
+    # Where the prefix finds the database's clients, its server is most likely to be too.
+    of_prefix = local_path_variable(context.via.prefix) if context.via else ""
+    programs = ":".join(filter(None, (options.programs or kind.programs(manifest), of_prefix)))
     room = kind.room(manifest)
     with scratch_folder(context, programs, room, as_root=kind.as_root) as location:
         yield kind.start(context, cluster, manifest, options, location)

@@ -28,6 +28,7 @@ from hasteward import (
     RunFailed,
     ScratchLocation,
     ServerKind,
+    ShellCommand,
     SkippedObject,
     Unproven,
     Untried,
@@ -292,7 +293,8 @@ def _require_scratch_server(context: EngineContext, server: Server, folder: str)
     if (data or "").rstrip("/") != f"{folder}/data":
         raise Refused(
             f"the client programs connect to the server with its data in {data}, not to the scratch server",
-            hint="mariadb --print-defaults   # shows the options that they read from option files",
+            hint=ShellCommand(server.client, "--print-defaults")
+            + "   # shows the options that they read from option files",
             code="scratch.other_server",
         )
 

@@ -426,7 +426,8 @@ class Server:
         """Return the error for a run of the client that has failed."""
         reason = one_line(_ECHO.sub("", _UNKNOWN.sub("", answer.stderr)))
         error = RunFailed(
-            f"{self.client} in {self.where} exited with {answer.exit_status}: {reason}",
+            # not by its name: MariaDB's client may be the one that talks to MySQL
+            f"the database client in {self.where} exited with {answer.exit_status}: {reason}",
             hint=connection_hint(reason, self.place, given=bool(self.password)),
             code="sql.failed",
         )
