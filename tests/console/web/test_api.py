@@ -49,16 +49,30 @@ def console(machine: Machine) -> Iterator[Console]:
         yield running
 
 
-def test_the_overview_has_the_worst_first(console: Console) -> None:
-    found = [(key, one["protection"]["state"]) for key, one in console.clusters().items()]
+@pytest.fixture
+def page(machine: Machine) -> Path:
+    """A file whose text is in the latest backup, whatever other tests have done to the machine."""
+    (file := machine.data(0) / "page").write_text("as it was")
+    machine.hasteward("backup", "-c", "wiki")
+    return file
+
+
+def test_the_overview_has_the_worst_first(tmp_path: Path) -> None:
+    machine = Machine.with_directories(tmp_path, "wiki", HOSTILE, "--force")
+    machine.hasteward("backup", "-c", "wiki")
+
+    with started(machine.environment, *tokens(machine.folder)) as console:
+        found = [(key, one["protection"]["state"]) for key, one in console.clusters().items()]
 
     assert found == [("--force", "missing"), (HOSTILE, "missing"), ("wiki", "unscheduled")]
 
 
 @pytest.mark.skipif(not (shutil.which("curl") and shutil.which("jq")), reason="needs curl and jq")
-def test_the_rollback_of_the_manual_brings_the_data_back(console: Console, machine: Machine) -> None:
+def test_the_rollback_of_the_manual_brings_the_data_back(
+    console: Console, machine: Machine, page: Path
+) -> None:
     (script,) = re.findall(r"```sh\n(.*?)```", PAGE.read_text(encoding="utf-8"), re.DOTALL)
-    (page := machine.data(0) / "page").write_text("the accident")
+    page.write_text("the accident")
 
     variables = machine.environment | {"TOKEN": OPERATE, "URL": console.url, "no_proxy": "*"}
     run = json.loads(subprocess.check_output(["sh", "-ec", script], env=variables))
@@ -70,8 +84,10 @@ def test_the_rollback_of_the_manual_brings_the_data_back(console: Console, machi
     assert [last[name] for name in ("id", "command", "askedBy")] == [run["id"], "restore", "olga (console)"]
 
 
-def test_a_plan_needs_the_name_and_its_author_and_runs_once(console: Console, machine: Machine) -> None:
-    (page := machine.data(0) / "page").write_text("newer")
+def test_a_plan_needs_the_name_and_its_author_and_runs_once(
+    console: Console, machine: Machine, page: Path
+) -> None:
+    page.write_text("newer")
     plan = console.plan("restore", cluster="wiki")
     (machine.folder / "tokens").write_text(f"olga operate {OPERATE}\nvera operate {VIEW}")
 
