@@ -107,6 +107,28 @@ def test_a_reason_that_is_of_no_cluster_is_shown(machine: Machine) -> None:
         assert 'class="notice' in console.page("/")
 
 
+@pytest.mark.full_setup
+def test_a_restore_that_nobody_has_confirmed_has_not_failed(machine: Machine) -> None:
+    backup = machine.hasteward("backup", "-c", "wiki")["snapshot"]
+    restore = ["hasteward", "restore", "-c", "wiki"]
+    assert (
+        subprocess.run(restore, env=machine.environment, stdin=subprocess.DEVNULL, check=False).returncode
+        == 21
+    )
+
+    with started(machine.environment, *tokens(machine.folder)) as console:
+        console.clusters()
+        pages = [
+            console.page(path) for path in ("/cluster?name=wiki", f"/runs/{console.get('/runs')[0]['id']}")
+        ]
+
+    for page in pages:
+        content = page.partition("<h1>")[2]
+        assert ("Not confirmed" in content, "Failed" in content, ' bad"' in content) == (True, False, False)
+    assert f'aria-label="Restore the backup {backup[:8]} of ' in pages[0]
+    assert 'aria-label="Only backups, from ' in pages[0]
+
+
 @pytest.mark.long
 def test_a_discard_takes_no_flag_for_a_name_and_removes_only_what_its_plan_has_shown(
     machine: Machine,

@@ -142,6 +142,12 @@ def test_recreated_tables_and_databases_are_restored_as_copies() -> None:
             alert = console.page(PAGE)
             assert re.findall(r"<b>Table (\w+) in a</b>\s*has shrunk", alert) == ["orders", "cust"]
             assert re.search(r"accept it on the command line:</p>\s*<div[^>]*><code>hasteward accept", alert)
+            buttons, _, replacing = html.unescape(alert).partition("To replace the live data instead")
+            assert re.search(
+                r"copy of table orders in a<.*?--table orders --as orders_\w{8} --dry-run", buttons, re.DOTALL
+            )
+            assert ("--replace-table" in buttons, "--replace-table" in replacing) == (False, True)
+            assert re.search(r"<span>a / orders</span>\s*<b>\u2212", alert.partition("Size changes")[2])
 
             refusal = click(console, alert, "Restore table notes in a")
             replacement = click(console, alert, "Restore database b")

@@ -114,18 +114,14 @@ def test_the_console_shows_a_break_and_restores_to_the_end_of_the_saved_logs(sit
         expect.set_options(timeout=200_000)
         page.goto(f"{console.url}/login#{OPERATE}")
         expect(page.locator(".clusters")).to_contain_text(re.compile("logs: .*have a break", re.DOTALL))
-        page.screenshot(path="/tmp/status-1.png", full_page=True)  # SHOT
         page.get_by_role("link", name="wiki", exact=True).click()
         expect(page.locator("#health")).to_contain_text(re.compile("Logs saved until.*end at", re.DOTALL))
-        page.screenshot(path="/tmp/status-2.png", full_page=True)  # SHOT
         page.get_by_role("link", name="Restore", exact=True).first.click()
         page.get_by_role("link", name="restore to the end of the saved logs").click()
         expect(page.locator("[name=at]")).to_have_value("latest")
         assert Axe().run(page).violations_count == 0
-        page.screenshot(path="/tmp/status-3.png", full_page=True)  # SHOT
         page.get_by_role("button", name="Show the plan").click()
         expect(page.locator("main")).to_contain_text("Point in time: the end of the logs")
-        page.screenshot(path="/tmp/status-4.png", full_page=True)  # SHOT
         for field in page.locator("[name=name]").all():
             field.fill("wiki")
         page.get_by_role("button", name="Start the restore").click()

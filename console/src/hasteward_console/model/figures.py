@@ -7,10 +7,12 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 import hasteward as hw
+from hasteward_console.model.losses import Loss
 from hasteward_console.model.overview import Backup
 
 #: the most points of the chart; a phone has no more pixels
 _MAX_POINTS = 120
+_MAX_CHANGES = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +97,27 @@ def chart(backups: Sequence[Backup]) -> Chart | None:
         y = 100 - 100 * (backup.size or 0) / top
         points.append(ChartPoint(round(x, 2), round(y, 2), backup))
     return Chart(tuple(points), top)
+
+
+class SizeChange(NamedTuple):
+    """By how many `bytes` the table, database or file at `place` has grown."""
+
+    place: tuple[str, ...]
+    bytes: int
+    is_loss: bool = False
+
+
+def size_changes(diff: hw.Json, losses: Sequence[Loss]) -> list[SizeChange]:
+    """Return the `losses` that alerts name, and then the largest other changes in an answer of ``diff``.
+
+    A loss keeps the alert's figures, which measure rows: on disk, a table whose rows were deleted may grow.
+    """
+    changes = [SizeChange(loss.place, (loss.size or 0) - loss.entry["size"], is_loss=True) for loss in losses]
+    for row in diff["tables"] or diff["sections"]:
+        place = tuple(filter(None, (row["database"], row["name"])))
+        if not any(place[: len(loss.place)] == loss.place for loss in losses):
+            changes.append(SizeChange(place, (row["after"] or 0) - (row["before"] or 0)))
+    return changes[:_MAX_CHANGES]
 
 
 def comparable_backups(backups: Sequence[Backup]) -> list[Backup]:

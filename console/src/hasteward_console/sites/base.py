@@ -13,6 +13,7 @@ import hasteward as hw
 from hasteward_console.model.orders import FLAGGED, Order
 from hasteward_console.model.overview import Backup, Cluster, Overview
 from hasteward_console.model.problem import Problem, refused, unknown
+from hasteward_console.model.time_line import Recoverable, only_backups
 from hasteward_console.sites.processes import Answer, Processes, Words, flag
 
 #: seconds for reading all clusters
@@ -258,6 +259,18 @@ class Site(ABC):
     @abstractmethod
     def backups(self, cluster: Cluster) -> Listing:
         """Return the backups of a cluster."""
+
+    def recoverable(self, cluster: Cluster) -> Recoverable | None:
+        """Return what can be recovered; None while that is read. By default, only backups are known."""
+        return self._only_backups(
+            cluster, "this console reads no repository, and lists only the last backups"
+        )
+
+    def _only_backups(self, cluster: Cluster, why: str) -> Recoverable | None:
+        listing = self.backups(cluster)
+        if None in listing.answers or cluster.protection.state == "pending":
+            return None
+        return only_backups(listing.backups, why, datetime.now(UTC).replace(microsecond=0))
 
     def kept(self, cluster: Cluster) -> Answer | None:
         """Return the answer of ``get kept``: the former data that restores have kept.

@@ -26,6 +26,7 @@ from hasteward_console.model.overview import (
     parse_time,
 )
 from hasteward_console.model.problem import Problem, refused, unknown
+from hasteward_console.model.time_line import Recoverable, recoverable_in
 from hasteward_console.sites.base import SURVEY_TIMEOUT, Draft, Listing, Site, status_words
 from hasteward_console.sites.processes import Answer, Processes, Words, flag
 
@@ -452,6 +453,17 @@ class LocalSite(Site):
                 backups += overview.listed_backups(answer.data, name)
         backups.sort(key=lambda backup: backup.time, reverse=True)
         return Listing(backups, list(answers.values()))
+
+    def recoverable(self, cluster: Cluster) -> Recoverable | None:
+        """Return what ``get status --cluster`` says can be recovered; None while it runs."""
+        if not cluster.reachable:
+            return self._only_backups(cluster, "no connection to this cluster is configured")
+        answer = self.peek(self.words("get status", cluster))
+        if answer is None:
+            return None
+        if answer.problem:
+            return self._only_backups(cluster, answer.problem.message)
+        return recoverable_in(answer.data, cluster) or self._only_backups(cluster, "its status was not read")
 
     def kept(self, cluster: Cluster) -> Answer | None:
         """Return the former data that restores have kept on the server; None while ``get kept`` runs."""

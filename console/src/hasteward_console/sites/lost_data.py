@@ -43,6 +43,11 @@ class LossReport:
     pending: bool = False
     created: float = field(default_factory=time.monotonic)
 
+    @property
+    def copies(self) -> bool:
+        """Whether one of the restores makes a copy."""
+        return any(remedy.effect == "copy" for remedy in self.remedies)
+
 
 class LostData:
     """Compares backups in the background. Backups never change, so each comparison is made only once."""
@@ -100,12 +105,22 @@ class LostData:
                 continue
             for remedy in report.remedies:
                 if entry_name(remedy.entries[0]["place"]) == entry:
-                    snapshot = remedy.snapshot or report.good.id
-                    contents = Contents(self._site, cluster, report.good.repository, snapshot, entry)
-                    values = contents.limited_to(cluster, remedy.settings(snapshot))
-                    names = tuple("/".join(picked["place"]) for picked in remedy.entries)
-                    return Order("restore", cluster, contents.repository, values, names, remedy.copyable)
+                    return self._order_of(cluster, report.good, remedy)
         raise refused("console.stale", "this alert has changed", "reload the cluster's page")
+
+    def command(self, cluster: Cluster, good: Backup, remedy: Remedy) -> str:
+        """Return the command that shows the same plan as the button of a remedy."""
+        return self._site.processes.line(
+            (*self._site.command(self._order_of(cluster, good, remedy)), "--dry-run")
+        )
+
+    def _order_of(self, cluster: Cluster, good: Backup, remedy: Remedy) -> Order:
+        snapshot = remedy.snapshot or good.id
+        entry = entry_name(remedy.entries[0]["place"])
+        contents = Contents(self._site, cluster, good.repository, snapshot, entry)
+        values = contents.limited_to(cluster, remedy.settings(snapshot[:8]))
+        names = tuple("/".join(picked["place"]) for picked in remedy.entries)
+        return Order("restore", cluster, contents.repository, values, names, remedy.copyable)
 
 
 def _published_good_backup(reason: Reason, backups: Sequence[Backup]) -> Backup | None:

@@ -66,19 +66,68 @@ function age() {
   }
 }
 
+function localTime(date, form) {
+  const east = -date.getTimezoneOffset();
+  const [day, clock] = new Date(+date + 60000 * east).toISOString().split(/[T.]/);
+  const zone = ZONE.formatToParts(date).find(({ type }) => type === "timeZoneName").value;
+  return {
+    clock: () => clock,
+    hour: () => clock.slice(0, 5),
+    day: () => date.toLocaleDateString("en", { month: "short", day: "numeric" }),
+    minute: () => `${day} ${clock.slice(0, 5)} ${zone}`,
+    second: () => `${day} ${clock} ${zone}`,
+    // with its offset, because a time occurs twice when the clocks are put back
+    typed: () => `${day} ${clock}${east < 0 ? "-" : "+"}${new Date(60000 * Math.abs(east)).toISOString().slice(11, 16)}`,
+  }[form]();
+}
+
 // The server writes UTC, which stays in the title.
 function localize(root) {
   for (const time of root.querySelectorAll("[data-form]")) {
     const date = new Date(time.dateTime ?? time.dataset.time);
-    const [day, clock] = new Date(date - 60000 * date.getTimezoneOffset()).toISOString().split(/[T.]/);
-    const zone = ZONE.formatToParts(date).find(({ type }) => type === "timeZoneName").value;
-    time.textContent = {
-      clock: () => clock,
-      day: () => date.toLocaleDateString("en", { month: "short", day: "numeric" }),
-      minute: () => `${day} ${clock.slice(0, 5)} ${zone}`,
-      second: () => `${day} ${clock} ${zone}`,
-    }[time.dataset.form]() + (time.dataset.rest ?? "");
+    time.textContent = localTime(date, time.dataset.form) + (time.dataset.rest ?? "");
   }
+}
+
+// Make a link of the time line lead to this second of its period, and say so. A backup has only its own.
+function pointAt(link, second) {
+  const { since, until } = link.dataset;
+  const cursor = document.querySelector(".time-line .cursor");
+  cursor.classList.toggle("shown", Boolean(since));
+  if (since) {
+    link.dataset.at = second = Math.min(Math.max(Math.round(second), since), until);
+    const address = new URL(link.getAttribute("href"), location.href);
+    address.searchParams.set("at", localTime(new Date(1000 * second), "typed"));
+    link.setAttribute("href", address.pathname + address.search);
+    const { x, width } = link.firstElementChild.getBBox();
+    for (const end of ["x1", "x2"]) cursor.setAttribute(end, x + (width * (second - since)) / (until - since || 1));
+  }
+  const time = localTime(new Date(1000 * link.dataset.at), "second");
+  document.querySelector(".pointed").replaceChildren(`${link.dataset.says} `, Object.assign(document.createElement("b"), { textContent: time }));
+}
+
+// A finger does not hover, so the moment is also taken when it comes down.
+function followPointer({ target, clientX }) {
+  const link = target.closest(".time-line a");
+  if (!link) return;
+  const { since, until } = link.dataset;
+  const { left, width } = link.getBoundingClientRect();
+  pointAt(link, +since + ((until - since) * (clientX - left)) / width);
+}
+
+function followFocus({ target }) {
+  if (target.matches(".time-line a")) pointAt(target, target.dataset.at);
+}
+
+function followKeys(event) {
+  const link = event.target.closest(".time-line a");
+  const way = { ArrowLeft: -1, ArrowRight: 1, Home: -Infinity, End: Infinity }[event.key];
+  if (!link || !way || event.altKey || event.metaKey) return;
+  event.preventDefault();
+  const { since, until, at } = link.dataset;
+  if (since) return pointAt(link, +at + way * (event.shiftKey ? 1 : Math.max(1, (until - since) / 50)));
+  const pins = [...link.parentNode.querySelectorAll("a.pin")];
+  pins[Math.min(Math.max(pins.indexOf(link) + way, 0), pins.length - 1)].focus();
 }
 
 function show(line) {
@@ -131,6 +180,10 @@ if (refused) history.replaceState(null, "", refused.dataset.address);
 // A time is typed in the zone in which the pages show times.
 document.querySelector("[data-zone]")?.setAttribute("value", ZONE.resolvedOptions().timeZone);
 
+document.addEventListener("pointermove", followPointer);
+document.addEventListener("pointerdown", followPointer);
+document.addEventListener("focusin", followFocus);
+document.addEventListener("keydown", followKeys);
 addEventListener("hashchange", logIn);
 setInterval(age, 15000);
 setInterval(renewIfOutdated, 3000);

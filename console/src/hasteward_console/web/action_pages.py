@@ -1,5 +1,6 @@
 """The pages of an action, such as a restore: its form, its plan, and the confirmation."""
 
+from datetime import UTC, datetime
 from typing import Any
 
 from fastapi import APIRouter, Request, Response
@@ -42,10 +43,25 @@ def _add_form_routes(routes: APIRouter, site: Site, declarations: Declarations) 
         return await restore_form(request, site, declarations, fields)
 
     @routes.get("/restore/time")
-    async def restore_to_a_time(request: Request, source: str, at: str = "") -> Response:
-        repository = site.cluster(source).protection.logs_repository
-        fields = {"fromCluster": source, "zone": "UTC", "at": at, "repository": repository}
+    async def restore_to_a_time(
+        request: Request, source: str, at: str = "", snapshot: str = "", repository: str = ""
+    ) -> Response:
+        repository = repository or site.cluster(source).protection.logs_repository
+        fields = {
+            "fromCluster": source,
+            "zone": "UTC",
+            "at": at,
+            "snapshot": snapshot,
+            "repository": repository,
+        }
         return await restore_form(request, site, declarations, fields)
+
+    @routes.get("/restore/nearest")
+    async def nearest_moments(request: Request, source: str, at: str) -> Response:
+        cluster = site.cluster(source)
+        time = hw.parse_moment(at, datetime.now(UTC), UTC, "at")
+        values = {"recoverable": site.recoverable(cluster), "can_recover": "time" in site.recovers(cluster)}
+        return page(request, "nearest", cluster=cluster, time=time, **values)
 
     @routes.get("/compare")
     async def compare(request: Request, source: str) -> Response:

@@ -1,6 +1,7 @@
 """The pages. None of them waits for a command, except those that ask for a plan."""
 
 import re
+from collections.abc import Sequence
 from http import HTTPStatus
 from typing import Annotated, Any
 
@@ -9,9 +10,10 @@ from fastapi import APIRouter, Query, Request, Response
 import hasteward as hw
 from hasteward_console.access.guard import cookie_name
 from hasteward_console.access.logins import SESSION_SECONDS, Logins
-from hasteward_console.model import figures
+from hasteward_console.model import figures, time_line
 from hasteward_console.model.overview import Cluster
-from hasteward_console.sites.base import RUNS_SEARCHED, Site
+from hasteward_console.sites.base import RUNS_SEARCHED, Listing, Site
+from hasteward_console.sites.lost_data import LossReport
 from hasteward_console.sites.plans import Plans
 from hasteward_console.web.action_pages import acts
 from hasteward_console.web.api import RunId
@@ -94,16 +96,25 @@ def views(site: Site, plans: Plans) -> APIRouter:
         return page(request, "overview", overview=site.overview, groups=groups, found=matching, **values)
 
     @routes.get("/cluster")
-    async def cluster(request: Request, name: str, shown: Annotated[int, Query(ge=0)] = 10) -> Response:
+    async def cluster(
+        request: Request, name: str, shown: Annotated[int, Query(ge=0)] = 10, span: str = ""
+    ) -> Response:
         runs = await _runs_of(site, site.cluster(name))
         selected = site.cluster(name)  # the overview may have been read again meanwhile
+        alerts = [(reason, plans.lost_data.report(selected, reason)) for reason in selected.reasons]
+        values = _cluster_page_values(site, selected)
+        recoverable = site.recoverable(selected)
         return page(
             request,
             "cluster",
             shown=shown,
-            alerts=[(reason, plans.lost_data.report(selected, reason)) for reason in selected.reasons],
+            alerts=alerts,
+            command_of=plans.lost_data.command,
+            recoverable=recoverable,
+            picture=time_line.picture(recoverable, span) if recoverable else None,
             **runs,
-            **_cluster_page_values(site, selected),
+            **values,
+            **_growth(site, selected, values["listing"], [report for _, report in alerts if report]),
         )
 
     @routes.get("/edition")
@@ -183,9 +194,7 @@ async def _own_state(site: Site, cluster: Cluster, run: hw.RunRecord) -> str:
 def _cluster_page_values(site: Site, cluster: Cluster) -> dict[str, Any]:
     """Return the template values for a cluster's page. Commands are started, but not waited for."""
     triage = site.triage(cluster)
-    listing = site.backups(cluster)
-    chart = figures.chart(listing.backups)
-    values = {
+    return {
         "cluster": cluster,
         "outdated": cluster.key in site.outdated,
         "unjudged": site.overview.time is None or site.behind,
@@ -193,26 +202,42 @@ def _cluster_page_values(site: Site, cluster: Cluster) -> dict[str, Any]:
         "edition": site.edition,
         "acts": site.acts,
         "recovers": site.offered_recoveries(cluster),
+        "can_recover": "time" in site.recovers(cluster),
         "compares_rows": site.compares_rows(cluster),
         "hint": site.hint,
         "commands": {
             command: site.processes.line(site.words(command, cluster))
-            for command in ("triage", "repair", "discard")
+            for command in ("triage", "repair", "discard", "get status")
         },
         "triage": triage,
         "lanes": figures.lanes(triage.data) if triage and triage.data else [],
-        "listing": listing,
+        "listing": site.backups(cluster),
         "kept": site.kept(cluster) if cluster.reachable else None,
         "local": bool(site.reads),
-        "chart": chart,
     }
-    if chart and "diff" in site.reads and all(listing.answers):
-        older = chart.points[0].backup
-        newer = chart.points[-1].backup
-        values["growth"] = site.peek(
-            (*site.words("diff", cluster, newer.repository), older.id[:8], newer.id[:8])
-        )
-    return values
+
+
+def _growth(site: Site, cluster: Cluster, listing: Listing, reports: Sequence[LossReport]) -> dict[str, Any]:
+    """Return the template values for the chart of sizes, and for the changes since its first backup.
+
+    After a loss, the changes count from the last good backup. Earlier growth would hide what is gone.
+    """
+    chart = figures.chart(listing.backups)
+    if not (chart and "diff" in site.reads and all(listing.answers)):
+        return {"chart": chart}
+    if any(report.pending for report in reports):
+        return {"chart": chart, "losses": [], "growth": None}
+    losses = [
+        loss
+        for report in reports
+        for loss in report.losses
+        if loss.state != "unsaved" and loss.place and loss.entry["size"]
+    ]
+    older, newer = chart.points[0].backup, chart.points[-1].backup
+    good = {report.good.id for report in reports if report.good and losses}
+    older = next((point.backup for point in chart.points[:-1] if point.backup.id in good), older)
+    growth = site.peek((*site.words("diff", cluster, newer.repository), older.id[:8], newer.id[:8]))
+    return {"chart": chart, "losses": losses, "growth": growth, "growth_since": older}
 
 
 def _cluster_of(site: Site, run: hw.RunRecord) -> Cluster | None:

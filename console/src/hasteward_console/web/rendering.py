@@ -14,6 +14,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 import hasteward as hw
+from hasteward_console.model.figures import size_changes
 from hasteward_console.model.file_restores import result_by_file
 from hasteward_console.model.losses import copy_name, describe
 from hasteward_console.sites.backup_contents import entry_name, place_of, restorable
@@ -76,6 +77,7 @@ _TEMPLATES.globals |= {
     "entry_name": entry_name,
     "place_of": place_of,
     "restorable": restorable,
+    "size_changes": size_changes,
     "version": hw.__version__,
     "now": lambda: datetime.now(UTC),
 }

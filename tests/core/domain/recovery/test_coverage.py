@@ -67,7 +67,7 @@ def test_logs_cover_the_time_from_the_end_of_their_backup() -> None:
     assert (hole.kind, hole.since) == (PeriodKind.HOLE, saved.until)
 
     server.listing[0] = replace(base, ended=at(2))
-    assert periods(covered(server)) == [("hole", 2, 9)]
+    assert periods(covered(server)) == [("hole", 1, 9)]
 
 
 def test_a_break_is_a_hole_with_its_cause_until_the_next_backup() -> None:

@@ -142,8 +142,7 @@ def find_coverage(
             end = until  # The window reaches the server's present.
     causes = [*breaks, *_doubts(repositories, server, marks, breaks)]
     causes.append(_Cause(PeriodKind.HOLE, server.proof if isinstance(server, Absent) else _NO_LOGS))
-    starts = [*(_usable_from(mark.entry) for mark in marks), *(period.since for period in covered)]
-    holes = _holes(min(starts, default=end), end, covered, causes)
+    holes = _holes(_start(marks, covered) or end, end, covered, causes)
     return Coverage(
         tuple(marks), tuple(sorted([*covered, *holes], key=lambda each: (each.since, each.until)))
     )
@@ -248,6 +247,15 @@ def _doubts(
     for reading in repositories.values():
         if isinstance(reading, Unread):
             yield _Cause(PeriodKind.UNKNOWN, reading.reason)
+
+
+def _start(marks: Sequence[BackupMark], covered: Sequence[Period]) -> datetime | None:
+    """Return when the periods begin. The time that the first backup of the logs has taken is no hole."""
+    first = min((period.since for period in covered), default=None)
+    earlier = [mark.entry for mark in marks if first is None or mark.entry.snapshot.time < first]
+    if not earlier or (first and len(earlier) == 1 and _usable_from(earlier[0]) >= first):
+        return first
+    return _whole_second(earlier[0].snapshot.time)
 
 
 def _holes(
