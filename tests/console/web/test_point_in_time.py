@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import html
 import json
 import re
 import shutil
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from urllib.parse import parse_qsl
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -183,6 +185,9 @@ def test_a_cluster_without_a_dump_is_restored_from_its_archive(tmp_path: Path) -
             console.clusters()
             form = console.page(f"/restore/time?source={key}")
             assert ('name="at"' in form, 'name="before"' in form) == (True, False)
+            (drawn,) = re.findall(r'<a class="server" href="(.*?)"', console.page(f"/cluster?name={key}"))
+            end = dict(parse_qsl(html.unescape(drawn)))["at"]
+            assert console.plan("restore", cluster=key, at=end, database=["app"])["at"]
 
             console.carry_out(console.plan("restore", cluster=key, at=at, database=["app"]))
 
