@@ -328,10 +328,12 @@ from .ports.comparison import TableNote as TableNote
 # Suggested commands
 from .domain.suggestion import Suggestion as Suggestion
 from .domain.suggestion import ShellCommand as ShellCommand
+from .domain.suggestion import kubectl as kubectl
 from .domain.suggestion import Hint as Hint
 from .domain.suggestion import Flags as Flags
 from .domain.suggestion import Placeholder as Placeholder
 from .domain.suggestion import Syntax as Syntax
+from .domain.suggestion import with_flags as with_flags
 from .domain.suggestion import suggestions_in as suggestions_in
 from .cli.suggestions import pasteable as pasteable
 

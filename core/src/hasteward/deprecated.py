@@ -524,6 +524,7 @@ MOVED = {
     "kit.lease": "kit.kubernetes.lease",
     "kit.orphans": "kit.processes.orphans",
     "kit.programs": "kit.processes.programs",
+    "kit.quoting": "domain.quoting",
     "kit.quota": "kit.kubernetes.quota",
     "kit.scratch": "kit.scratch.folder",
     "kit.scratch_host": "kit.scratch.host",
@@ -791,6 +792,10 @@ MOVED_NAMES = {
     "cli.render.console": {"Mode": "OutputMode", "Paint": "cli.paint.Paint", "pasted": "complete_line"},
     "cli.render.event_printer": {"Journal": "EventPrinter"},
     "cli.render.gaps": {"ways_out": "gap_advice"},
+    "cli.render.hints": {
+        "is_command": "cli.render.plain_hints.is_command",
+        "verb_of": "cli.render.plain_hints.verb_of",
+    },
     "cli.render.progress": {"so_far": "format_progress"},
     "cli.render.units": {"age": "domain.units.short_age"},
     "cli.render.write_errors": {"written": "converting_write_errors"},

@@ -8,20 +8,20 @@ import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 from command_lines import BY_NAME, CATALOG
 
-from hasteward import Diagnosis, RepairRequest, Severity, plugins
+from hasteward import Diagnosis, RepairRequest, Severity, Suggestion, kubectl, plugins
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.parsing import parser
 from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.suggestions import complete_command
 from hasteward.config.resolve import resolve
 from hasteward.domain.errors import DependencyError
+from hasteward.domain.option import Kind
 from hasteward.testing import Killed
 from hasteward_lab.conformance.printed_commands import check_printed_commands, fault_of
 
@@ -40,43 +40,84 @@ def complete(command: str) -> str:
     return complete_command(resolve([BY_NAME[name] for name in GIVEN], GIVEN, {}, BY_NAME, {}), command)
 
 
-def filled(part: ast.expr, before: str) -> str:
+def filled(part: ast.expr, before: str, *, of_kubectl: bool) -> str:
     """A plausible value for an expression in an f-string."""
     if isinstance(part, ast.Constant):
         return str(part.value)
-    if re.search(r"(?:^|\s)-[\w-]+[ =]$|\S$", before) or "kubectl" in before:
+    if re.search(r"(?:^|\s)-[\w-]+[ =]$|\S$", before) or of_kubectl or "kubectl" in before:
         return "1"
     return "-e cnpg -c pg -n db" if re.search(r"flags|names", ast.unparse(part)) else "<open>"
 
 
-def texts(file: Path) -> Iterator[str]:
-    nodes = list(ast.walk(ast.parse(file.read_text(encoding="utf-8"))))
-    parts = {id(part) for node in nodes if isinstance(node, ast.JoinedStr) for part in node.values}
-    docstrings = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
-    for node in nodes:
-        if isinstance(node, ast.JoinedStr):
-            yield functools.reduce(lambda text, part: text + filled(part, text), node.values, "")
-        elif isinstance(node, ast.Constant) and id(node) not in parts | docstrings:
-            yield str(node.value)
+def text_of(node: ast.expr, *, of_kubectl: bool = False) -> str:
+    parts = node.values if isinstance(node, ast.JoinedStr) else [node]
+    return functools.reduce(lambda text, part: text + filled(part, text, of_kubectl=of_kubectl), parts, "")
+
+
+@functools.cache
+def source() -> list[ast.AST]:
+    """The nodes of all the source."""
+    patterns = ("core/src/**/*.py", "console/src/**/*.py", "plugins/*/src/**/*.py", "engines/*/src/**/*.py")
+    files = [file for pattern in patterns for file in ROOT.glob(pattern)]
+    texts = (file.read_text(encoding="utf-8") for file in files)
+    relevant = (text for text in texts if re.search("hasteward [a-z{]|kubectl|Suggestion", text))
+    return [node for text in relevant for node in ast.walk(ast.parse(text))]
 
 
 @functools.cache
 def texts_with_commands() -> set[str]:
     """The texts of the source that mention a command, except the examples of the help."""
-    files = [
-        *(ROOT / "core/src").rglob("*.py"),
-        *ROOT.glob("plugins/*/src/**/*.py"),
-        *ROOT.glob("engines/*/src/**/*.py"),
-    ]
-    found = {text for file in files for text in texts(file) if re.search("hasteward |kubectl ", text)}
+    parts = {id(part) for node in source() if isinstance(node, ast.JoinedStr) for part in node.values}
+    left_out = parts | {id(node.value) for node in source() if isinstance(node, ast.Expr)}
+    literals = [node for node in source() if isinstance(node, ast.JoinedStr | ast.Constant)]
+    texts = {text_of(node) for node in literals if id(node) not in left_out}
+    found = {text for text in texts if re.search("hasteward |kubectl ", text)}
     return found - {example for command in CATALOG.commands().values() for example in command.examples}
+
+
+def calls(*names: str) -> list[ast.Call]:
+    return [node for node in source() if isinstance(node, ast.Call) and ast.unparse(node.func) in names]
+
+
+def suggestion_of(call: ast.Call) -> Suggestion:
+    """The suggestion that a call in the source makes, with plausible values."""
+    verb = ast.literal_eval(call.args[0])
+    groups = [group for group in call.args[1:] if isinstance(group, ast.Call)]
+    keywords = [
+        *call.keywords,
+        *(word for group in groups if ast.unparse(group.func) == "Flags" for word in group.keywords),
+    ]
+    switches = {setting.flag for setting in CATALOG.settings_of(verb) if setting.kind is Kind.BOOLEAN}
+    settings: dict[str, Any] = {}
+    for keyword in filter(lambda keyword: keyword.arg, keywords):
+        name = str(keyword.arg)
+        if isinstance(keyword.value, ast.Constant):
+            settings[name] = keyword.value.value
+        elif name in {"arguments", "passed"}:
+            settings[name] = ["1"]
+        else:
+            settings[name] = f"--{name.replace('_', '-')}" in switches or "1"
+    return Suggestion(verb, **settings)
 
 
 @functools.cache
 def printed() -> set[str]:
-    """The commands in all texts of the source, as they would be printed."""
+    """The commands in the source, as they would be printed."""
+    ours = [call for call in calls("Suggestion") if getattr(call.args[0], "value", None) in CATALOG.specs()]
+    unknown = [
+        call.args[0].value
+        for call in calls("Suggestion")
+        if isinstance(call.args[0], ast.Constant) and call not in ours
+    ]
+    assert set(unknown) <= {""}  # hasteward --help has no verb
+    of_kubectl = [kubectl(text_of(call.args[0], of_kubectl=True)) for call in calls("kubectl")]
+    return {complete(command) for command in (*map(suggestion_of, ours), *of_kubectl)}
+
+
+def test_no_sentence_of_the_source_has_a_command_that_would_have_to_be_parsed() -> None:
     lines = (line for text in texts_with_commands() for line in hint_lines(text))
-    return {complete(line) for mark, line in lines if mark == "next"}
+
+    assert [line for label, line in lines if label == "next"] == [], "use Suggestion or kubectl"
 
 
 def test_a_command_within_a_sentence_or_with_a_placeholder_has_only_its_own_flags() -> None:
@@ -129,13 +170,13 @@ def test_our_commands_are_understood_and_reach_the_same_kubernetes() -> None:
 
 def test_kubectl_understands_its_commands_and_they_reach_the_same_kubernetes(tmp_path: Path) -> None:
     """With --help, it checks the flags and connects to nothing."""
-    kubectl = Path(sys.executable).with_name("kubectl")
+    program = Path(sys.executable).with_name("kubectl")
     lines = {part for line in printed() if line.startswith("kubectl ") for part in line.split(" && ")}
     own = {tuple(shlex.split(line.partition(" -- ")[0].partition(" | ")[0], comments=True)) for line in lines}
     wrong = [words for words in own if "two words" not in words or "/k" not in words]
     for words in own:
         if words[1] not in {"cnpg", "1"}:  # a plugin, or a verb that is not known here
-            argv = [kubectl, *words[1:], "--help"]
+            argv = [program, *words[1:], "--help"]
             done = subprocess.run(argv, capture_output=True, env={"HOME": str(tmp_path)}, check=False)
             wrong += [(*words, done.stderr.decode())] if done.returncode else []
 

@@ -40,6 +40,7 @@ from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
 from hasteward.domain.restore.server_share import ServerShare
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
+from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.text import others_may_read
 from hasteward.kit.processes.shells import ResidentShells
 from hasteward.pipelines.common.observers import Observers
@@ -552,7 +553,7 @@ class Execution:
             cluster=cluster,
             name=info.cluster,
             advice=self.recorder.advice,
-            again=f"hasteward get runs {info.id}",
+            again=Suggestion("get runs", arguments=[info.id]),
         )
         nested_parts = None if finished.data is None else self.parts_within(finished.data)
         if nested_parts is not None:

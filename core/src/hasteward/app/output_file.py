@@ -13,6 +13,7 @@ from typing import BinaryIO, Protocol, cast
 
 from hasteward.adapters.files import atomic_file
 from hasteward.domain.errors import InvalidInput, RunFailed
+from hasteward.domain.suggestion import ShellCommand
 
 STDOUT = "-"
 #: SQL compresses nearly as well as at 9, in a third of the time
@@ -85,7 +86,7 @@ def check(name: str, *, force: bool) -> None:
     if not path.parent.is_dir():
         raise InvalidInput(
             f"the directory {path.parent} does not exist",
-            hint=f"mkdir {path.parent}",
+            hint=ShellCommand("mkdir", path.parent),
             code="output.directory",
         )
     if not os.access(path.parent, os.W_OK | os.X_OK):

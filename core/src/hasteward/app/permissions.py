@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from hasteward.app.storage.error_order import repository_errors_first
 from hasteward.domain.capability import Capability, EngineInfo, Right
 from hasteward.domain.errors import PermissionDenied
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.kit.kubernetes.permissions import missing_permissions, require_scratch_permissions
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PODS, ApiForbidden, Kubernetes
 
@@ -97,7 +98,7 @@ def require(
     """
     with repository_errors_first(repository):
         if missing := _describe_missing(run, request, engine, *capabilities, leased=leased):
-            hint = f"{GRANT}, then: hasteward doctor -n {request.cluster.namespace}"
+            hint = Hint(f"{GRANT}, then: ", Suggestion("doctor", namespace=request.cluster.namespace))
             raise PermissionDenied(missing, hint=hint, code="permission.missing")
     if repository is not None:
         # import the engine's code while the repository opens in the background

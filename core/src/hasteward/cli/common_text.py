@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.paint import Paint
 from hasteward.domain.plan import Reversal
+from hasteward.domain.suggestion import Flags
 
 if TYPE_CHECKING:
     from hasteward.app.output.results import ClusterData, PlanData
@@ -35,7 +36,7 @@ def dry_run(data: PlanData | None, paint: Paint, *, token: bool = False) -> Iter
 
 def flags(cluster: ClusterData) -> str:
     """Return the flags that select the cluster in a command."""
-    return f"-e {cluster.engine} -c {cluster.name} -n {cluster.namespace}"
+    return Flags(engine=cluster.engine, cluster=cluster.name, namespace=cluster.namespace)
 
 
 def facts(pairs: Iterable[tuple[str, str]]) -> list[str]:

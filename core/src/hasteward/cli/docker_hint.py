@@ -18,6 +18,7 @@ from hasteward.cli.run import typed_settings
 from hasteward.config.resolve import Origin, Resolved, Settings
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.option import Kind
+from hasteward.domain.suggestion import ShellCommand
 
 #: tools/release writes the name of the published image here
 IMAGE = "hasteward"
@@ -99,7 +100,10 @@ class _DockerRun:
         lines = list(self._manual_steps)
         run = ["docker", "run", "--rm", "-it" if os.isatty(0) and os.isatty(1) else "-i"]
         if "/" not in IMAGE:
-            lines += ["build the image once, in hasteward's checkout", f"docker build -t {image} ."]
+            lines += [
+                "build the image once, in hasteward's checkout",
+                ShellCommand("docker", "build", "-t", image, "."),
+            ]
             run.append("--pull=never")  # an image of this name in a public registry is not ours
         command = shlex.join([*run, *dict.fromkeys(self._options), image, *self._words])
         if sys.platform == "win32":

@@ -9,6 +9,7 @@ from hasteward.config.resolve import Resolved, Settings
 from hasteward.config.setting import Setting
 from hasteward.config.tables import tables
 from hasteward.domain.option import Kind
+from hasteward.domain.suggestion import Flag, Flags
 
 
 def flags(given: Resolved) -> list[str]:
@@ -49,6 +50,13 @@ def _is_found_by_name(table: str, settings: Settings) -> bool:
     return namesakes == [table]
 
 
+def paired(words: list[str]) -> Flags:
+    """Return the words of one setting as flags: a flag alone, or flags that alternate with their values."""
+    if len(words) == 1:
+        return Flags(Flag(words[0]))
+    return Flags(*map(Flag, words[::2], words[1::2]))
+
+
 def joined_flags(given: Resolved) -> list[str]:
     """Return the flags in the form ``--name=value``, so that no value is ever taken for a flag."""
     words = flags(given)
@@ -63,4 +71,6 @@ def _words(setting: Setting, value: object) -> list[str]:
         return [setting.flag if value else setting.flag.replace("--", "--no-", 1)]
     if isinstance(value, tuple):
         return [setting.flag, shlex.join(value)]
+    if isinstance(value, str):
+        return [setting.flag, value]  # a placeholder stays one
     return [setting.flag, f"{value:.15g}" if isinstance(value, float) else str(value)]

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from hasteward import __version__
 from hasteward.domain.errors import ExitCode, HastewardError, Interrupted
+from hasteward.domain.suggestion import Suggestion
 
 if TYPE_CHECKING:
     from hasteward.app.world import World
@@ -122,7 +123,7 @@ def _bad_usage(error: Exception, plugins: Callable[[], Plugins]) -> HastewardErr
     if option:
         message = unknown_option(option, path.removeprefix("hasteward "), plugins) or message
     causes = _broken_plugins_note(plugins()) if option else ""
-    hint = "hasteward engines" if causes else f"{path} --help"
+    hint = Suggestion("engines") if causes else f"{path} --help"
     command = getattr(context, "command", None)
     if option and isinstance(command, VerbCommand) and command.verb.usage_hint:
         hint = command.verb.usage_hint

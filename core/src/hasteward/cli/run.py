@@ -9,7 +9,6 @@ import traceback
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.adapters.system import SystemClock
@@ -34,8 +33,7 @@ from hasteward.cli.policy_repository import may_be_in_kubernetes
 from hasteward.cli.render.console import Console, Log, OutputMode
 from hasteward.cli.render.envelope import print_envelope
 from hasteward.cli.session import Session, hide_environment
-from hasteward.cli.short_commands import shorten_command, shorten_listed_command, with_absolute_paths
-from hasteward.cli.suggestions import complete_command
+from hasteward.cli.suggestions import Suggester
 from hasteward.cli.termination_message import is_kubernetes_job, write_summary
 from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import Settings, resolve, resolve_job
@@ -137,21 +135,14 @@ def _complete_settings(command: TypedCommand) -> None:
     """Fill in the cluster, namespace, repository and options that the user has not typed.
 
     They come from Kubernetes, the tags of a named snapshot, and the tables of the configuration file.
-    `console.complete` adds this run's flags to suggested commands; it is set early too, for errors from here.
     """
     session = command.session
-    console = session.console
-    console.complete = partial(complete_command, session.settings)
-    console.anchor = partial(with_absolute_paths, session)
     if not command.asked.verb.cluster_is_filter:
         _infer_from_cluster(command)
-    # suggested commands repeat the repository's name, not the values of its table
-    console.complete = partial(complete_command, session.settings)
     has_cluster = "cluster" in session.settings and session.settings.text("cluster")
-    if has_cluster and not command.asked.verb.cluster_is_filter:
-        console.shorten = partial(shorten_command, session.settings)
-    else:
-        console.shorten = partial(shorten_listed_command, session)
+    lists_clusters = not has_cluster or command.asked.verb.cluster_is_filter
+    # suggested commands repeat the repository's name, not the values of its table
+    session.suggest_from(Suggester(session.settings, session, lists_clusters))
     if "backups_path" in session.settings:
         session.use(with_repository(with_default_repository(command)))
         location = session.settings.resolved("backups_path")

@@ -6,55 +6,39 @@ The short command must select the same cluster, repository and databases. In dou
 from __future__ import annotations
 
 import os
-import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import suppress
-from itertools import islice
 
 from hasteward.cli.catalog import installed
 from hasteward.cli.flags import shown_flags
 from hasteward.cli.inference.clusters import LOCATION_SETTINGS, cluster_inputs, default_repository
+from hasteward.cli.inherited_flags import command_of, missing_settings, spellings
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.local_paths import local_paths
-from hasteward.cli.render.hints import is_command, verb_of
 from hasteward.cli.shared import ACCESS, REPOSITORY
 from hasteward.cli.shared.selection import SHARE
-from hasteward.cli.suggestions import missing_settings
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
-from hasteward.config.setting import Kind, Setting
 from hasteward.config.tables import tables
 from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.suggestion import Flag, Suggestion
 
 _REPOSITORY = {setting.name for setting in REPOSITORY if setting not in ACCESS}
 _SHARE = {setting.name for setting in SHARE}
 
 
 class _CommandLine:
-    """The words of a command, in which the flags of a run's settings can be read and replaced."""
+    """A suggestion whose flags can be read and replaced by the names of a run's settings."""
 
-    def __init__(self, words: Sequence[str], settings: Settings) -> None:
-        by_flag: dict[str | None, Setting] = {}
-        for given in settings.all():
-            by_flag |= dict.fromkeys((given.setting.flag, given.setting.short or None), given.setting)
-        #: the name of a setting with its flag and value, or "" with any other word
-        self._parts: list[tuple[str, list[str]]] = []
-        remaining = iter(words)
-        for word in remaining:
-            setting = by_flag.get(word)
-            # An optional value is written as ``--deep=stop``, so it is never the next word.
-            takes_next_word = setting and setting.kind is not Kind.BOOLEAN and not setting.bare
-            value = list(islice(remaining, 1)) if takes_next_word else []
-            self._parts.append((setting.name if setting else "", [word, *value]))
+    def __init__(self, suggestion: Suggestion, settings: Settings) -> None:
+        self.suggestion = suggestion
+        self._spellings = {given.setting.name: spellings(given.setting) for given in settings.all()}
 
     def __contains__(self, name: str) -> bool:
-        return any(part_name == name for part_name, _words in self._parts)
-
-    def __str__(self) -> str:
-        return shlex.join(word for _name, words in self._parts for word in words)
+        return self.suggestion.has(*self._spellings.get(name, ()))
 
     def values(self, name: str) -> list[str]:
         """Return the values that the command gives a setting."""
-        return [value for part_name, words in self._parts if part_name == name for value in words[1:]]
+        return self.suggestion.values(*self._spellings.get(name, ()))
 
     def repeats(self, given: Resolved) -> bool:
         """Return whether the command has a flag for the setting, with exactly this value."""
@@ -63,72 +47,78 @@ class _CommandLine:
 
     def remove(self, name: str) -> None:
         """Remove the flags of a setting."""
-        self._parts = [(part_name, words) for part_name, words in self._parts if part_name != name]
+        self.suggestion = self.suggestion.without(*self._spellings.get(name, ()))
 
-    def replace(self, name: str, *flag: str) -> None:
-        """Put `flag` in the place of a setting's flag."""
-        self._parts = [(other, list(flag) if other == name else words) for other, words in self._parts]
+    def replace(self, name: str, replacement: Flag) -> None:
+        """Put `replacement` in the place of a setting's flag."""
+        replaced = self._spellings[name]
+        flags = (replacement if flag.name in replaced else flag for flag in self.suggestion.flags.items)
+        self.suggestion = self.suggestion.replacing_flags(*flags)
 
 
-def shorten_command(settings: Settings, command: str) -> str:
+def naming_tables(settings: Settings, suggestion: Suggestion) -> Suggestion:
     """Return a complete command with ``-c TABLE``, if it is about the configured cluster of `settings`.
 
     A repository of the configuration file is named by its table too, or left out if it is the default.
     """
     table = _table_name(settings, "cluster")
-    if not (table or _table_name(settings, "backups_path")) or not _is_plain_command(command):
-        return command
-    words = shlex.split(command)
-    line = _CommandLine(words, settings)
+    line = _CommandLine(suggestion, settings)
     _name_repository(line, settings)
-    if table and _is_about_table(line, words, settings):
-        for name in _implied_by_table(line, words, settings):
+    if table and _is_about_table(line, settings):
+        for name in list(_implied_by_table(line, settings)):
             line.remove(name)
-        line.replace("cluster", "-c", table)
-    return str(line)
+        if _has_default_repository(line, settings):
+            line.remove("backups_path")
+        line.replace("cluster", Flag("-c", table))
+    return line.suggestion
 
 
-def shorten_listed_command(inputs: Inputs, command: str) -> str:
+def naming_listed_table(inputs: Inputs, suggestion: Suggestion) -> Suggestion:
     """Return a command with ``-c TABLE``, for a run about many clusters, such as ``get status``.
 
     Such a run knows a cluster only by engine, namespace and name. Exactly one table must have these.
     """
-    if not (tables(inputs.settings.file, "clusters") and _is_plain_command(command)):
-        return command
-    words = shlex.split(command)
+    if not tables(inputs.settings.file, "clusters"):
+        return suggestion
     try:
-        fitting = [found for found in _configured(inputs) if _has_names_of(found, words)]
+        fitting = [found for found in _configured(inputs) if _has_names_of(found, suggestion)]
     except HastewardError:
-        return command  # an invalid table may be the one that is meant
-    if len(fitting) != 1 or installed()[verb_of(words)[0]].cluster_is_filter:
-        return command
+        return suggestion  # an invalid table may be the one that is meant
+    if len(fitting) != 1 or not _reads_tables(suggestion):
+        return suggestion
     (configured,) = fitting
     own_repository = [given for given in inputs.settings.all() if given.setting.name == "backups_path"]
     settings = Settings([*configured.settings.all(), *own_repository], inputs.settings.file)
     table = _table_name(settings, "cluster")
-    line = _CommandLine(words, settings)
+    line = _CommandLine(suggestion, settings)
     # The long command finds a table of the cluster's name too. Otherwise it might mean one in Kubernetes.
     is_same = table == settings.text("cluster") or (configured.via and inputs.without_kubernetes)
     has_route = any(name in line for name in ("via", "context", "kubeconfig"))
     if not is_same or has_route or _has_contrary_variable(settings):
-        return command
+        return suggestion
     line.remove("engine")
     line.remove("namespace")
-    line.replace("cluster", "-c", table)
+    line.replace("cluster", Flag("-c", table))
     if _has_default_repository(line, settings):
         line.remove("backups_path")
-    return str(line)
+    return line.suggestion
 
 
-def with_absolute_paths(inputs: Inputs, command: str) -> str:
+def without_cluster(settings: Settings, suggestion: Suggestion) -> Suggestion:
+    """Return a command without the flags that name the run's cluster."""
+    line = _CommandLine(suggestion, settings)
+    for name in ("engine", "namespace", "cluster"):
+        if name in settings and line.repeats(settings.resolved(name)):
+            line.remove(name)
+    return line.suggestion
+
+
+def with_absolute_paths(settings: Settings, suggestion: Suggestion) -> Suggestion:
     """Return a command with the run's relative paths made absolute.
 
     Pasted in another directory, a relative path would name another repository or configuration file.
     """
-    settings = inputs.settings
-    if not _is_plain_command(command):
-        return command
-    line = _CommandLine(shlex.split(command), settings)
+    line = _CommandLine(suggestion, settings)
     for given in settings.all():
         paths = local_paths(given, settings) if given.value else []
         if len(paths) != 1 or not line.repeats(given):
@@ -136,8 +126,8 @@ def with_absolute_paths(inputs: Inputs, command: str) -> str:
         # Those who read a path expand a leading ~ themselves.
         if not str(paths[0]).startswith(("/", "~")):
             with suppress(FileNotFoundError):  # the working directory was deleted
-                line.replace(given.setting.name, given.setting.flag, str(paths[0].absolute()))
-    return str(line)
+                line.replace(given.setting.name, Flag(given.setting.flag, str(paths[0].absolute())))
+    return line.suggestion
 
 
 def _configured(inputs: Inputs) -> list[Inputs]:
@@ -146,22 +136,20 @@ def _configured(inputs: Inputs) -> list[Inputs]:
     return [cluster_inputs(table, inputs.execution) for table in clusters.values()]
 
 
-def _has_names_of(configured: Inputs, words: Sequence[str]) -> bool:
+def _has_names_of(configured: Inputs, suggestion: Suggestion) -> bool:
     """Return whether the command gives the table, or the engine, namespace and name, of a cluster."""
     settings = configured.settings
-    line = _CommandLine(words, settings)
+    line = _CommandLine(suggestion, settings)
     if "engine" not in line and "namespace" not in line:
         return line.values("cluster") == [_table_name(settings, "cluster")]
     has_name = line.repeats(settings.resolved("engine")) and line.repeats(settings.resolved("cluster"))
     return has_name and line.values("namespace") == [configured.namespace]
 
 
-def _is_plain_command(command: str) -> bool:
-    """Return whether this is our command, without a pipe or a comment, which quoting would spoil."""
-    if not (command.startswith("hasteward ") and is_command(command)):
-        return False
-    words = shlex.split(command)
-    return shlex.join(words) == command and bool(verb_of(words)[0])
+def _reads_tables(suggestion: Suggestion) -> bool:
+    """Return whether the command's ``-c`` can name a table. A command that lists clusters reads none."""
+    command = command_of(suggestion)
+    return command is not None and not command.cluster_is_filter
 
 
 def _table_name(settings: Settings, name: str) -> str:
@@ -175,17 +163,17 @@ def _name_repository(line: _CommandLine, settings: Settings) -> None:
     if table not in tables(settings.file, "repositories"):
         return
     if line.repeats(settings.resolved("backups_path")) or line.values("backups_path") == [table]:
-        line.replace("backups_path", "--backups-path", table)
+        line.replace("backups_path", Flag("--backups-path", table))
         for name in _REPOSITORY - {"backups_path"}:
             if _table_name(settings, name) == table and line.repeats(settings.resolved(name)):
                 line.remove(name)
 
 
-def _is_about_table(line: _CommandLine, words: Sequence[str], settings: Settings) -> bool:
+def _is_about_table(line: _CommandLine, settings: Settings) -> bool:
     """Return whether the command selects the run's cluster, and ``-c TABLE`` would select that one too."""
-    if installed()[verb_of(list(words))[0]].cluster_is_filter:
-        return False  # it reads no table
-    if any(given.setting.name not in _REPOSITORY for given in missing_settings(settings, words)):
+    if not _reads_tables(line.suggestion):
+        return False
+    if any(given.setting.name not in _REPOSITORY for given in missing_settings(settings, line.suggestion)):
         return False  # without one of the run's flags, it may mean another cluster of that name
     if not line.repeats(settings.resolved("cluster")):
         return False
@@ -205,10 +193,10 @@ def _has_contrary_variable(settings: Settings) -> bool:
     return False
 
 
-def _implied_by_table(line: _CommandLine, words: Sequence[str], settings: Settings) -> Iterator[str]:
+def _implied_by_table(line: _CommandLine, settings: Settings) -> Iterator[str]:
     """Yield the names of the settings whose flags in the command say only what ``-c TABLE`` says."""
     table = _table_name(settings, "cluster")
-    accepted = installed()[verb_of(list(words))[0]].settings
+    accepted = installed()[line.suggestion.verb].settings
     # As a flag of other commands, --database selects a part of the cluster, even if it names all of them.
     shares = [settings.resolved(setting.name) for setting in SHARE if setting.name in settings]
     is_same_share = SHARE[0] in accepted and all(
@@ -222,8 +210,6 @@ def _implied_by_table(line: _CommandLine, words: Sequence[str], settings: Settin
             yield from [name] if is_same_share else []
         elif given.setting.engine and given.setting.in_file and given.table == table and line.repeats(given):
             yield name
-    if _has_default_repository(line, settings):
-        yield "backups_path"
 
 
 def _has_default_repository(line: _CommandLine, settings: Settings) -> bool:

@@ -1,94 +1,78 @@
-"""Complete the commands that messages suggest with the flags of this run, so that they can be pasted."""
+"""Give a suggested command what its run knows, so that it can be pasted."""
 
 from __future__ import annotations
 
-import itertools
 import os
-import re
-import shlex
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from hasteward.cli.catalog import installed
-from hasteward.cli.flags import flags, shown_flags, suggested_flags
-from hasteward.cli.render.hints import hint_lines, is_command, verb_of
-from hasteward.cli.shared import BASIC
-from hasteward.cli.shared.selection import SHARE
-from hasteward.config import password
-from hasteward.config.resolve import Origin, Resolved, Settings
-from hasteward.config.setting import Setting
+from hasteward.cli.flags import flags, paired, shown_flags
+from hasteward.cli.inherited_flags import inherited_flags
+from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.plain_hints import read_command, verb_of
+from hasteward.cli.short_commands import (
+    naming_listed_table,
+    naming_tables,
+    with_absolute_paths,
+    without_cluster,
+)
+from hasteward.config.resolve import Origin, Settings
+from hasteward.domain.suggestion import (
+    CommandHint,
+    Flags,
+    ShellCommand,
+    Suggestion,
+    Syntax,
+    WholeSuggestion,
+    with_commands,
+)
 
 if TYPE_CHECKING:
-    from hasteward.cli.command import Command
+    from hasteward.cli.inputs import Inputs
 
-#: settings that lead to a cluster or repository, in addition to the engine's own options
-_LOCATION_SETTINGS = {
-    "engine",
-    "cluster",
-    "namespace",
-    "backups_path",
-    "kubeconfig",
-    "context",
-    "via",
-    "config",
-}
-_LOCATION_SETTINGS |= password.SOURCES
-#: a kubectl command, up to where its own arguments end
-_KUBECTL = re.compile(r"""\bkubectl(?: +(?!-- |[|&<>#])(?:[^\s'"]|'[^']*'|"[^"]*")+)+""")
+
+@dataclass(frozen=True, slots=True)
+class Suggester:
+    """What a run knows. Called with a suggested command, it returns the one to show, wherever it is shown.
+
+    `settings` lead to the run's cluster and repository. `inputs` are those of the typed command. A run that
+    `lists_clusters` is about none of them in particular. One that `is_job` gets the flags of `inputs` too.
+    """
+
+    settings: Settings
+    inputs: Inputs
+    lists_clusters: bool = False
+    is_job: bool = False
+
+    def __call__(self, command: str, *, about_repository: bool = False) -> str:
+        """Return the command with the flags that it needs, in its shortest form that works in any directory.
+
+        It never adds a secret, or ``--yes``: a pasted command has to show its plan and ask before it gives up
+        data. A command that is `about_repository` as a whole names no cluster.
+        """
+        completed = complete_command(self.settings, command)
+        if self.is_job:
+            completed = complete_command(self.inputs.settings, completed)
+        if not isinstance(completed, Suggestion):
+            return completed
+        if about_repository:
+            completed = without_cluster(self.settings, completed)
+        if self.lists_clusters:
+            completed = naming_listed_table(self.inputs, completed)
+        else:
+            completed = naming_tables(self.settings, completed)
+        return with_absolute_paths(self.inputs.settings, completed)
 
 
 def complete_command(settings: Settings, command: str) -> str:
-    """Add the flags of this run that a suggested command needs and does not have yet, except secrets.
-
-    It never adds ``--yes``: a pasted command has to show its plan and ask before it gives up data.
-    """
-    if not is_command(command):
-        return command
-    words = shlex.split(command)
-    if words[0] == "kubectl":
-        return _complete_kubectl(settings, command)
-    if words[0] != "hasteward" or not verb_of(words)[0]:
-        return command
-    added: list[str] = []
-    for given in missing_settings(settings, words):
-        added += suggested_flags(given, settings)
-    return f"{command} {shlex.join(added)}" if added else command
-
-
-def missing_settings(settings: Settings, words: Sequence[str]) -> list[Resolved]:
-    """Return the settings of this run that the hasteward command `words` needs, and has no flag for."""
-    verb, _ = verb_of(list(words))
-    # Without the empty value of ``--via ''``, which would match every setting that has no short flag.
-    present = {word.partition("=")[0] for word in words} - {""}
-    suggested = installed()[verb].form_with(present)
-    inherited = _inherited_settings(settings, suggested, words)
-    missing = []
-    for given in settings.all():
-        setting = given.setting
-        can_be_repeated = setting.has_flag and not setting.secret
-        if not can_be_repeated or not given.origin.is_particular or {setting.flag, setting.short} & present:
-            continue
-        if setting.engine:
-            is_needed = suggested.about_cluster and (not setting.verbs or verb in setting.verbs)
-        else:
-            is_needed = setting.name in inherited
-        if is_needed and suggested_flags(given, settings):
-            missing.append(given)
-    return missing
-
-
-def _inherited_settings(settings: Settings, suggested: Command, words: Sequence[str]) -> set[str]:
-    """Return the names of the settings that lead a suggested command to this run's cluster and repository."""
-    names = set(_LOCATION_SETTINGS)
-    if not suggested.every_setting:
-        names &= {setting.name for setting in (*suggested.settings, *BASIC)}
-    if "namespace" not in names:
-        names.discard("cluster")  # for such a command it only selects a repository, which is named already
-    if suggested.cluster_is_filter:
-        names.discard("cluster")  # such a command is suggested to show which clusters exist
-    if _names_another_repository(settings, words):
-        names -= password.SOURCES
-    return names | _share_settings(settings, suggested.settings)
+    """Add the flags of a run that a command needs and does not have yet. Other text stays as it is."""
+    value = read_command(command)
+    if isinstance(value, ShellCommand):
+        return _with_kubernetes_flags(settings, value)
+    if isinstance(value, Suggestion) and not isinstance(value, WholeSuggestion):
+        return value.with_flags(inherited_flags(settings, value))
+    return value or command
 
 
 def pasteable(settings: Settings, hint: str) -> list[str]:
@@ -96,61 +80,49 @@ def pasteable(settings: Settings, hint: str) -> list[str]:
 
     Each command gets a line of its own, with the flags that lead to the same cluster as `settings`.
     """
-    return [complete_command(settings, line) if mark == "next" else line for mark, line in hint_lines(hint)]
+
+    def complete(command: CommandHint) -> str:
+        return complete_command(settings, command)
+
+    return [with_commands(text, complete) for _label, text in hint_lines(hint)]
 
 
-def _share_settings(settings: Settings, accepted: Sequence[Setting]) -> set[str]:
-    """Return which of ``database`` and ``exclude_database`` a suggested undo or discard must repeat.
-
-    If clusters share a server, these keep the command away from the other clusters' databases. It cannot rely
-    on the configuration file for them, because the cluster's table may have another name than the cluster.
-    `accepted` are the settings of the suggested command.
-    """
-    names = set()
-    for setting in SHARE:
-        if setting in accepted and setting.name in settings:
-            resolved = settings.resolved(setting.name)
-            # As a flag of other commands, --database selects only a part of the cluster.
-            if resolved.origin is Origin.TABLE or resolved.setting is setting:
-                names.add(setting.name)
-    return names
-
-
-def _names_another_repository(settings: Settings, words: Sequence[str]) -> bool:
-    """Return whether the command `words` has another ``--backups-path`` than this run."""
-    own = settings.text("backups_path") if "backups_path" in settings else ""
-    return bool(own) and any(
-        flag == "--backups-path" and value != own for flag, value in itertools.pairwise(words)
-    )
-
-
-def _complete_kubectl(settings: Settings, command: str) -> str:
-    """Add this run's ``--kubeconfig`` and ``--context`` to each kubectl call in `command`.
+def _with_kubernetes_flags(settings: Settings, command: ShellCommand) -> ShellCommand:
+    """Add the run's ``--kubeconfig`` and ``--context`` to each call of kubectl, where its own arguments end.
 
     Without them, kubectl would act on another Kubernetes cluster.
     """
     added: list[str] = []
     for given in settings.all():
         name = given.setting.name
-        if name not in {"kubeconfig", "context"} or not given.value or given.setting.flag in command:
+        is_present = any(word.partition("=")[0] == given.setting.flag for word in command.words)
+        if name not in {"kubeconfig", "context"} or not given.value or is_present:
             continue
         if name == "kubeconfig" and given.value == os.environ.get("KUBECONFIG"):
             continue  # the only one of our variables that kubectl reads itself
         added += flags(given)
-    if not added:
-        return command
-    return _KUBECTL.sub(lambda call: f"{call[0]} {shlex.join(added)}", command)
+    words: list[str] = []
+    is_in_kubectl = command.words[0] == "kubectl"
+    for word in command.words:
+        is_operator = isinstance(word, Syntax) and word.startswith(("|", "&", "<", ">", "#"))
+        if is_in_kubectl and (is_operator or word == "--"):
+            words += added
+            is_in_kubectl = False
+        elif word == "kubectl" and words and isinstance(words[-1], Syntax):
+            is_in_kubectl = True
+        words.append(word)
+    return ShellCommand(*words, *(added if is_in_kubectl else ()))
 
 
 def repeat_command(command: Sequence[str], settings: Settings, *more: str) -> str:
     """Return the command line of this run plus the flags `more`; "" if it contained a secret.
 
-    `command` is the name of the command with its positional arguments.
+    `command` is the name of the command with its positional arguments. No flags are added when it is printed:
+    with ``--engine``, a table's name would be taken for a cluster's.
     """
     given = [value for value in settings.all() if value.origin is Origin.FLAG]
     if any(value.setting.secret for value in given):
         return ""
-    words = ["hasteward", *command]
-    for value in given:
-        words += shown_flags(value)
-    return shlex.join([*words, *more])
+    verb, arguments = verb_of(["hasteward", *command])
+    typed = [paired(shown_flags(value)) for value in given]
+    return WholeSuggestion(verb, *typed, Flags.of_words(more), arguments=arguments)

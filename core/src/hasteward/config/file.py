@@ -15,6 +15,7 @@ from hasteward.config.setting import Setting, Value
 from hasteward.config.toml_errors import explain_toml_error
 from hasteward.config.values import from_toml
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.text import NotText, others_may_read, text_of
 from hasteward.kit.small_file import read_small
 from hasteward.kit.xdg import xdg_path
@@ -240,7 +241,7 @@ def _setting_for_key(key: str, file: ConfigFile, known: Mapping[str, Setting]) -
         raise InvalidInput(
             f"{file.at(key)}: there is no setting {key!r}"
             + (f"; did you mean {close[0]!r}?" if close else ""),
-            hint="hasteward config show   (lists every setting)",
+            hint=Hint(Suggestion("config show"), "   (lists every setting)"),
             code="config.unknown_key",
         )
     return match

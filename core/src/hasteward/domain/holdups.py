@@ -14,6 +14,7 @@ from typing import Any
 
 from hasteward.domain.quota import quotas_without_room
 from hasteward.domain.report import Diagnosis, Health, Severity, TriageReport
+from hasteward.domain.suggestion import Hint, kubectl
 
 _Object = dict[str, Any]
 
@@ -75,7 +76,7 @@ class Workload:
         status = pod.get("status") or {}
         if status.get("phase", "Pending") != "Pending" or "deletionTimestamp" in pod["metadata"]:
             return None
-        describe = f"kubectl describe pod {name} -n {self.namespace}"
+        describe = kubectl(f"describe pod {name} -n {self.namespace}")
         if error := _waiting_error(status, _IMAGE_ERRORS):
             return Holdup(HoldupKind.IMAGE, f"the image of pod {name} cannot be pulled", describe, (error,))
         if error := _waiting_error(status, _CONTAINER_ERRORS):
@@ -98,12 +99,12 @@ class Workload:
             claim = self.claims.get(name)
             if claim is None and age >= _CLAIM_SECONDS:
                 text = f"pod {pod} waits for PVC {name}, which does not exist"
-                return Holdup(HoldupKind.CLAIM, text, f"kubectl describe pod {pod} -n {self.namespace}")
+                return Holdup(HoldupKind.CLAIM, text, kubectl(f"describe pod {pod} -n {self.namespace}"))
             if claim is not None and age >= SCHEDULING_SECONDS and (problem := _claim_problem(claim)):
                 return Holdup(
                     HoldupKind.CLAIM,
                     f"pod {pod} waits for PVC {name}, which {problem}",
-                    f"kubectl describe pvc {name} -n {self.namespace}",
+                    kubectl(f"describe pvc {name} -n {self.namespace}"),
                     # a PVC that waits for its first consumer is unbound because the pod finds no node
                     (unschedulable_reason(self.pods[pod]["status"]),),
                 )
@@ -121,14 +122,14 @@ class Workload:
         if not too_small:
             return None
         text = ", and ".join(quota.text for quota in too_small)
-        return Holdup(HoldupKind.QUOTA, text, "\n".join(quota.command for quota in too_small))
+        return Holdup(HoldupKind.QUOTA, text, Hint.of_lines(quota.command for quota in too_small))
 
     def with_quota_note(self, holdup: Holdup) -> Holdup:
         """Add to a holdup that a quota may be its cause, if the quotas could not be listed."""
         if self.quotas is not None:
             return holdup
         note = "a ResourceQuota may be the cause; they could not be listed (privilege: list resourcequotas)"
-        remedy = f"kubectl describe resourcequota -n {self.namespace}\n{holdup.remedy}"
+        remedy = Hint(kubectl(f"describe resourcequota -n {self.namespace}"), "\n", holdup.remedy)
         return replace(holdup, evidence=(*holdup.evidence, note), remedy=remedy)
 
     def replacement(self, name: str) -> str:

@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
 
+from hasteward.domain.suggestion import kubectl
+
 _QUANTITY = re.compile(r"(\d*\.?\d+(?:[eE][-+]?\d+)?)([numkMGTPE]|[KMGTPE]i|)")
 _DECIMAL_UNITS = ("n", "u", "m", "", "k", "M", "G", "T", "P", "E")
 _BINARY_UNITS = ("Ki", "Mi", "Gi", "Ti", "Pi", "Ei")
@@ -141,7 +143,7 @@ def quotas_without_room(
         too_small.append(
             SmallQuota(
                 text=f"ResourceQuota {name} is too small ({figures})",
-                command=f"kubectl patch resourcequota {name} -n {namespace} --type merge -p '{patch}'",
+                command=kubectl(f"patch resourcequota {name} -n {namespace} --type merge -p '{patch}'"),
                 is_temporary=all(shortage.ends_without(ending) for shortage in shortages),
             )
         )

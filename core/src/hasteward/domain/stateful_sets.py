@@ -9,6 +9,7 @@ from typing import Any
 
 from hasteward.domain.holdups import Holdup, HoldupKind, Workload, with_changes, with_findings
 from hasteward.domain.report import Assessment, Diagnosis, Health, Severity, TriageReport
+from hasteward.domain.suggestion import Suggestion, kubectl
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +83,7 @@ def _holdup(stateful_set: Mapping[str, Any], workload: Workload, name: str, awai
         return quota
     # The controller creates a pod at once. If that is refused, only its Event FailedCreate says why.
     owner = stateful_set["metadata"]["name"]
-    describe = f"kubectl describe statefulset {owner} -n {workload.namespace}"
+    describe = kubectl(f"describe statefulset {owner} -n {workload.namespace}")
     text = f"StatefulSet {owner} has not created its pod"
     return workload.with_quota_note(Holdup(HoldupKind.OTHER, text, describe))
 
@@ -110,7 +111,7 @@ def _with_starts(report: TriageReport, changes: Mapping[str, str], ids: FindingI
     down = [finding.member for finding in alerts if finding.id == ids.down and finding.member in changes]
     if not down:
         return report
-    triage = f"hasteward triage {report.cluster.flags}"
+    triage = Suggestion("triage", report.cluster.flags)
     findings = [
         Diagnosis(ids.starting, Severity.INFO, f"{changes[name]}; no repair is needed", (), triage, name)
         for name in down

@@ -6,19 +6,23 @@ parts, so nobody has to find a command in a sentence, or a flag in a command::
     Suggestion("triage", cluster.flags, deep=True)
     Suggestion("restore", snapshot=snapshot.short_id, table=names, as_="copy")
     Hint("to get it back: ", Suggestion("undo", arguments=[run]), "   (asks first)")
-    ShellCommand("kubectl", "describe", "pod", name, "-n", cluster.namespace)
+    ShellCommand("chmod", "600", path)
+    kubectl(f"describe pod {name} -n {cluster.namespace}")
 
-``+``, `Hint.of_lines` and `Hint.splitlines` keep the parts. An f-string and ``str.join`` give plain text.
+``+``, `with_flags`, `Hint.of_lines` and `Hint.splitlines` keep the parts. An f-string and
+``str.join`` give plain text.
 """
 
 from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Self
+
+from hasteward.domain.quoting import shell_word
 
 #: the flags that suggested commands spell with one letter
 _SHORT_FLAGS = {
@@ -35,6 +39,10 @@ _JOINED_FLAGS = {"--deep"}
 PLACEHOLDER = re.compile(
     r"(?:^|[\s/=])(?:N|ID|RUN|NAME|NAMESPACE:NAME|PATH|PREFIX|FILE|DIR|URL|<[^>]+>|\.\.\.|…)(?=[\s/.,]|$)"
 )
+#: how text that is no part of a command begins after it, and ends before it
+_AFTER_COMMAND = re.compile(r"$|[\n;,]| {3}[(#]")
+_BEFORE_COMMAND = re.compile(r"(?:^|[\n:;,]) *\Z")
+_SHELL_WORD = re.compile(r"""(?:[^\s'"\\]|\\.|'[^']*'|"(?:[^"\\]|\\.)*")+""", re.DOTALL)
 
 
 class Syntax(str):
@@ -53,9 +61,18 @@ def quoted(word: str) -> str:
     """Quote a word for the shell, and so that no reader takes it for a placeholder or the end of a clause."""
     if isinstance(word, Syntax):
         return word
-    safe = shlex.quote(word)
+    safe = shlex.quote(word) if word.isprintable() else shell_word(word)
     is_ambiguous = PLACEHOLDER.search(word) or word.endswith((",", ":"))
     return f"'{word}'" if safe == word and is_ambiguous else safe
+
+
+def shell_words(line: str) -> list[str]:
+    """Split a line of the shell into words. One that `quoted` would spell differently stays as it is."""
+    words = []
+    for spelling in _SHELL_WORD.findall(line):
+        (word,) = shlex.split(spelling)
+        words.append(word if spelling in {quoted(word), shlex.quote(word)} else Syntax(spelling))
+    return words
 
 
 def _word(value: object) -> str:
@@ -75,7 +92,10 @@ class Flag:
         """The flag's words on a command line, not quoted."""
         if self.value is None:
             return (self.name,)
-        return (f"{self.name}={self.value}",) if self.name in _JOINED_FLAGS else (self.name, self.value)
+        looks_like_flag = self.name.startswith("--") and self.value.startswith("-") and self.value != "-"
+        if self.name in _JOINED_FLAGS or looks_like_flag:
+            return (f"{self.name}={self.value}",)
+        return (self.name, self.value)
 
 
 class Flags(str):  # noqa: SLOT000 (a str cannot have slots for its attributes)
@@ -103,11 +123,16 @@ class Flags(str):  # noqa: SLOT000 (a str cannot have slots for its attributes)
         for word in words:
             if items and items[-1].value is None and not word.startswith("-"):
                 items.append(Flag(items.pop().name, word))
-            elif word.startswith("--") and "=" in word:
+            elif word.startswith("--") and "=" in word and not isinstance(word, Syntax):
                 items.append(Flag(*word.split("=", 1)))
             else:
                 items.append(Flag(word))
         return cls(*items)
+
+    @property
+    def words(self) -> list[str]:
+        """The words on a command line, not quoted."""
+        return [word for flag in self.items for word in flag.words]
 
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), self.items
@@ -116,7 +141,7 @@ class Flags(str):  # noqa: SLOT000 (a str cannot have slots for its attributes)
 def _flags_in(group: Flag | str) -> tuple[Flag, ...]:
     if isinstance(group, Flag):
         return (group,)
-    return (group if isinstance(group, Flags) else Flags.of_words(shlex.split(group))).items
+    return (group if isinstance(group, Flags) else Flags.of_words(shell_words(group))).items
 
 
 def _flags_for(setting: str, value: object) -> list[Flag]:
@@ -139,9 +164,9 @@ class Hint(str):  # noqa: SLOT000
         return hint
 
     @staticmethod
-    def of_lines(lines: Iterable[str], separator: str = "\n") -> Hint:
+    def of_lines(lines: Iterable[str], separator: str = "\n") -> str:
         """Join lines as ``str.join`` does, but keep their commands, and leave out the empty ones."""
-        return Hint(*[part for line in lines if line for part in (separator, line)][1:])
+        return _joined([part for line in lines if line for part in (separator, line)][1:])
 
     def splitlines(self, keepends: bool = False) -> list[str]:
         """Return the lines as hints. A line break in a name does not split its command."""
@@ -152,17 +177,32 @@ class Hint(str):  # noqa: SLOT000
             for text in others:
                 lines[-1].append("\n" if keepends else "")
                 lines.append([text])
-        hints: list[str] = [Hint(*line) for line in lines]
+        hints = [_joined(line) for line in lines]
         return hints if hints[-1] else hints[:-1]
 
     def __add__(self, other: str) -> Hint:
-        return Hint(self, other)
+        return _concatenated(self, other)
 
     def __radd__(self, other: str) -> Hint:
-        return Hint(other, self)
+        return _concatenated(other, self)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), self.parts
+
+
+def _concatenated(left: str, right: str) -> Hint:
+    """Add two texts. If one continues a command of the other, as a flag would, the sum is plain text."""
+    ends_with_command = bool(commands_in(left)) and isinstance(Hint(left).parts[-1], CommandHint)
+    begins_with_command = bool(commands_in(right)) and isinstance(Hint(right).parts[0], CommandHint)
+    continues_left = ends_with_command and not _AFTER_COMMAND.match(right)
+    continues_right = begins_with_command and not _BEFORE_COMMAND.search(left)
+    return Hint(f"{left}{right}") if continues_left or continues_right else Hint(left, right)
+
+
+def _joined(parts: Iterable[str]) -> str:
+    """Join parts to a hint. If they are just one command, that command is the hint."""
+    hint = Hint(*parts)
+    return hint.parts[0] if len(hint.parts) == 1 and isinstance(hint.parts[0], CommandHint) else hint
 
 
 def _flattened(parts: Iterable[str]) -> list[str]:
@@ -207,9 +247,15 @@ class CommandHint(Hint):
 class ShellCommand(CommandHint):
     """A command of another program, word by word. Those of ``kubectl`` get the run's context."""
 
-    def then(self, other: ShellCommand) -> ShellCommand:
-        """Return a command that runs `other` once this one has succeeded."""
-        return ShellCommand(*self.words, Syntax("&&"), *other.words)
+    @classmethod
+    def chain(cls, *commands: str) -> Self:
+        """Return a command that runs each of `commands` once the one before it has succeeded."""
+        return cls(*shell_words(" && ".join(commands)))
+
+
+def kubectl(arguments: str) -> ShellCommand:
+    """Return a command of kubectl. Write `arguments` as in a shell; Kubernetes names need no quotes."""
+    return ShellCommand("kubectl", *shell_words(arguments))
 
 
 class Suggestion(CommandHint):
@@ -239,9 +285,8 @@ class Suggestion(CommandHint):
         trailing = tuple(map(_word, passed))
         if any(argument.startswith("-") for argument in leading):  # they would be taken for flags
             leading, trailing = (), (*leading, *trailing)
-        flag_words = [word for flag in flags.items for word in flag.words]
         end = ("--", *trailing) if trailing else ()
-        command = super().__new__(cls, "hasteward", *verb.split(), *leading, *flag_words, *end)
+        command = super().__new__(cls, "hasteward", *verb.split(), *leading, *flags.words, *end)
         command.verb = verb
         command.arguments = leading
         command.flags = flags
@@ -256,9 +301,13 @@ class Suggestion(CommandHint):
         """Return the command with these flags in place of its own."""
         return type(self)(self.verb, *groups, arguments=self.arguments, passed=self.passed)
 
+    def without(self, *names: str) -> Suggestion:
+        """Return the command without the flags that are spelled as one of `names`."""
+        return self.replacing_flags(*(flag for flag in self.flags.items if flag.name not in names))
+
     def has(self, *names: str) -> bool:
         """Return whether the command has a flag that is spelled as one of `names`."""
-        return any(flag.name in names for flag in self.flags.items)
+        return any(flag.name.partition("=")[0] in names for flag in self.flags.items)
 
     def values(self, *names: str) -> list[str]:
         """Return the values of the flags that are spelled as one of `names`."""
@@ -272,7 +321,37 @@ class WholeSuggestion(Suggestion):
     """A suggestion that gets no flags of its run, because it may be about another cluster or repository."""
 
 
-def suggestions_in(hint: str) -> Iterator[Suggestion]:
-    """Yield the commands of hasteward in a hint. Plain text has none."""
-    if isinstance(hint, Hint):
-        yield from (part for part in hint.parts if isinstance(part, Suggestion))
+def with_flags(command: str, /, *groups: Flag | str, **settings: object) -> str:
+    """Return a command with more flags, as for `Flags`. Plain text, as a plugin may give it, stays text."""
+    added = Flags(*groups, **settings)
+    if isinstance(command, Suggestion):
+        return command.replacing_flags(command.flags, added)
+    if isinstance(command, ShellCommand):
+        return ShellCommand(*command.words, *added.words)
+    return f"{command} {added}".strip()
+
+
+def commands_in(hint: str) -> list[CommandHint]:
+    """Return the commands in a hint. Plain text has none."""
+    return [part for part in Hint(hint).parts if isinstance(part, CommandHint)]
+
+
+def suggestions_in(hint: str, *verbs: str) -> list[Suggestion]:
+    """Return the commands of hasteward in a hint; with `verbs`, only those that have one of them."""
+    suggestions = [command for command in commands_in(hint) if isinstance(command, Suggestion)]
+    return [suggestion for suggestion in suggestions if not verbs or suggestion.verb in verbs]
+
+
+def names_command(hint: str, verb: str) -> bool:
+    """Return whether a hint suggests `verb`, as a value or in the plain text of a third-party engine."""
+    return any(
+        part.verb == verb if isinstance(part, Suggestion) else f"hasteward {verb} " in part
+        for part in Hint(hint).parts
+    )
+
+
+def with_commands(hint: str, change: Callable[[CommandHint], str]) -> str:
+    """Return the hint with `change` applied to each of its commands."""
+    if isinstance(hint, CommandHint):
+        return change(hint)
+    return Hint(*(change(part) if isinstance(part, CommandHint) else part for part in Hint(hint).parts))

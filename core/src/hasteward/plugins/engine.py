@@ -14,6 +14,7 @@ import pluggy
 from hasteward.domain.capability import Capability, DumpLayout, EngineInfo, Feature, Supported, Unsupported
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.option import OptionSpec, Value
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.hookspecs import (
     CommandSpec,
     EngineSpec,
@@ -173,7 +174,7 @@ class Engine:
             case Unsupported(reason):
                 raise InvalidInput(
                     f"engine {self.info.name} does not support {capability}: {reason}",
-                    hint="hasteward engines   (shows what each engine supports)",
+                    hint=Hint(Suggestion("engines"), "   (shows what each engine supports)"),
                     code="engine.unsupported",
                 )
             case _ if capability.value not in self._implemented:

@@ -9,6 +9,7 @@ from typing import Any
 
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.option import OptionSpec, Value
+from hasteward.domain.suggestion import Hint, ShellCommand, Suggestion
 from hasteward.hookspecs import (
     ENGINE_GROUP,
     CommandSpec,
@@ -74,7 +75,7 @@ class Plugins:
         if broken := self._load_failure(name):
             raise InvalidInput(
                 f"{what} needs the plugin {name}, which cannot be loaded: {broken.reason}",
-                hint="install it again; to see all that is broken: hasteward plugins",
+                hint=Hint("install it again; to see all that is broken: ", Suggestion("plugins")),
                 code="plugin.broken",
             )
 
@@ -127,7 +128,7 @@ class Plugins:
         if unknown:
             raise InvalidInput(
                 f"{DISABLE_VARIABLE}: there is no plugin or group {min(unknown)!r}",
-                hint=f"env -u {DISABLE_VARIABLE} hasteward plugins",
+                hint=ShellCommand("env", "-u", DISABLE_VARIABLE, "hasteward", "plugins"),
                 code="plugin.unknown",
             )
 
@@ -157,7 +158,7 @@ class Plugins:
         if broken is not None:
             raise InvalidInput(
                 f"engine {name} is installed but could not be loaded: {broken.reason}",
-                hint="hasteward engines",
+                hint=Suggestion("engines"),
                 code="engine.broken",
             )
         if not self.engines:
@@ -168,7 +169,7 @@ class Plugins:
             )
         raise InvalidInput(
             f"engine {name!r} is not known; installed: {', '.join(sorted(self.engines))}",
-            hint="hasteward engines",
+            hint=Suggestion("engines"),
             code="engine.unknown",
         )
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -12,6 +11,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Value
 from hasteward.domain.restic_options import ResticOptions
 from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.suggestion import Flag, Flags, Suggestion
 from hasteward.domain.text import without_passwords
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
@@ -55,8 +55,8 @@ class ClusterRequest:
         """Return the command line that runs `verb` on this cluster. `flags` replace the request's flags."""
         if flags is None:
             flags = self.flags
-        cluster_flags = ("-e", self.cluster.engine, "-c", self.cluster.name, "-n", self.cluster.namespace)
-        return shlex.join(["hasteward", *verb, *cluster_flags, *flags])
+        name, *rest = verb
+        return Suggestion(name, *map(Flag, rest), self.cluster.flags, Flags.of_words(flags))
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,6 +14,7 @@ from hasteward.domain.moment import format_moment
 from hasteward.domain.snapshots.gaps import FORKED, REJECTED, SAVED_WITH_GAP, SHRUNK, BackupGap
 from hasteward.domain.snapshots.lost_data import restore_command
 from hasteward.domain.snapshots.selection import WHOLE
+from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.scheduling.census import VANISHED
 from hasteward.scheduling.evidence import (
     AbandonedScratch,
@@ -208,7 +209,7 @@ def _with_cure(reason: Reason, facts: Sequence[Fact]) -> Reason:
         fact for fact in facts if isinstance(fact, SavedLogs) and reason.repository in {"", fact.repository}
     )
     flags, selection = next(((fact.flags, fact.selection) for fact in saved), (test.flags, WHOLE))
-    hint = f"{TEST_AFTER_BACKUP}: {_command_line('verify --method native', flags)}"
+    hint = Hint(f"{TEST_AFTER_BACKUP}: ", Suggestion("verify", Flags(method="native"), flags))
     return replace(reason, next=selection.backup_command(flags), hint=hint)
 
 
@@ -286,7 +287,7 @@ def _health_reason(fact: Triaged, now: datetime) -> Reason:
         code=f"health.{fact.state}",
         text=fact.reason,
         summary=summary,
-        next=f"hasteward triage {fact.flags}",
+        next=Suggestion("triage", fact.flags),
         unread=fact.state == "unread",
     )
 
@@ -313,7 +314,7 @@ def _replay_reason(fact: ReplayTest) -> Reason:
         code=REPLAY_FAILED,
         text=what_is_at_stake(fact.failure),
         summary=_SUMMARIES[REPLAY_FAILED],
-        next=_command_line("backup", fact.flags),
+        next=Suggestion("backup", fact.flags),
     )
 
 
@@ -328,7 +329,7 @@ def _damage_reason(fact: Damaged, now: datetime) -> Reason:
         code=code,
         text=fact.text,
         summary=_SUMMARIES[code],
-        next=_command_line(command, fact.flags),
+        next=Suggestion(command, fact.flags),
     )
 
 
@@ -340,7 +341,7 @@ def _space_reason(fact: NearlyFull, now: datetime) -> Reason:
         code=FULL,
         text=fact.text,
         summary="repository is nearly full",
-        next=_command_line("prune --dry-run", fact.flags),
+        next=Suggestion("prune", Flags(dry_run=True), fact.flags),
         hint="enlarge it, or see what a prune would remove",
     )
 
@@ -368,7 +369,7 @@ def _scratch_reason(fact: AbandonedScratch, now: datetime) -> Reason:
         code=ABANDONED,
         text=f"an interrupted recovery has left the scratch cluster {fact.name} with its volumes",
         summary="scratch cluster was left",
-        next=_command_line(f"discard {fact.name}", fact.flags),
+        next=Suggestion("discard", fact.flags, arguments=[fact.name]),
         item=fact.name,
     )
 
@@ -384,8 +385,8 @@ def _recovery_reason(fact: PointInTime, now: datetime) -> Reason:
         code=code,
         text=fact.text,
         summary=_SUMMARIES[code],
-        next=_command_line("doctor", fact.flags),
-        hint="\n".join(filter(None, hints)),
+        next=Suggestion("doctor", fact.flags),
+        hint=Hint.of_lines(hints),
         unread=fact.unread,
     )
 
@@ -393,24 +394,28 @@ def _recovery_reason(fact: PointInTime, now: datetime) -> Reason:
 def _log_reasons(fact: SavedLogs, now: datetime) -> Iterator[Reason]:
     """Yield the worst that a repository shows about a chain: a break, a stopped job, a crash or an undo."""
     command = fact.selection.backup_command(fact.flags)
-    hint = f"only if its logs are no longer saved on purpose: hasteward retire {fact.flags} --late"
+    hint: str = Hint(
+        "only if its logs are no longer saved on purpose: ", Suggestion("retire", fact.flags, late=True)
+    )
     end = f"end at {format_moment(fact.until)}" if fact.until else "cannot be recovered"
     since = fact.saved
     if fact.broken:
         code = LOGS_BROKEN
         text = f"the saved logs {end}: {fact.broken}"
-        restore = _command_line("restore", f"{fact.flags} --at latest --snapshot {fact.base} --dry-run")
+        restore = Suggestion("restore", fact.flags, at="latest", snapshot=fact.base, dry_run=True)
         data = f"the data of {format_moment(fact.base_time)}" if fact.base_time else "the saved data"
         if fact.base and fact.has_data is False:
             text += f"; the server lacks {data}"
-            hint = f"if the server has lost no data, back it up instead, for a new chain: {command}\n{hint}"
+            hint = Hint(
+                "if the server has lost no data, back it up instead, for a new chain: ", command, "\n", hint
+            )
             command = restore
         elif fact.base and fact.has_data is None:
-            hint = f"if the server has lost data, first go back to {data}: {restore}\n{hint}"
+            hint = Hint(f"if the server has lost data, first go back to {data}: ", restore, "\n", hint)
     elif fact.due and Deadline(fact.due, GRACE).has_passed(now):
         code = LOGS_LATE
         text = f"the saved logs {end}, and more were due at {utc_minute(fact.due)}"
-        command = _command_line("backup --method logs", fact.flags)
+        command = Suggestion("backup", Flags(method="logs"), fact.flags)
         since = fact.due
     elif fact.has_crashed:
         code = LOGS_CRASHED
@@ -446,7 +451,7 @@ def _repair_reason(fact: InterruptedRepair, now: datetime) -> Reason:
         text += " and has left the database's operator paused, so failover is off"
     if fact.held:
         text += f"; {fact.held}"
-    command = _command_line("repair", fact.flags)
+    command = Suggestion("repair", fact.flags)
     return Reason(about=REPAIR, repository="", since=now, code=code, text=text, summary=summary, next=command)
 
 
@@ -454,10 +459,6 @@ def _failure_summary(command: str, code: str) -> str:
     """Return the summary for a run of `command` that has failed with this error code."""
     default = "backup has a gap" if code in SAVED_WITH_GAP else f"{_TASK_NAMES.get(command, command)} failed"
     return _SUMMARIES.get(code, default)
-
-
-def _command_line(words: str, flags: str) -> str:
-    return f"hasteward {words} {flags}".rstrip()
 
 
 def _promise_reasons(fact: Promised, now: datetime) -> Iterator[Reason]:
@@ -552,19 +553,19 @@ def _gap_reasons(fact: Gaps) -> Iterator[Reason]:
 
     A gap is a defect of a saved backup, such as missing data or a sudden drop in size.
     """
-    accept_command = fact.accept or _command_line("accept", fact.flags)
-    accept_hint = f"if this is intended: {accept_command}"
+    accept_command = fact.accept or Suggestion("accept", fact.flags)
+    accept_hint = Hint("if this is intended: ", accept_command)
     for gap in fact.gaps:
         if gap.accepted:
             continue
         restores = [restore_command(fact.flags, flags) for flags in gap.restores]
-        first, *further = restores or [_command_line("get backups", fact.flags)]
-        hint = "\n".join(filter(None, (*further, gap.hint, accept_hint)))
+        first, *further = restores or [Suggestion("get backups", fact.flags)]
+        hint = Hint.of_lines((*further, gap.hint, accept_hint))
         if gap.code == FORKED and not fact.accept:
             hint = gap.hint  # It offers both branches, and the newest backup may be the stale one.
         if gap.code == REJECTED:
             # An acceptance would not make the dump valid.
-            first, hint = _command_line("backup", fact.flags), gap.hint
+            first, hint = Suggestion("backup", fact.flags), gap.hint
         yield Reason(
             about=GAP,
             repository=fact.repository,

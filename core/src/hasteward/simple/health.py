@@ -12,6 +12,7 @@ from hasteward.domain.errors import (
 )
 from hasteward.domain.reading import Known, why_not
 from hasteward.domain.report import Assessment, Authority, Diagnosis, Health, Severity, TriageReport
+from hasteward.domain.suggestion import Suggestion
 from hasteward.kit.processes.programs import check_programs
 from hasteward.kit.processes.questions import capture
 from hasteward.kit.reading import attempt, short
@@ -74,8 +75,8 @@ def _ask_health(engine: EngineDefinition, target: SimpleTarget) -> CommandEnd:
 def _half_loaded(cluster: ClusterRef, state: TargetState) -> Diagnosis:
     load = state.last_load
     summary = f"a restore of {cluster.name} has not finished"
-    remedy = f"hasteward restore {cluster.flags} --snapshot {load.snapshot}"
+    remedy = Suggestion("restore", cluster.flags, snapshot=load.snapshot)
     if state.is_busy:
         summary = f"a restore of {cluster.name} is running; wait until it has ended"
-        remedy = f"hasteward triage {cluster.flags}"
+        remedy = Suggestion("triage", cluster.flags)
     return Diagnosis("simple-half-loaded", Severity.CRITICAL, summary, (load.problem,), remedy)

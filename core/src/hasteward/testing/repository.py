@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 
 from hasteward.domain.errors import InvalidInput, RepositoryMissing, RunFailed
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
+from hasteward.domain.suggestion import Suggestion
 from hasteward.ports.repository import Repository, RepositoryInfo, Saved, SaveStream
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.faults import no_fault
@@ -40,7 +41,7 @@ class FakeRepository:
         """Describe the repository, always with the same id. Raises RepositoryMissing unless it `exists`."""
         self.on_call("open")
         if not self.exists:
-            raise RepositoryMissing("there is no repository", hint="hasteward init")
+            raise RepositoryMissing("there is no repository", hint=Suggestion("init"))
         return RepositoryInfo(id="f" * 64, location="fake", program_version="0.0.0")
 
     def init(self, like: Repository | None = None) -> RepositoryInfo:

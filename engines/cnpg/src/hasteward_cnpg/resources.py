@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from hasteward import ClusterRef, PodRef, Resource
+from hasteward import ClusterRef, PodRef, Resource, kubectl
 
 CLUSTERS: Final = Resource("postgresql.cnpg.io", "v1", "clusters")
 CLUSTER_STATUS: Final = Resource("postgresql.cnpg.io", "v1", "clusters/status")
@@ -56,7 +56,7 @@ RECONCILIATION: Final = "cnpg.io/reconciliationLoop"
 HELD_BY: Final = "hasteward.prplanit.com/held-by"
 VOLUME_STATUS: Final = "cnpg.io/pvcStatus"
 #: finds the operator in any namespace
-OPERATOR_PODS: Final = "kubectl get pods --all-namespaces -l app.kubernetes.io/name=cloudnative-pg"
+OPERATOR_PODS: Final = kubectl("get pods --all-namespaces -l app.kubernetes.io/name=cloudnative-pg")
 OPERATOR_VERSION: Final = "cnpg.io/operatorVersion"
 #: on a pod: the operator deletes the member with its volumes and clones it again
 UNRECOVERABLE: Final = "alpha.cnpg.io/unrecoverable"

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, NamedTuple
 
-from hasteward import Check, InvalidInput
+from hasteward import Check, Hint, InvalidInput, Suggestion
 from hasteward_standalone.databases import DATABASES, Database
 
 if TYPE_CHECKING:
@@ -105,7 +105,7 @@ class DatabaseOperations(ABC):
         raise InvalidInput(
             "rows can be compared only in PostgreSQL, MariaDB and MySQL;"
             f" this backup has format {source.manifest.format}",
-            hint=f"hasteward diff {cluster.flags}   (without --rows)",
+            hint=Hint(Suggestion("diff", cluster.flags), "   (without --rows)"),
             code="option.invalid",
         )
 
@@ -139,7 +139,7 @@ class DatabaseOperations(ABC):
         return InvalidInput(
             f"--db-type {self.wanted.db_type} has no point-in-time recovery;"
             " only its backups can be restored",
-            hint="hasteward get backups",
+            hint=Suggestion("get backups"),
             code="engine.unsupported",
         )
 

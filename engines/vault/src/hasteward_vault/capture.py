@@ -20,6 +20,7 @@ from hasteward import (
     RunFailed,
     SectionWriter,
     Step,
+    Suggestion,
     Unproven,
 )
 from hasteward_vault.analyse import status_of
@@ -38,7 +39,7 @@ _TRIES = 3
 def capture_member(context: EngineContext, cluster: ClusterRef, captures: Captures, instance: int) -> None:
     """Save the files of the member with this number. Only a leader can take a snapshot instead."""
     evidence = collect(context, cluster)
-    triage = f"hasteward triage {cluster.flags}"
+    triage = Suggestion("triage", cluster.flags)
     member = next((member for member in evidence.members if member.ordinal == instance), None)
     if member is None:
         raise InvalidInput(f"there is no member {instance}", hint=triage, code="member.unknown")
@@ -89,11 +90,11 @@ def save_files(
     if status is not None and status.leader_cluster_address:
         raise RunFailed(
             f"{member.name} keeps receiving writes from its leader, whose snapshot has the same data",
-            hint=f"hasteward backup {cluster.flags}",
+            hint=Suggestion("backup", cluster.flags),
             code="capture.no_files",
         )
     raise Unproven(
         f"the server of {member.name} kept writing to its files while they were read; nothing was saved",
-        hint=f"hasteward triage {cluster.flags}",
+        hint=Suggestion("triage", cluster.flags),
         code="capture.moved",
     )

@@ -10,6 +10,7 @@ from hasteward import (
     Absent,
     Act,
     ClusterRef,
+    Hint,
     Known,
     Plan,
     Refused,
@@ -17,8 +18,10 @@ from hasteward import (
     RepairPlan,
     Reversal,
     Step,
+    Suggestion,
     Target,
     Treatment,
+    kubectl,
     size,
 )
 from hasteward_vault.analyse import Analysis, status_of
@@ -134,7 +137,7 @@ def repair_plan(
         if member is None or not analysis.leader:
             raise Refused(
                 f"{target.member} cannot be repaired: {analysis.reason}",
-                hint=f"hasteward triage {cluster.flags}",
+                hint=Suggestion("triage", cluster.flags),
                 code="plan.no_leader",
             )
         treatments.append(_plan_member_repair(cluster, evidence, analysis, target, member))
@@ -155,7 +158,7 @@ def _plan_bootstrap(cluster: ClusterRef, evidence: Evidence, analysis: Analysis,
     if remaining is None or survivor is None or survivor.peer is None or member is None:
         raise Refused(
             f"the cluster cannot be bootstrapped from {name}: {analysis.reason}",
-            hint=f"hasteward triage {cluster.flags}",
+            hint=Suggestion("triage", cluster.flags),
             code="plan.not_lost",
         )
     folder = evidence.stateful_set.data
@@ -222,7 +225,7 @@ def _plan_member_repair(
         raise Refused(
             f"the StatefulSet has no volumeClaimTemplate for the data of {name},"
             " so it would not recreate the volume",
-            hint=f"kubectl describe sts {evidence.stateful_set.name} -n {cluster.namespace}",
+            hint=kubectl(f"describe sts {evidence.stateful_set.name} -n {cluster.namespace}"),
             code="plan.no_claim",
         )
     claim = f"{evidence.stateful_set.claim}-{name}"
@@ -256,7 +259,7 @@ def check_majority(cluster: ClusterRef, analysis: Analysis, name: str) -> None:
     if remaining is not None and remaining.spare < 0:
         raise Refused(
             f"without {name} there is no majority ({remaining}): no writes until it is back",
-            hint=f"hasteward triage {cluster.flags}   (repair another member first)",
+            hint=Hint(Suggestion("triage", cluster.flags), "   (repair another member first)"),
             code="plan.no_majority",
         )
 
@@ -267,7 +270,7 @@ def _require_capturable(cluster: ClusterRef, target: Target, member: MemberEvide
         raise Refused(
             f"{target.member} has to be captured before it is overwritten ({target.gives_up}), which needs"
             " files that can be read and a server that does not claim to lead",
-            hint=f"hasteward triage {cluster.flags} --deep",
+            hint=Suggestion("triage", cluster.flags, deep=True),
             code="plan.no_capture",
         )
 

@@ -20,6 +20,7 @@ from hasteward.adapters.stores.address import Address, is_s3
 from hasteward.adapters.stores.files import OpenFiles
 from hasteward.adapters.stores.variables import for_backend, with_credentials
 from hasteward.domain.errors import DependencyError, HastewardError, PermissionDenied, RunFailed
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import counted
 from hasteward_s3.client import AT_ONCE, connect
 from hasteward_s3.rules import FileVersion
@@ -238,7 +239,10 @@ class Bucket:
             if _error_code(error) in _DENIED:
                 raise PermissionDenied(
                     f"{what} is not allowed with these credentials",
-                    hint="the policy: hasteward get file deploy/s3/administrator-policy.json",
+                    hint=Hint(
+                        "the policy: ",
+                        Suggestion("get file", arguments=["deploy/s3/administrator-policy.json"]),
+                    ),
                     code="store.denied",
                 ) from error
             if _error_code(error) in _UNKNOWN_KEY:

@@ -10,6 +10,7 @@ from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import DRY_RUN, REPOSITORY
 from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.suggestion import Hint, Suggestion
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -38,7 +39,7 @@ def _text(data: RecoverData, paint: Paint) -> Iterable[str]:
     for name in data.hidden:
         yield f"{name} {'would be' if data.dry_run else 'is'} hidden, because restic cannot read it"
     if not data.dry_run:
-        yield "next: hasteward check"
+        yield Hint("next: ", Suggestion("check"))
 
 
 def _parse_time(text: str) -> datetime:
@@ -77,8 +78,10 @@ COMMAND = Command(
         "hasteward recover --backups-path offsite --to 2026-12-20T03:00 --dry-run",
         "hasteward recover --backups-path offsite --to 2026-12-20T03:00+01:00",
     ),
-    usage_hint="`recover` only undeletes a repository's files in S3\n"
-    "for point-in-time recovery of a database, use `restore --at TIME`\n"
-    "hasteward restore --help",
+    usage_hint=Hint(
+        "`recover` only undeletes a repository's files in S3\n"
+        "for point-in-time recovery of a database, use `restore --at TIME`\n",
+        Suggestion("restore", help=True),
+    ),
     essential=("backups_path", "credentials_file", "to", "dry_run"),
 )

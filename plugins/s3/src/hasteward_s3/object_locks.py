@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from hasteward.domain.check import Check, CheckStatus
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import counted
 from hasteward_s3.bucket import LOCK_UNKNOWN, Bucket, ObjectLock
 
@@ -88,7 +89,10 @@ def _check_delete_permission(bucket: Bucket, lock: ObjectLock) -> ProtectionFind
     return ProtectionFinding(
         is_good=False,
         text=f"these credentials can remove a version of a file {condition}",
-        hint="back up with an account that has this policy: hasteward get file deploy/s3/backup-policy.json",
+        hint=Hint(
+            "back up with an account that has this policy: ",
+            Suggestion("get file", arguments=["deploy/s3/backup-policy.json"]),
+        ),
     )
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from hasteward.adapters.restic.location import command_for
 from hasteward.adapters.stores.address import is_s3
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.suggestion import Hint
 from hasteward_s3.rules import time_before_loss
 
 if TYPE_CHECKING:
@@ -37,4 +38,4 @@ def recover_hint(request: RepositoryRequest, when: datetime) -> str:
     """Return a hint with the ``recover`` command that restores the repository as it was at `when`."""
     time = when.replace(tzinfo=None).isoformat(timespec="milliseconds" if when.microsecond else "seconds")
     command = command_for(request.location, request.words, "recover", "--to", time)
-    return f"the bucket still has the earlier files, which its administrator can restore: {command}"
+    return Hint("the bucket still has the earlier files, which its administrator can restore: ", command)

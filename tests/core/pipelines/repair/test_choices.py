@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from hasteward import Suggestion, kubectl
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.repair import RepairPlan, RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
@@ -60,10 +61,10 @@ def test_a_choice_whose_plan_cannot_be_read_stays_and_after_a_stop_needs_another
 @pytest.mark.parametrize(
     ("hint", "harmless", "then"),
     [
-        ("hasteward triage --deep", True, "hasteward triage --deep=stop"),
-        ("hasteward repair -c a", False, "hasteward repair -c a --deep=stop"),
-        ("hasteward repair -c a", True, "hasteward repair -c a"),
-        ("kubectl get pods", False, "kubectl get pods"),
+        (Suggestion("triage", deep=True), True, "hasteward triage --deep=stop"),
+        (Suggestion("repair", cluster="a"), False, "hasteward repair -c a --deep=stop"),
+        (Suggestion("repair", cluster="a"), True, "hasteward repair -c a"),
+        (kubectl("get pods"), False, "kubectl get pods"),
     ],
 )
 def test_a_hint_asks_for_a_stop_unless_a_repair_makes_it_unasked(

@@ -323,7 +323,7 @@ def test_conflicts_and_changed_columns_get_commands_and_names_are_escaped(cli: C
         "  next: zless f.gz",
         "  next: gunzip < f.gz | psql",
         f"{again} --trust-key users --file {Path('f.gz').absolute()} --force",
-        rf"{again} --changed $'a\x0a\x1b[8m.mail' -o f.gz --force",
+        rf"{again} --changed $'a\x0a\x1b[8m.mail' --file {Path('f.gz').absolute()} --force",
     ]
 
 

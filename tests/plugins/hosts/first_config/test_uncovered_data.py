@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from own_machine import Machine
 
-from hasteward.cli.render.hints import is_command
+from hasteward.cli.render.plain_hints import is_command
 from hasteward_standalone.collect.discovery.local_servers import survey
 
 LISTEN = """import os, socket, subprocess, sys

@@ -5,6 +5,7 @@ from __future__ import annotations
 from importlib.util import find_spec
 
 from hasteward.domain.errors import ProgramMissing
+from hasteward.domain.suggestion import Hint, ShellCommand
 
 
 def has_client() -> bool:
@@ -20,8 +21,13 @@ def require_client() -> None:
         return
     error = ProgramMissing(
         "this needs the Kubernetes client, which is not installed",
-        hint="install hasteward again without the setting without=kubernetes, or run this in its environment:"
-        " pip install 'kubernetes>=37,<38' 'websocket-client>=1.8,<2' 'websockets>=15'",
+        hint=Hint(
+            "install hasteward again without the setting without=kubernetes, or run this in its"
+            " environment: ",
+            ShellCommand(
+                "pip", "install", "kubernetes>=37,<38", "websocket-client>=1.8,<2", "websockets>=15"
+            ),
+        ),
         code="kubernetes.no_client",
     )
     error.retryable = False

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, RunFailed
 from hasteward.domain.run import RunPart
+from hasteward.domain.suggestion import Suggestion, names_command, suggestions_in, with_commands
 from hasteward.plugins import Plugins
 
 if TYPE_CHECKING:
@@ -31,8 +32,6 @@ _LONGEST_LINE = 600
 #: a little less than a week, because a job may start somewhat earlier than it did a week ago
 _REMINDER_INTERVAL = timedelta(days=7, hours=-2)
 _NEXT = "    next: "
-#: A line of a hint that begins so is a further restore, which follows the reason's `next`.
-_RESTORE = "hasteward restore "
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,8 +45,7 @@ class Message:
 
 def with_completed_commands(reason: Reason, complete: Callable[[str], str]) -> Reason:
     """Return the reason with `complete` applied to each command that its notification shows."""
-    lines = (complete(line) if line.startswith(_RESTORE) else line for line in reason.hint.splitlines())
-    return replace(reason, next=complete(reason.next), hint="\n".join(lines))
+    return replace(reason, next=complete(reason.next), hint=with_commands(reason.hint, complete))
 
 
 def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
@@ -62,9 +60,11 @@ def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
     about = "backup" if reason.about in {GAP, "native"} else reason.about
     title = titled(subject, reason.summary)
     # Hints that contain a command are dropped, because a message suggests only one command.
-    hints = (line for line in reason.hint.splitlines() if not re.search(r"(^|: )hasteward \w", line))
+    lines = reason.hint.splitlines()
+    hints = (line for line in lines if not _has_command(line))
+    is_loss = reason.about == GAP and names_command(reason.next, "restore")
     text = [title, f"Cause: {reason.text}", *(f"hint: {line}" for line in hints)]
-    if reason.about == GAP and reason.next.startswith(_RESTORE) and "hasteward accept" in reason.hint:
+    if is_loss and names_command(reason.hint, "accept"):
         text.append("hint: if the loss is intended, `hasteward accept` ends this alert")
     if reason.repository not in {"", subject}:
         text.append(f"Repository: {reason.repository}")
@@ -73,12 +73,17 @@ def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
     elif about == "backup":
         text.append(f"Last good backup: {'none' if reason.code == 'backup.missing' else 'unknown'}")
     text.append(_NEXT + reason.next)
-    if reason.about == GAP and reason.next.startswith(_RESTORE):
-        text += [_NEXT + line for line in reason.hint.splitlines() if line.startswith(_RESTORE)]
+    if is_loss:
+        text += [_NEXT + line for line in lines if line.startswith(Suggestion("restore"))]
     # The key identifies this problem across runs. For a gap, `item` is the gap's id. It must come last,
     # because the operator recognizes an accepted gap by the end of the key.
     key = f"{subject} {reason.about} {reason.repository} {reason.item}"
     return RunPart(key=key, title=title, error=reason.code, text=tuple(text), topic=titled(subject, about))
+
+
+def _has_command(line: str) -> bool:
+    """Return whether a line of a hint has a command of ours. That of a stored record has it as text."""
+    return bool(suggestions_in(line) or re.search(r"(^|: )hasteward \w", line))
 
 
 def notice_part(subject: ClusterRef | str, code: str, summary: str, text: str, command: str) -> RunPart:

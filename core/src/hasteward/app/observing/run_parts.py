@@ -13,6 +13,7 @@ from hasteward.app.observing.notifications import notice_part, reason_part, titl
 from hasteward.app.output.results import Envelope
 from hasteward.domain.run import RunPart
 from hasteward.domain.snapshots.gaps import MORE_GAPS, UNCOMPARED, BackupGap
+from hasteward.domain.suggestion import Suggestion, commands_in, suggestions_in
 from hasteward.ports.optional import provides
 
 # The modules of `scheduling` are slow to import, and a run without problems needs none of them.
@@ -40,6 +41,8 @@ class Assignment:
     selection: str = ""
     succeeded: datetime | None = None
     is_job: bool = False
+    #: completes a suggested command with the flags that address this data
+    completed: Callable[[str], str] = lambda command: command
     #: completes a command that is about the whole repository
     for_repository: Callable[[str], str] = str
 
@@ -47,14 +50,6 @@ class Assignment:
     def subject(self) -> str:
         """The name of the data in the title of a notification."""
         return self.name or self.repository
-
-    def completed(self, command: str) -> str:
-        """Add the flags that address this data to a suggested command.
-
-        `advice` does that and returns the line ``next: COMMAND``, so only its label has to be removed.
-        """
-        _label, _, full_command = self.advice(command)[0].partition(": ")
-        return full_command
 
 
 def failure_job_key(key: str) -> str:
@@ -137,7 +132,7 @@ def _dropped_database_notices(work: Assignment, answer: Envelope) -> Iterator[Ru
                 warning.code,
                 summary="a database was dropped",
                 text=warning.message,
-                command=work.completed("hasteward get backups"),
+                command=work.completed(Suggestion("get backups")),
             )
             yield replace(notice, scope=_series_scope(work))
 
@@ -185,7 +180,7 @@ def _failure(work: Assignment, answer: Envelope) -> FailedRun:
     hint = "\n".join(line.removeprefix("hint: ") for line in lines if line not in commands)
     # A message shows the command last, so a hint that followed it with "then" has to be reworded.
     hint = re.sub(r"(?m)^then ", "after the command below, ", hint)
-    command = commands[0].removeprefix("next: ") if commands else work.again
+    command = commands_in(commands[0])[0] if commands else work.again
     return FailedRun(
         answer.command, work.repository, code, cause, command, answer.timestamp, work.succeeded, hint
     )
@@ -203,9 +198,9 @@ def _findings(work: Assignment, answer: Envelope) -> Iterator[Fact]:
         if warning.code == "repository.damaged":
             yield Damaged(work.repository, warning.message, "")
         elif warning.code == FULL:
-            # The warning reads "TEXT; ... hasteward prune FLAGS --dry-run". For a copy, only these flags say
-            # which of its targets is full.
-            text, _, remedy = warning.message.partition("; ")
-            flags = remedy.partition("hasteward prune ")[2].removesuffix("--dry-run").strip()
+            # For a copy, only the flags of the suggested prune say which of its targets is full.
+            text = warning.message.partition("; ")[0]
+            prunes = suggestions_in(warning.message, "prune")
+            flags = prunes[0].without("--dry-run").flags if prunes else ""
             repository = f"copy of {work.repository}" if answer.command == "copy" else work.repository
             yield NearlyFull(repository, text, flags)

@@ -22,6 +22,7 @@ from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.listing import LOG_TYPES, Snapshot, SnapshotEntry, SnapshotType, entries
 from hasteward.domain.snapshots.log_chains import LogChain, log_chains
 from hasteward.domain.snapshots.verdict import LOGS_REPLAYED
+from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.text import without_passwords
 from hasteward.domain.units import counted
 from hasteward.scheduling.evidence import Damaged, Fact, NearlyFull, Obstacle
@@ -70,7 +71,7 @@ class RepositoryContents:
                 code="repository.unread",
                 summary="repository cannot be read",
                 text=self.unread,
-                next=f"hasteward doctor {self.flags}".rstrip(),
+                next=Suggestion("doctor", self.flags),
                 repository=self.name,
                 unread=True,
             )

@@ -10,6 +10,7 @@ from hasteward.adapters.restic.location import command_for
 from hasteward.app import traits
 from hasteward.domain.backups.space import Space, expected_growth, shortage
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.suggestion import Hint
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -49,7 +50,7 @@ def after_writing(run: Execution, request: RepositoryRequest, repository: Reposi
         return
     with suppress(HastewardError):
         if reason := shortage(space, expected_growth(repository.snapshots(), run.clock.now())):
-            text = f"the file system of the repository will soon be full: {reason}; {remedy(request)}"
+            text = Hint(f"the file system of the repository will soon be full: {reason}; ", remedy(request))
             run.warn("repository.space", text)
 
 
@@ -57,4 +58,4 @@ def remedy(request: RepositoryRequest) -> str:
     """Return the advice for a nearly full repository, with a ``prune --dry-run`` command."""
     by_policy = ("--by-policy",) if request.name.startswith("kubernetes:") else ()
     prune = command_for(request.location, request.words, "prune", *by_policy, "--dry-run")
-    return f"enlarge it, or see what a prune would remove: {prune}"
+    return Hint("enlarge it, or see what a prune would remove: ", prune)

@@ -10,6 +10,7 @@ from hasteward.cli.shared import CONFIRM
 from hasteward.cli.suggestions import repeat_command
 from hasteward.config.resolve import Settings
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.suggestion import Hint
 
 
 def suggest_confirmation(
@@ -27,8 +28,6 @@ def suggest_confirmation(
         fixed = [replace(typed.resolved(name), value=str(moment)) for name, moment in session.moments.items()]
         same_plan = Settings([*typed.all(), *fixed], typed.file)
         if confirming := repeat_command(command, same_plan, CONFIRM.flag, plan.token):
-            error.hint += f", or confirm only this plan: {confirming}"
+            error.hint += Hint(", or confirm only this plan: ", confirming)
     elif dry_run := repeat_command(command, typed, "--dry-run"):
         error.add_hint(dry_run)
-    # Add no flags to this suggestion: with --engine, a table's name would be taken for a cluster's.
-    session.console.complete = lambda command: command

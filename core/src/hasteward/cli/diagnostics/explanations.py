@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import difflib
-import shlex
 
 from hasteward.cli.diagnostics.similar_backups import describe_similar_backups, suggest_via
 from hasteward.cli.inference.clusters import cluster_tables
@@ -15,7 +14,9 @@ from hasteward.cli.policy_repository import may_be_in_kubernetes
 from hasteward.cli.suggestions import complete_command
 from hasteward.config.tables import tables
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.suggestion import Flags, Hint, Placeholder, Suggestion
 from hasteward.domain.units import some_of
+from hasteward.kit.scratch.pod import NO_NAMESPACE, USUAL_NAMESPACE
 
 _NO_BACKUP = {"snapshot.none", "snapshot.other", "snapshot.unknown", "snapshot.invalid"}
 _NOT_SET = {"setting.missing", "kubeconfig.missing", "config.no_jobs", "repository.no_password"}
@@ -47,7 +48,9 @@ def _explain_missing_setting(typed: TypedCommand, error: InvalidInput) -> None:
     elif error.code == "kubeconfig.missing" and "programs" in session.settings:
         error.hint += "; with --programs DIR the scratch server runs on this machine"
     elif error.code == "kubeconfig.missing" and "local" in session.settings:
-        error.hint += "; for the jobs of this machine: hasteward serve --local"
+        error.hint += Hint("; for the jobs of this machine: ", Suggestion("serve", local=True))
+    elif error.message == NO_NAMESPACE and "scratch_namespace" in session.settings:
+        error.add_hint(typed.suggest({"scratch_namespace": USUAL_NAMESPACE}))
     elif names and error.message.startswith("--backups-path") and verb.opens_repository(session.settings):
         error.message = f"--backups-path is required: {_there_are(names)}"
         error.hint = typed.suggest({"backups_path": names[0], **_safety_flags(typed)})
@@ -78,7 +81,7 @@ def _explain_in_kubernetes(typed: TypedCommand, error: InvalidInput) -> None:
         if namespaces and session.namespace not in namespaces:
             error.message = f"--namespace is required: there is a cluster {name} in {some_of(namespaces)}"
             commands = [typed.suggest({"namespace": namespace, **dry_run}) for namespace in namespaces[:3]]
-            error.hint = "\n".join(commands)
+            error.hint = Hint.of_lines(commands)
     elif error.message.startswith("--backups-path") and typed.omits("backups_path"):
         locations = declared_repositories(session)
         if typed.policy_error is not None:
@@ -89,7 +92,7 @@ def _explain_in_kubernetes(typed: TypedCommand, error: InvalidInput) -> None:
             return
         if locations:
             command = typed.suggest({"backups_path": locations[0], **dry_run})
-            error.hint = f"give --backups-path, out of {some_of(locations)}\n{command}"
+            error.hint = Hint(f"give --backups-path, out of {some_of(locations)}\n", command)
 
 
 def no_cluster(inputs: Inputs, name: str = "") -> tuple[str, str]:
@@ -106,8 +109,10 @@ def no_cluster(inputs: Inputs, name: str = "") -> tuple[str, str]:
     if file.path:
         return message, f"write a table [clusters.NAME] into {file.path}"
     has_repository = "backups_path" in inputs.settings and inputs.settings.text("backups_path")
-    command = "hasteward config init " + ("--dry-run" if has_repository else "--backups-path PATH")
-    return message, f"to set this machine up, or to bring back a lost one: {command}"
+    command = Suggestion(
+        "config init", Flags(dry_run=True) if has_repository else Flags(backups_path=Placeholder("PATH"))
+    )
+    return message, Hint("to set this machine up, or to bring back a lost one: ", command)
 
 
 def _lacks_cluster(typed: TypedCommand, error: InvalidInput) -> bool:
@@ -177,5 +182,5 @@ def _suggest_clusters(typed: TypedCommand, names: list[str]) -> str:
         if job.text("command", name) == typed.asked.command and job.values.get("method") != "logs"
     ]
     if jobs and len(names) > 1:
-        lines += ["or as the jobs do it", complete_command(settings, shlex.join(["hasteward", "run", *jobs]))]
-    return "\n".join(lines)
+        lines += ["or as the jobs do it", complete_command(settings, Suggestion("run", arguments=jobs))]
+    return Hint.of_lines(lines)

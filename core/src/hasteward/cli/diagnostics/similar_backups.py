@@ -30,6 +30,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter, SnapshotType
+from hasteward.domain.suggestion import Hint, Placeholder
 from hasteward.domain.units import some_of
 from hasteward.ports.host import HostRef
 from hasteward.ports.request import RepositoryRequest
@@ -70,9 +71,11 @@ def suggest_via(typed: TypedCommand) -> str:
             snapshot = next(filter(wanted.matches, _nearest_first(typed, wanted)), None)
     member = _source_of(typed, snapshot) if snapshot else ""
     if snapshot and is_account_prefix(snapshot, member):
-        return f"its last backup was taken through {member}\n{typed.suggest({'via': member})}"
+        return Hint(f"its last backup was taken through {member}\n", typed.suggest({"via": member}))
     if member not in {"", str(HostRef())}:
-        return f"its last backup was taken from {member}: {typed.suggest({'via': 'PREFIX'})}"
+        return Hint(
+            f"its last backup was taken from {member}: ", typed.suggest({"via": Placeholder("PREFIX")})
+        )
     return typed.suggest({"via": ""})
 
 
@@ -188,7 +191,7 @@ def _suggest_command(typed: TypedCommand, nearest: Sequence[Snapshot]) -> str:
         if layout.reads(snapshot.tags.format) and same_selection.matches(snapshot):
             is_own = full_cluster_name(snapshot) == str(target.cluster)
             command = typed.suggest({"from_cluster": None if is_own else full_cluster_name(snapshot)})
-            return f"to put the data of {full_cluster_name(snapshot)} into {target.cluster}\n{command}"
+            return Hint(f"to put the data of {full_cluster_name(snapshot)} into {target.cluster}\n", command)
     return f"only data of the same kind, or of the same directories, goes into {target.cluster}"
 
 

@@ -19,6 +19,7 @@ from hasteward.config.setting import Setting, engine_settings
 from hasteward.config.tables import Table, tables
 from hasteward.domain.capability import Capability, Supported
 from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.suggestion import Suggestion
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.plugins import switched_off
 
@@ -182,7 +183,7 @@ def cluster_values(table: Table, engines: Mapping[str, Sequence[Setting]]) -> di
         # The key is probably an option of the missing engine, so report that rather than a misspelling.
         key = unknown_keys[0]
         why = f"{table} has no setting {key!r}: its engine {engine} is not installed, or is broken"
-        raise table.wrong(key, why, hint="hasteward engines", code="config.unknown_key")
+        raise table.wrong(key, why, hint=Suggestion("engines"), code="config.unknown_key")
     else:
         values = table.resolved(allowed)
 

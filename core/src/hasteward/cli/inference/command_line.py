@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from hasteward.domain.errors import InvalidInput
 
 #: by setting, the value of its flag; None takes the flag away
-Flags = dict[str, Any]
+FlagValues = dict[str, Any]
 
 
 @dataclass
@@ -26,7 +26,7 @@ class TypedCommand:
     asked: Invocation
     session: Session
     environ: Mapping[str, str]
-    assumed: Flags = field(default_factory=dict)
+    assumed: FlagValues = field(default_factory=dict)
     #: all repositories of the cluster's policy, if the first of them was assumed
     policy_repositories: tuple[str, ...] = ()
     #: why the cluster's policy has given no repository, for the error of a command that finds none
@@ -57,7 +57,7 @@ class TypedCommand:
         settings = self.session.settings
         return name in settings and settings.resolved(name).origin is Origin.DEFAULT
 
-    def settings(self, flags: Flags) -> Settings:
+    def settings(self, flags: FlagValues) -> Settings:
         """Return the settings as they would be if `flags` were added to the typed and the assumed flags.
 
         The session is not changed, and the configuration's named tables are not applied.
@@ -66,7 +66,7 @@ class TypedCommand:
         given = {**asked.given, **self.assumed, **flags}
         return resolve_job(asked.settings, {}, self.environ, self.session.settings.file, asked.engines, given)
 
-    def assume(self, flags: Flags) -> None:
+    def assume(self, flags: FlagValues) -> None:
         """Update the session's settings as if the user had typed `flags`."""
         self.assumed |= flags
         self.session.assumed.update(flags)
@@ -77,11 +77,10 @@ class TypedCommand:
         """The invocation with the assumed flags added."""
         return replace(self.asked, given={**self.asked.given, **self.assumed})
 
-    def suggest(self, flags: Flags) -> str:
+    def suggest(self, flags: FlagValues) -> str:
         """Return the typed command line with `flags` changed, for a hint. A value of None removes a flag.
 
-        Secrets are removed, and so are confirmations, which applied only to the typed command. As a side
-        effect, the console stops completing suggested commands, so call this only when the run ends.
+        Secrets are removed, and so are confirmations, which applied only to the typed command.
         """
         current = self.session.settings
         secrets = (value.setting.name for value in current.all() if value.setting.secret)
@@ -90,6 +89,4 @@ class TypedCommand:
         table = current.resolved("backups_path").table if "backups_path" in current else ""
         if table:
             flags.setdefault("backups_path", table)
-        # The console would add the flags of this run's cluster, but the suggestion may be for another one.
-        self.session.console.complete = lambda command: command
         return repeat_command(self.asked.command_words(), self.settings(flags))

@@ -7,12 +7,11 @@ from __future__ import annotations
 
 import platform
 import re
-import shlex
 
 from hasteward.app.execution import Execution
 from hasteward.app.storage.snapshots import FindSnapshot
 from hasteward.cli.inference.clusters import cluster_tables, default_repository, tables_of
-from hasteward.cli.inference.command_line import Flags, TypedCommand
+from hasteward.cli.inference.command_line import FlagValues, TypedCommand
 from hasteward.cli.inference.repositories import (
     declared_repositories,
     with_default_repository,
@@ -26,6 +25,7 @@ from hasteward.domain.errors import DependencyError, HastewardError, InvalidInpu
 from hasteward.domain.hosts.prefix import host_name, is_place, only_switches_account
 from hasteward.domain.snapshots.identity import IdentityMatch, match_identity
 from hasteward.domain.snapshots.tags import EXCLUDED, Snapshot, SnapshotType, tag_text, text_tag
+from hasteward.domain.suggestion import Flags, Hint, Placeholder, WholeSuggestion
 from hasteward.pipelines.snapshots.ownership import read_identifiers
 from hasteward.ports.host import HostRef
 
@@ -84,7 +84,7 @@ def _assume_cluster(typed: TypedCommand, snapshot: Snapshot, member: str) -> Non
         typed.assume(source_flags(typed, snapshot, member))
 
 
-def names_of(snapshot: Snapshot) -> Flags:
+def names_of(snapshot: Snapshot) -> FlagValues:
     """Return the flags that name the snapshot's cluster."""
     return {name: getattr(snapshot.tags, name) for name in ("engine", "namespace", "cluster")}
 
@@ -128,7 +128,7 @@ def _assume_only_repository(typed: TypedCommand) -> None:
             typed.assume({"backups_path": names[0]})
 
 
-def _repositories_to_search(typed: TypedCommand) -> list[Flags]:
+def _repositories_to_search(typed: TypedCommand) -> list[FlagValues]:
     """Return the flags that select each repository in which to look for a snapshot id, the default first.
 
     The others are those of the cluster's policy or of the configuration file. Empty flags, or a value of
@@ -145,7 +145,7 @@ def _repositories_to_search(typed: TypedCommand) -> list[Flags]:
     return [{"backups_path": name if name in names else None} for name in dict.fromkeys((first, *names))]
 
 
-def _search_repositories(typed: TypedCommand, repositories: list[Flags]) -> tuple[Snapshot, str]:
+def _search_repositories(typed: TypedCommand, repositories: list[FlagValues]) -> tuple[Snapshot, str]:
     """Find the typed snapshot id, and make the first repository that has it the run's repository.
 
     Returns the snapshot, and the pod or host that it was taken from. An unreadable repository is skipped, so
@@ -172,13 +172,13 @@ def _search_repositories(typed: TypedCommand, repositories: list[Flags]) -> tupl
     raise errors[0]
 
 
-def snapshot_options(run: Execution, snapshot: Snapshot) -> Flags:
+def snapshot_options(run: Execution, snapshot: Snapshot) -> FlagValues:
     """Return the flags, such as ``--db-type`` or ``--instance``, with which the snapshot was made.
 
     The engine derives its own options from the snapshot's file name, format and selection.
     """
     file = snapshot.path.rpartition("/")[2]
-    flags: Flags = {}
+    flags: FlagValues = {}
     if snapshot.tags.type == SnapshotType.DIVERGED:
         # the file name of a diverged member's data begins with the member's number
         if numbered := re.fullmatch(r"(\d+)-(.*)", file):
@@ -191,13 +191,13 @@ def snapshot_options(run: Execution, snapshot: Snapshot) -> Flags:
     return flags
 
 
-def _implied_options(typed: TypedCommand, snapshot: Snapshot) -> Flags:
+def _implied_options(typed: TypedCommand, snapshot: Snapshot) -> FlagValues:
     """Return the options that the snapshot was made with, except the options that the user has typed."""
     options = snapshot_options(typed.session.execution, snapshot)
     return {name: value for name, value in options.items() if not typed.asked.given.get(name)}
 
 
-def _implied_flags(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flags:
+def _implied_flags(typed: TypedCommand, snapshot: Snapshot, member: str) -> FlagValues:
     """Return all flags that the snapshot implies: its cluster's names and its engine's options.
 
     `member` is the pod or host that it was taken from. If ``--via`` is not set, ``--via ''`` (this host) is
@@ -213,7 +213,7 @@ def _implied_flags(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flag
     return flags | names_of(snapshot)
 
 
-def _target_flags(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flags:
+def _target_flags(typed: TypedCommand, snapshot: Snapshot, member: str) -> FlagValues:
     """Return the flags that restore the snapshot to where it was taken from.
 
     `member` is that place as the snapshot records it. For a database on this host it becomes ``--via`` if it
@@ -243,14 +243,14 @@ def _is_of_this_host(snapshot: Snapshot) -> bool:
     return tags.namespace == host_name((), node) and tags.host in {"", text_tag(node)}
 
 
-def _table_flags(typed: TypedCommand, snapshot: Snapshot) -> list[Flags]:
+def _table_flags(typed: TypedCommand, snapshot: Snapshot) -> list[FlagValues]:
     """Return, for each ``[clusters.NAME]`` that fits the snapshot's cluster, the flags that select it."""
     named = tables_of(typed.settings(names_of(snapshot)), typed.session.execution)
     # with --engine, --cluster would not be the name of a table
     return [{"cluster": name, "engine": None, "namespace": snapshot.tags.namespace} for name in named]
 
 
-def source_flags(typed: TypedCommand, snapshot: Snapshot, member: str = "") -> Flags:
+def source_flags(typed: TypedCommand, snapshot: Snapshot, member: str = "") -> FlagValues:
     """Return the flags that name the snapshot's cluster, for a command that only reads the snapshot.
 
     A configured cluster is named by its table, which also supplies `via`. `member` is the pod or host that
@@ -263,7 +263,7 @@ def source_flags(typed: TypedCommand, snapshot: Snapshot, member: str = "") -> F
     return flags
 
 
-def _infer_target(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flags:
+def _infer_target(typed: TypedCommand, snapshot: Snapshot, member: str) -> FlagValues:
     """Return the flags for the target of a restore that names only a snapshot.
 
     The target is the only configured cluster that fits the snapshot. If none fits, it is the very server or
@@ -316,24 +316,24 @@ def restore_hint(typed: TypedCommand, snapshot: Snapshot, member: str = "") -> s
     that the snapshot was taken from, "" if unknown.
     """
     if configured_targets := _table_flags(typed, snapshot):
-        return "\n".join(map(typed.suggest, configured_targets))
+        return Hint.of_lines(map(typed.suggest, configured_targets))
     session = typed.session
     flags = _target_flags(typed, snapshot, member)
     target = Inputs(typed.settings(flags | {"namespace": None}), session.execution)
     if target.via is None:
-        return f"into the cluster of that name in the kubeconfig's context\n{typed.suggest(flags)}"
+        return Hint("into the cluster of that name in the kubeconfig's context\n", typed.suggest(flags))
     if _is_of_this_host(snapshot):
         if member and not _was_taken_from(member, target.via):
             # No command to paste: as it stands, it would restore into another server than the backup's.
-            template = typed.suggest(flags | {"via": "PREFIX"})
-            return f"it was taken from {member}, so give the flags that lead there: {template}"
-        return f"into {target.via}\n{typed.suggest(flags)}"
+            template = typed.suggest(flags | {"via": Placeholder("PREFIX")})
+            return Hint(f"it was taken from {member}, so give the flags that lead there: ", template)
+        return Hint(f"into {target.via}\n", typed.suggest(flags))
     name = session.settings.text("cluster") or snapshot.tags.cluster
     flags |= {"cluster": name, "namespace": None, "from_cluster": full_cluster_name(snapshot)}
-    hint = f"as a copy on {target.via}\n{typed.suggest(flags)}"
+    hint = Hint(f"as a copy on {target.via}\n", typed.suggest(flags))
     if session.settings.file.path:
         return hint
     repository_flags = Inputs(with_default_repository(typed), session.execution).repository().words
     host = tag_text(snapshot.tags.host) or snapshot.tags.namespace
-    init_command = shlex.join(["hasteward", "config", "init", "--from-host", host, *repository_flags])
-    return f"{hint}\nif this host replaces {host}\n{init_command}"
+    init_command = WholeSuggestion("config init", Flags(from_host=host), Flags.of_words(repository_flags))
+    return Hint(hint, f"\nif this host replaces {host}\n", init_command)

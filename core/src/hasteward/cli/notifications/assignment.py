@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-import shlex
-from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 
 from hasteward.app.observing.run_parts import Assignment
 from hasteward.app.output.results import Envelope
 from hasteward.app.state import StateFile
-from hasteward.cli.flags import shown_flags
-from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.hints import labelled_lines
 from hasteward.cli.shared import SELECTION
-from hasteward.config.resolve import Origin, Resolved, Settings
+from hasteward.cli.suggestions import Suggester
+from hasteward.config.resolve import Origin, Settings
 from hasteward.domain.errors import DependencyError
+from hasteward.domain.suggestion import with_commands
 from hasteward.domain.text import without_passwords
 
 #: the settings that choose a part of a cluster, besides options of its engine
@@ -27,36 +27,20 @@ def sends_messages(settings: Settings) -> bool:
     return "notify" in settings and bool(settings.items("notify"))
 
 
-def describe_work(
-    work: Assignment, settings: Settings, complete: Callable[[str], str], shorten: Callable[[str], str] = str
-) -> Assignment:
-    """Return `work` with the names, repository and selection from `settings`, for notifications.
-
-    `complete` adds the flags of the run to a suggested command, and `shorten` names tables in their place.
-    """
+def describe_work(work: Assignment, settings: Settings, suggest: Suggester) -> Assignment:
+    """Return `work` with the names, repository and selection from `settings`, for notifications."""
 
     def advice(hint: str) -> list[str]:
-        """Format a hint as ``hint:`` and ``next:`` lines, with each command as short as possible."""
-        lines = []
-        for label, text in hint_lines(hint):
-            if not text:
-                continue
-            content = shorten(complete(text)) if label == "next" else text
-            lines.append(f"{label}: {content}")
-        return lines
-
-    def for_repository(command: str) -> str:
-        """Complete a command about the whole repository, without the flags that name a cluster."""
-        naming = (settings.resolved(name) for name in ("engine", "namespace", "cluster") if name in settings)
-        command = _remove_flags(f"{complete(command)} ", map(_padded_flag, naming))
-        return shorten(command.rstrip())
+        """Format a hint as ``hint:`` and ``next:`` lines, with commands that can be pasted."""
+        return [with_commands(line, suggest) for line in labelled_lines(hint)]
 
     location = without_passwords(settings.text("backups_path")) if "backups_path" in settings else ""
     return replace(
         work,
         name=_table_name(settings, "cluster") or work.name,
         advice=advice,
-        for_repository=for_repository,
+        completed=suggest,
+        for_repository=partial(suggest, about_repository=True),
         repository=_table_name(settings, "backups_path") or location,
         location=location,
         selection=_selection(settings, *Origin),
@@ -95,15 +79,3 @@ def _selection(settings: Settings, *origins: Origin) -> str:
         if selects_data and value.origin in origins and value.origin is not Origin.DEFAULT:
             pairs.append(f"{value.setting.name}={value.shown}")
     return " ".join(sorted(pairs))
-
-
-def _padded_flag(value: Resolved) -> str:
-    """Return a setting as it appears in a command, with a space on both sides to match whole words."""
-    return f" {shlex.join(shown_flags(value))} "
-
-
-def _remove_flags(command: str, options: Iterable[str]) -> str:
-    """Remove each of `options` from the command once. They have a space on both sides: ``" -n db "``."""
-    for option in options:
-        command = command.replace(option, " ", 1)
-    return command

@@ -10,8 +10,9 @@ from hasteward.cli.catalog import plugin_settings
 from hasteward.cli.inputs import Inputs
 from hasteward.config.resolve import resolve_job
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.suggestion import Hint, Suggestion
 
-REMEDY = "start the server or correct `notify`, then: hasteward notify test"
+REMEDY = Hint("start the server or correct `notify`, then: ", Suggestion("notify test"))
 
 
 def notify_problems(inputs: Inputs, urls: Sequence[str] | None = None) -> list[str]:
@@ -40,4 +41,4 @@ def notify_problems(inputs: Inputs, urls: Sequence[str] | None = None) -> list[s
 def warn_of_notify_problems(inputs: Inputs, urls: Sequence[str] | None = None) -> None:
     """Warn of each notification server that does not answer. `urls` defaults to the setting `notify`."""
     for problem in notify_problems(inputs, urls):
-        inputs.execution.warn("notify.unreachable", f"{problem}; {REMEDY}")
+        inputs.execution.warn("notify.unreachable", Hint(f"{problem}; ", REMEDY))

@@ -18,17 +18,17 @@ from typing import TextIO
 from hasteward.adapters.secrets import Secrets
 from hasteward.app.output.document import dumps
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.hints import labelled_lines
+from hasteward.cli.render.plain_hints import read_command
 from hasteward.cli.render.units import COMMAND_LABEL, Verbatim, readable, wrapped
 from hasteward.cli.render.write_errors import converting_write_errors
+from hasteward.domain.suggestion import Hint, commands_in, with_commands
 
 _SGR = r"\x1b\[[0-9;]*m"
 #: control characters, with which a name or a server's message could manipulate the terminal
 _CONTROL = r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]"
 _CAPTURED_COLOUR_OR_CONTROL = re.compile(f"({_SGR})|{_CONTROL}")
 _COLOUR_OR_CONTROL = re.compile(f"{_SGR}|{_CONTROL}")
-#: lines of an answer that contain a command
-_TO_PASTE = re.compile(f"({COMMAND_LABEL.pattern})((?:hasteward|kubectl) .*)")
 
 
 class OutputMode(StrEnum):
@@ -82,12 +82,8 @@ class Console:
         self._log = log
         self._lock = threading.RLock()
         self.secrets = Secrets()
-        #: adds the flags of this run to a suggested command
-        self.complete: Callable[[str], str] = lambda command: command
-        #: names tables of the configuration file in place of a complete command's flags
-        self.shorten: Callable[[str], str] = lambda command: command
-        #: makes the paths in a suggested command absolute
-        self.anchor: Callable[[str], str] = lambda command: command
+        #: returns a suggested command as it is printed: with the flags that it needs, and no others
+        self.suggest: Callable[[str], str] = lambda command: command
         #: the time to print before each message; None to print none
         self.clock: Callable[[], datetime] | None = None
         #: how many messages were printed as text on standard error
@@ -156,14 +152,6 @@ class Console:
         """Make the times in a line readable and complete its suggested command, unless it is `Verbatim`."""
         return line if isinstance(line, Verbatim) else complete_line(readable(line), self.suggest)
 
-    def suggest(self, command: str) -> str:
-        """Return a suggested command as it is printed: with the flags that it needs, and no others."""
-        return self.finish(self.complete(command))
-
-    def finish(self, command: str) -> str:
-        """Return a complete command in its shortest form that works in any directory."""
-        return self.anchor(self.shorten(command))
-
     def _wrap_for_terminal(self, lines: Iterable[str], stream: TextIO) -> Iterable[str]:
         """On a terminal, wrap long lines between words."""
         if not stream.isatty():
@@ -180,7 +168,7 @@ class Console:
             return
         if self.clock:
             now = f"{self.clock():%Y-%m-%d %H:%M:%S} UTC"
-            lines = (f"{now} {line}" for line in lines)
+            lines = (Hint(f"{now} ", line) for line in lines)
         fitted = self._wrap_for_terminal((readable(line) for line in lines), self._err)
         text = "".join(self._clean(line, self.paint_notes) + "\n" for line in fitted)
         # if standard error is closed, there is nowhere to report it
@@ -208,7 +196,7 @@ class Console:
 
     def warning(self, text: str) -> None:
         """Print a warning on one line."""
-        self.note(f"{self.paint_notes.warn('warning:')} {one_line(text)}")
+        self.note(f"{self.paint_notes.warn('warning:')} {one_line(with_commands(text, self.suggest))}")
 
     def error(self, message: str, hint: str = "") -> None:
         """Print the error on one line, and the hints below it."""
@@ -217,12 +205,11 @@ class Console:
             self._log_entry("error", message=message, **hint_field)
             return
         first = f"{self.paint_notes.bad('error:')} {one_line(message)}"
-        self.note([first, *(f"  {line}" for line in self.advice(hint))])
+        self.note([first, *(Hint("  ", line) for line in self.advice(hint))])
 
     def advice(self, hint: str) -> list[str]:
         """Format a hint as labelled lines, with commands that can be pasted."""
-        lines = hint_lines(hint) if hint else []
-        return [f"{mark}: {self.suggest(text) if mark == 'next' else text}" for mark, text in lines]
+        return [with_commands(line, self.suggest) for line in labelled_lines(hint)]
 
     def ask(self, question: str) -> str:
         """Ask on standard error, and return the line that was typed."""
@@ -236,12 +223,12 @@ class Console:
 
 
 def complete_line(line: str, complete: Callable[[str], str]) -> str:
-    """Apply `complete` to the command in a line such as ``next: hasteward ...``; leave other lines alone."""
-    match = _TO_PASTE.fullmatch(line)
-    if match is None:
-        return line
-    label, command = match.groups()
-    return label + complete(command)
+    """Apply `complete` to the commands in a line. In plain text, they need a label such as ``next:``."""
+    if commands_in(line):
+        return with_commands(line, complete)
+    label = COMMAND_LABEL.match(line)
+    command = read_command(line[label.end() :]) if label else None
+    return label[0] + complete(command) if label and command else line
 
 
 def one_line(text: str) -> str:

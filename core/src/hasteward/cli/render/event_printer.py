@@ -17,6 +17,7 @@ from hasteward.cli.command import Verbosity
 from hasteward.cli.render.console import Console, OutputMode, complete_line
 from hasteward.cli.render.heartbeat import Heartbeat
 from hasteward.cli.render.progress import LineMeter, LiveMeter, Meter
+from hasteward.domain.suggestion import Hint, commands_in
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone, Warned
 
 #: seconds between two progress lines of a phase
@@ -171,8 +172,9 @@ class EventPrinter(Recorder):
                 if isinstance(event, PhaseStarted):
                     self._started[event.phase] = event.text
                 # do not repeat the phase: "repository: 8726c0024f at ... is open"
-                text = complete_line(event.text.removeprefix(f"{event.phase} "), self._console.suggest)
-                self._console.note(f"{self._elapsed()}{event.phase}: {text}")
+                text = event.text if commands_in(event.text) else event.text.removeprefix(f"{event.phase} ")
+                line = complete_line(text, self._console.suggest)
+                self._console.note(Hint(f"{self._elapsed()}{event.phase}: ", line))
             case Warned():
                 self._console.warning(event.text)
             case Planned() if not self._dry_run and self.plan is not None:

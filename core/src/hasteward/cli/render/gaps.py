@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator
 
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import moment
 from hasteward.domain.snapshots.gaps import FORKED, REJECTED, BackupGap
 from hasteward.domain.snapshots.lost_data import restore_command
+from hasteward.domain.suggestion import Hint, Suggestion
 
 
 def gap_advice(gap: BackupGap, flags: str) -> Iterator[str]:
@@ -23,9 +23,9 @@ def gap_advice(gap: BackupGap, flags: str) -> Iterator[str]:
         good = f"{gap.last_without[:8]} of {moment(gap.last_without_time)}"
         yield f"  the last backup without this gap is {good}; a prune keeps it"
     for restore in gap.restores:
-        yield f"  next: {restore_command(flags, restore)}"
+        yield Hint("  next: ", restore_command(flags, restore))
     closing = "when the cause is gone, the next backup with the same selection closes it"
-    yield from indented_hint(f"{closing}: hasteward backup {flags}")
+    yield from indented_hint(Hint(f"{closing}: ", Suggestion("backup", flags)))
     if gap.code == REJECTED:
         return  # An acceptance would not make the dump valid.
-    yield from indented_hint(f"if this is meant to be: hasteward accept {flags} --gap {shlex.quote(gap.id)}")
+    yield from indented_hint(Hint("if this is meant to be: ", Suggestion("accept", flags, gap=gap.id)))

@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
+from hasteward.domain.suggestion import CommandHint, Hint, commands_in
 from hasteward.domain.units import duration, size
 
 _SGR = re.compile(r"\x1b\[[0-9;]*m")
@@ -35,7 +36,9 @@ def moment(when: datetime) -> str:
 
 
 def readable(text: str) -> str:
-    """Rewrite the RFC 3339 times in a text in the format of `moment`."""
+    """Rewrite the RFC 3339 times in a text in the format of `moment`. Its commands stay as they are."""
+    if commands_in(text):
+        return Hint(*(part if isinstance(part, CommandHint) else readable(part) for part in Hint(text).parts))
     return _RFC_3339.sub(lambda match: _reformat_timestamp(match[0]), text)
 
 
@@ -57,7 +60,7 @@ def wrapped(line: str, columns: int) -> list[str]:
     A table row continues below its last cell that starts in the left 70 % of the terminal. Any other line
     continues with two more spaces of indentation.
     """
-    if isinstance(line, Verbatim) or width(line) <= columns or COMMAND_LABEL.match(line):
+    if isinstance(line, Verbatim) or width(line) <= columns or commands_in(line) or COMMAND_LABEL.match(line):
         return [line]
     column_starts = [gap.end() for gap in _GAP.finditer(_SGR.sub("", line))]
     starts_with_room = [start for start in column_starts if start <= columns * 0.7]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward.domain.snapshots.listing import Snapshot
+from hasteward.domain.suggestion import Flags
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,7 +19,7 @@ class Naming:
     @property
     def flags(self) -> str:
         """The flags that select both the cluster and the repository."""
-        return f"{self.cluster_flags} {self.repository_flags}".strip()
+        return Flags(self.cluster_flags, self.repository_flags)
 
 
 def name_of(snapshot: Snapshot) -> str:

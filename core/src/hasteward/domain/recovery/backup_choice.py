@@ -20,6 +20,7 @@ from hasteward.domain.snapshots.listing import (
 )
 from hasteward.domain.snapshots.relation import Relation, is_same_server, relate, starts_history
 from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.suggestion import Hint, Suggestion, with_flags
 
 
 def incomplete_databases(snapshot: Snapshot, selected: Selection) -> list[str]:
@@ -116,15 +117,19 @@ def _either_branch_error(
     """Return the refusal that offers the last backup of each branch, and the `newest` of all."""
     named = [f"{branch.position.name} ({describe_snapshot(last)})" for branch, last in branches]
     commands = [
-        f"for {branch.position.name}: {command} --snapshot {last.short_id}" for branch, last in branches
+        Hint(f"for {branch.position.name}: ", with_flags(command, snapshot=last.short_id))
+        for branch, last in branches
     ]
     if newest.fork is None:
         commands.append(
-            f"for the newest backup, which is of neither: {command} --snapshot {newest.snapshot.short_id}"
+            Hint(
+                "for the newest backup, which is of neither: ",
+                with_flags(command, snapshot=newest.snapshot.short_id),
+            )
         )
     return Refused(
         f"`latest` could be of either branch of the cluster: {' or '.join(named)}",
-        hint="name a backup of the branch that you mean\n" + "\n".join(commands),
+        hint="name a backup of the branch that you mean\n" + Hint.of_lines(commands),
         code="snapshot.forked",
     )
 
@@ -156,8 +161,12 @@ def _require_no_namesake(ours: Snapshot, backups: Sequence[SnapshotEntry], comma
         raise Refused(
             f"two clusters are backed up as {ours.cluster}: {describe_origin(ours)},"
             f" and {describe_origin(theirs)}",
-            hint=f"for the first: {command} --snapshot {ours.short_id};"
-            f" for the second: {command} --snapshot {theirs.short_id}",
+            hint=Hint(
+                "for the first: ",
+                with_flags(command, snapshot=ours.short_id),
+                "; for the second: ",
+                with_flags(command, snapshot=theirs.short_id),
+            ),
             code="snapshot.namesakes",
         )
 
@@ -172,8 +181,10 @@ def _last_undamaged(
         raise Unproven(
             f"a check has found snapshot {damaged.snapshot.short_id} to be damaged,"
             " and its cluster has no undamaged snapshot",
-            hint="hasteward get backups   (--snapshot ID takes any of them;"
-            " a copy of the repository may have an undamaged one)",
+            hint=Hint(
+                Suggestion("get backups"),
+                "   (--snapshot ID takes any of them; a copy of the repository may have an undamaged one)",
+            ),
             code="snapshot.damaged",
         )
     return entry

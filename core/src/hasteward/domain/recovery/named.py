@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType
+from hasteward.domain.suggestion import Hint, Suggestion
 
 _SHORTEST_ID = 4
 
@@ -23,7 +24,7 @@ def named_snapshot(
         raise InvalidInput(
             f"snapshot {snapshot.short_id} is a {noun_for(snapshot.tags.type)} of {snapshot.tags.engine}"
             f"/{snapshot.cluster} at {snapshot.path}, not of {describe_wanted(wanted)}",
-            hint="hasteward get backups",
+            hint=Suggestion("get backups"),
             code="snapshot.other",
         )
     return entry
@@ -59,7 +60,7 @@ def snapshot_by_id(listed: Sequence[SnapshotEntry], reference: str) -> SnapshotE
     if len(reference) < _SHORTEST_ID or not all(digit in "0123456789abcdef" for digit in reference):
         raise InvalidInput(
             f"{reference!r} is not a snapshot id",
-            hint="copy an id from: hasteward get backups",
+            hint=Hint("copy an id from: ", Suggestion("get backups")),
             code="snapshot.invalid",
         )
     matching = [entry for entry in listed if entry.snapshot.id.startswith(reference)]
@@ -68,7 +69,7 @@ def snapshot_by_id(listed: Sequence[SnapshotEntry], reference: str) -> SnapshotE
         verb = "have" if matching else "has"
         raise InvalidInput(
             f"{count} of hasteward {verb} an id that begins with {reference}",
-            hint="hasteward get backups",
+            hint=Suggestion("get backups"),
             code="snapshot.unknown",
         )
     return matching[0]

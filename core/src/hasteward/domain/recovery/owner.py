@@ -14,6 +14,7 @@ from hasteward.domain.server_states import DataOperation, ServerState, reaction_
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, describe, match_identity
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter
+from hasteward.domain.suggestion import with_flags
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,6 +135,6 @@ class SnapshotOwner:
             f"the repository holds no backup that is known to be of this {self.cluster}: the newest with its"
             f" name, {describe_snapshot(snapshot)}, is of the cluster with"
             f" {describe(snapshot.identifiers)}, and {why}",
-            hint=f"{self.command} --snapshot {snapshot.short_id}",
+            hint=with_flags(self.command, snapshot=snapshot.short_id),
             code="snapshot.other_cluster",
         )

@@ -39,6 +39,7 @@ from hasteward.domain.snapshots.origins import DataOrigin
 from hasteward.domain.snapshots.relation import Relation, is_ahead, is_same_server, relate
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.domain.suggestion import Hint, Suggestion, with_flags
 
 #: the code of the warning that a snapshot is not of the live server's branch
 OTHER_BRANCH = "snapshot.other_branch"
@@ -388,9 +389,12 @@ class _Search:
             command = self._target.command
             raise Refused(
                 describe_succession(entry.snapshot, entry.predecessor),
-                hint=f"for the data of the earlier cluster: {command} --snapshot"
-                f" {entry.predecessor.short_id}; for that of the new one: {command} --snapshot"
-                f" {entry.snapshot.short_id}",
+                hint=Hint(
+                    "for the data of the earlier cluster: ",
+                    with_flags(command, snapshot=entry.predecessor.short_id),
+                    "; for that of the new one: ",
+                    with_flags(command, snapshot=entry.snapshot.short_id),
+                ),
                 code="snapshot.successor",
             )
 
@@ -408,7 +412,7 @@ class _Search:
         return InvalidInput(
             f"the repository holds no {'verified' if needs_test else 'proven'} {noun_for(self._wanted.type)}"
             f" of {describe_wanted(self._wish.wanted, with_selection=True)}",
-            hint=self._hint_if_unverified() if needs_test else "hasteward get backups",
+            hint=self._hint_if_unverified() if needs_test else Suggestion("get backups"),
             code="snapshot.none",
         )
 
@@ -420,7 +424,7 @@ class _Search:
                 return (
                     f"the engine cannot compare; for the newest backup that loads, give --snapshot {short_id}"
                 )
-        return "hasteward verify"
+        return Suggestion("verify")
 
 
 def _about_clocks(

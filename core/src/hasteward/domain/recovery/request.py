@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -18,6 +17,7 @@ from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.log_chains import LogChain
 from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.suggestion import Flags, Hint, Suggestion, with_flags
 
 LATEST = "latest"
 #: the newest backup that has passed a restore test
@@ -112,20 +112,19 @@ class PassedOver:
 
     def command(self, restore: str) -> str:
         """Return the user's command `restore` with the flags that take this data."""
-        moment = " --at latest" if self.logs_until else ""
-        return f"{restore}{moment} --snapshot {self.backup.short_id}".lstrip()
+        return with_flags(restore, at=LATEST if self.logs_until else None, snapshot=self.backup.short_id)
 
     def line(self, restore: str, repository: Sequence[str] = ()) -> str:
         """Return the reason, the time and the command as one line. `repository` are flags for that."""
         data = f"snapshot {describe_snapshot(self.backup)}"
         if self.logs_until:
             data = f"the saved logs up to {format_moment(self.logs_until)}"
-        text = f"{self.reason}; for {data}: {self.command(restore)}"
+        text = Hint(f"{self.reason}; for {data}: ", self.command(restore))
         if self.gap:
             tags = self.backup.tags
             flags = ClusterRef(tags.engine, tags.namespace, tags.cluster).flags
-            more_flags = shlex.join([*repository, "--gap", self.gap])
-            text += f"; if that data is not needed: hasteward accept {flags} {more_flags}"
+            accept = Suggestion("accept", flags, Flags.of_words(repository), gap=self.gap)
+            text += Hint("; if that data is not needed: ", accept)
         return text
 
 

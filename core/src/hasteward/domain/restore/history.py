@@ -14,6 +14,7 @@ from itertools import takewhile
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import outdated
 from hasteward.domain.restore.server_share import RunSubject, ServerShare
+from hasteward.domain.suggestion import Hint, Suggestion
 
 #: this many of the newest entries are stored even if they have no kept data
 _RECENT_ENTRIES = 10
@@ -223,7 +224,7 @@ class Restores:
         raise Refused(
             f"{reason}; there is an older one, run {candidate.run} of {candidate.when},"
             " which is undone only if you name it",
-            hint=f"hasteward undo {candidate.run}   # with the same options",
+            hint=Hint(Suggestion("undo", arguments=[candidate.run]), "   # with the same options"),
             code="undo.older",
         )
 
@@ -256,7 +257,7 @@ class Restores:
                 return
             raise Refused(
                 f"run {run} has no pre-restore copy, and seems to be undone already (by run {entry.run})",
-                hint="hasteward get kept   # shows what can still be undone",
+                hint=Hint(Suggestion("get kept"), "   # shows what can still be undone"),
                 code="undo.nothing_kept",
             )
 
@@ -274,7 +275,7 @@ def nothing_kept(run: str) -> Refused:
     """Return the refusal to undo a run that has no kept data."""
     return Refused(
         f"run {run} cannot be undone: it made no pre-restore copy, or the copy was discarded",
-        hint="hasteward get backups   # restore from a backup instead",
+        hint=Hint(Suggestion("get backups"), "   # restore from a backup instead"),
         code="undo.nothing_kept",
     )
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -11,6 +10,7 @@ from enum import StrEnum
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.plan import Plan, Reversal, Step, outdated
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import size, some_of
 
 _SECONDS_PER_DAY = 86400
@@ -133,16 +133,16 @@ def _names_of(data: KeptData) -> set[str]:
 
 def _live_database_error(name: str, run: str) -> InvalidInput:
     """Return the error for an attempt to discard a live database that the restore `run` left incomplete."""
-    undo = f"to undo that restore: hasteward undo {shlex.quote(run)}; " if run else ""
+    undo = Hint("to undo that restore: ", Suggestion("undo", arguments=[run]), "; ") if run else ""
     return InvalidInput(
         f"{name} is live, and may have been written to since its restore; it is never discarded",
-        hint=f"{undo}if it is whole: hasteward discard --mark {shlex.quote(name)}",
+        hint=Hint(undo, "if it is whole: ", Suggestion("discard", mark=name)),
         code="kept.live",
     )
 
 
 def _not_listed_error(message: str) -> InvalidInput:
-    return InvalidInput(message, hint="hasteward get kept", code="kept.unknown")
+    return InvalidInput(message, hint=Suggestion("get kept"), code="kept.unknown")
 
 
 def discard_plan(cluster: ClusterRef, chosen: Sequence[KeptData], listed: Sequence[KeptData]) -> Plan:
@@ -185,8 +185,10 @@ def still_in_use(reasons: Mapping[str, str]) -> Refused:
     skipped = "; ".join(f"{name} is not discarded: {reason}" for name, reason in reasons.items())
     return Refused(
         f"a pre-restore copy may contain new writes, so {skipped}",
-        hint="stop what uses it, and save what was written to it; to remove it anyway:"
-        f" hasteward discard {shlex.join(reasons)} --force",
+        hint=Hint(
+            "stop what uses it, and save what was written to it; to remove it anyway: ",
+            Suggestion("discard", arguments=reasons, force=True),
+        ),
         code="discard.in_use",
     )
 

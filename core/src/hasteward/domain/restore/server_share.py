@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import some_of
 
 
@@ -90,7 +91,7 @@ class ServerShare:
         if subject is None or (self._is_own_run(subject) and self.concerns(subject)):
             if named:
                 return
-            hint = f"if that is intended: hasteward undo {run}"
+            hint: str = Hint("if that is intended: ", Suggestion("undo", arguments=[run]))
         else:
             hint = f"name the cluster of {some_of(subject.databases)}, or give each with --database"
         raise Refused(

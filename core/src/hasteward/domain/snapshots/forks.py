@@ -26,6 +26,7 @@ from hasteward.domain.snapshots.origins import parse_time
 from hasteward.domain.snapshots.relation import DataState, Relation, relate, starts_history
 from hasteward.domain.snapshots.series import source_of
 from hasteward.domain.snapshots.tags import Snapshot, tag_text
+from hasteward.domain.suggestion import Hint, Suggestion, with_flags
 
 
 @dataclass(frozen=True, slots=True)
@@ -200,15 +201,16 @@ def _as_forked_branch(branch: _BackupBranch, accepted: Mapping[str, datetime]) -
 def _gap(branch: _BackupBranch, rival: _BackupBranch) -> BackupGap:
     """Return the gap which says that the backups of `branch` lack the commits of `rival`."""
     other = rival.backups[-1]
-    accept = (
-        f"hasteward accept {ClusterRef(other.tags.engine, other.tags.namespace, other.tags.cluster).flags}"
+    accept = Suggestion(
+        "accept", ClusterRef(other.tags.engine, other.tags.namespace, other.tags.cluster).flags
     )
     # The promoted server has left more lines behind. It is the likelier choice, so it comes first.
     first, second = sorted((branch, rival), key=lambda each: -len(each.positions[-1].past))
-    hint = (
-        "stop the old primary if it still runs, and choose a branch\n"
-        f"to keep {first.name}: {accept} --gap {branch_id(second.backups[-1])}\n"
-        f"to keep {second.name}: {accept} --gap {branch_id(first.backups[-1])}"
+    hint = Hint(
+        f"stop the old primary if it still runs, and choose a branch\nto keep {first.name}: ",
+        with_flags(accept, gap=branch_id(second.backups[-1])),
+        f"\nto keep {second.name}: ",
+        with_flags(accept, gap=branch_id(first.backups[-1])),
     )
     return BackupGap(
         id=branch_id(other),

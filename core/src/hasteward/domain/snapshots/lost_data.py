@@ -6,12 +6,12 @@ The command line, notifications and the console all get their names and commands
 from __future__ import annotations
 
 import re
-import shlex
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
+from hasteward.domain.suggestion import Flags, Suggestion
 from hasteward.domain.units import size, some_of
 
 #: A gap or a result names this many losses, and counts the others.
@@ -119,14 +119,16 @@ def restore_flags(losses: Sequence[LostData], more: int = 0, paths: Sequence[str
 
 def restore_command(cluster_flags: str, flags: str) -> str:
     """Return the command that shows the plan of a restore with one of the `restore_flags`."""
-    return " ".join(filter(None, ("hasteward restore", cluster_flags, flags, "--dry-run")))
+    return Suggestion("restore", cluster_flags, flags, dry_run=True)
 
 
 def _table_flags(loss: LostData) -> str:
-    words = ["--snapshot", loss.snapshot[:8], "--database", loss.container, "--table", loss.name]
-    if loss.after is not None:
-        words.append("--replace-table")
-    return shlex.join(words)
+    return Flags(
+        snapshot=loss.snapshot[:8],
+        database=loss.container,
+        table=loss.name,
+        replace_table=loss.after is not None,
+    )
 
 
 def _file_flags(losses: Sequence[LostData], paths: Sequence[str]) -> list[str]:
@@ -134,18 +136,17 @@ def _file_flags(losses: Sequence[LostData], paths: Sequence[str]) -> list[str]:
     by_snapshot: dict[str, list[str]] = defaultdict(list)
     for loss in losses:
         pattern = re.sub(r"([\\*?\[])", r"\\\1", loss.name)
-        by_snapshot[loss.snapshot] += ["--include-path", pattern]
+        by_snapshot[loss.snapshot].append(pattern)
     return [
-        shlex.join(["--snapshot", snapshot[:8], *paths, *words]) for snapshot, words in by_snapshot.items()
+        Flags(Flags(snapshot=snapshot[:8]), Flags.of_words(paths), include_path=patterns)
+        for snapshot, patterns in by_snapshot.items()
     ]
 
 
 def _container_flags(loss: LostData, paths: Sequence[str]) -> str:
-    words = ["--snapshot", loss.snapshot[:8]]
+    snapshot = Flags(snapshot=loss.snapshot[:8])
     if loss.kind in {DataKind.PATH, DataKind.FILE}:
-        words += ["--path", loss.container]
-    elif loss.kind == DataKind.BACKUP:
-        words += paths
-    else:
-        words += ["--database", loss.container]
-    return shlex.join(words)
+        return Flags(snapshot, path=loss.container)
+    if loss.kind == DataKind.BACKUP:
+        return Flags(snapshot, Flags.of_words(paths))
+    return Flags(snapshot, database=loss.container)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Collection
 from dataclasses import dataclass
 
 from hasteward.domain.snapshots.tags import exclusions
+from hasteward.domain.suggestion import Suggestion
 
 _DATABASE_PREFIX = "database:"
 _ROWS_PREFIX = "rows:"
@@ -59,15 +59,13 @@ class Selection:
 
     def backup_command(self, flags: str) -> str:
         """Return the command that backs up this selection of the cluster that `flags` name."""
-        values = {
-            "--database": self.databases,
-            "--exclude-database": self.exclude_databases,
-            "--exclude-table-data": self.exclude_table_data,
-        }
-        selecting = shlex.join(
-            word for flag, names in values.items() for name in names for word in (flag, name)
+        return Suggestion(
+            "backup",
+            flags,
+            database=self.databases,
+            exclude_database=self.exclude_databases,
+            exclude_table_data=self.exclude_table_data,
         )
-        return " ".join(filter(None, ["hasteward backup", flags, selecting]))
 
     def only(self, databases: tuple[str, ...]) -> Selection:
         """Return the selection of just `databases`, with the same rows excluded; unchanged if none is

@@ -10,6 +10,7 @@ from typing import Any, Self
 
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
 from hasteward.domain.quota import parse_quantity, parse_shortages, side_and_resource
+from hasteward.domain.suggestion import Hint, kubectl
 from hasteward.kit.kubernetes.helper_failures import note_failure, recent_failures
 from hasteward.kit.kubernetes.helper_starts import ENDED
 from hasteward.kit.kubernetes.waiting import Wait
@@ -258,7 +259,9 @@ def _not_admitted_error(
             "give the database's pods the resources that the quota demands, or add a LimitRange with defaults"
         )
     elif "quota" in refusal.message:
-        hint = f"raise the quota, or free a part of it: kubectl describe resourcequota -n {namespace}"
+        hint = Hint(
+            "raise the quota, or free a part of it: ", kubectl(f"describe resourcequota -n {namespace}")
+        )
     error = Refused(
         f"a {body['kind']} that is needed is not admitted: {refusal.message}",
         hint=hint,

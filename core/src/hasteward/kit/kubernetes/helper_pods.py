@@ -19,6 +19,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, RunFailed
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.holdups import unschedulable_reason
+from hasteward.domain.suggestion import kubectl
 from hasteward.kit.kubernetes.admission import Provisions, create_pod, create_pod_if_room
 from hasteward.kit.kubernetes.helper_failures import recent_failures
 from hasteward.kit.kubernetes.helper_starts import ENDED, POLL_SECONDS, remove_pod, wait_until_running
@@ -417,7 +418,7 @@ def end_helper(context: EngineContext, namespace: str, name: str) -> None:
         if wait.waited >= context.tuning.delete_seconds:
             raise RunFailed(
                 f"helper pod {name} was not deleted in time",
-                hint=f"kubectl delete pod {name} -n {namespace}",
+                hint=kubectl(f"delete pod {name} -n {namespace}"),
                 code="helper.left",
             )
         wait.sleep(POLL_SECONDS)

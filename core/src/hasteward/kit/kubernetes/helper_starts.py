@@ -9,6 +9,7 @@ from hasteward.domain.errors import HastewardError, RunFailed
 from hasteward.domain.events import Warned
 from hasteward.domain.holdups import SCHEDULING_SECONDS, claims_of, container_error, unschedulable_reason
 from hasteward.domain.quota import format_quantity, pod_usage
+from hasteward.domain.suggestion import Hint, kubectl
 from hasteward.kit.kubernetes.helper_failures import note_failure, note_start, recent_failures
 from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.ports.context import EngineContext
@@ -47,7 +48,7 @@ def wait_until_running(context: EngineContext, namespace: str, name: str, *, sin
             raise note_failure(context, name, RunFailed(text, hint=hint, code="helper.failed"))
         if age >= context.tuning.delete_seconds:
             text = f"the helper pod {name} was not running after {context.tuning.delete_seconds:.0f} s"
-            hint = f"{start_advice(pod, pod)}\n--delete-timeout gives it more time"
+            hint = Hint(start_advice(pod, pod), "\n--delete-timeout gives it more time")
             raise note_failure(context, name, RunFailed(text, hint=hint, code="helper.slow"))
         wait.sleep(POLL_SECONDS, unschedulable_reason(status))
 
@@ -76,13 +77,13 @@ def start_advice(pod: Json, helper: Json) -> str:
     reason = unschedulable_reason(pod.get("status") or {})
     if not reason or "volume" in reason.lower():
         selector = f"--field-selector involvedObject.name={metadata['name']}"
-        return f"kubectl get events -n {metadata['namespace']} {selector}"
+        return kubectl(f"get events -n {metadata['namespace']} {selector}")
     if "Insufficient" not in reason:
-        return "let a node take this pod: kubectl describe nodes"
+        return Hint("let a node take this pod: ", kubectl("describe nodes"))
     amounts = {name: pod_usage(helper["spec"], name) for name in RESOURCES}
     stated = [f"{name} {format_quantity(amount)}" for name, amount in amounts.items() if amount]
     requests = ", ".join(stated) or "the defaults of its namespace"
-    return f"let a node take this pod, which requests {requests}: kubectl describe nodes"
+    return Hint(f"let a node take this pod, which requests {requests}: ", kubectl("describe nodes"))
 
 
 def remove_pod(context: EngineContext, namespace: str, name: str) -> None:

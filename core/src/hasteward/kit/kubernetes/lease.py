@@ -23,6 +23,7 @@ from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.lock_holder import describe_holder, holder_facts, work_words
 from hasteward.domain.restore.history import Restores
+from hasteward.domain.suggestion import Hint, Suggestion, kubectl
 from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import LEASES, ApiConflict, ApiForbidden, ApiNotFound, Json, Kubernetes
@@ -137,16 +138,20 @@ class Lease:
         if self._is_lost:
             raise Refused(
                 f"another run has taken the Lease on {self._cluster}",
-                hint=f"kubectl get lease {lease_name(self._cluster)} -n {self._cluster.namespace} -o yaml"
-                "   # wait until that run has ended",
+                hint=Hint(
+                    kubectl(f"get lease {lease_name(self._cluster)} -n {self._cluster.namespace} -o yaml"),
+                    "   # wait until that run has ended",
+                ),
                 code="lease.lost",
             )
         elapsed = self._context.clock.monotonic() - self._renewed_at
         if elapsed > DURATION_SECONDS:
             raise Refused(
                 f"the Lease on {self._cluster} was not renewed for {elapsed:.0f} s; another run may have it",
-                hint=f"hasteward repair {self._cluster.flags}"
-                "   # finishes a repair; anything else: run it again",
+                hint=Hint(
+                    Suggestion("repair", self._cluster.flags),
+                    "   # finishes a repair; anything else: run it again",
+                ),
                 code="lease.lost",
             )
 

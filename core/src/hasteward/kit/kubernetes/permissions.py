@@ -7,6 +7,7 @@ from collections.abc import Iterable
 
 from hasteward.domain.capability import Right
 from hasteward.domain.errors import PermissionDenied
+from hasteward.domain.suggestion import Hint, kubectl
 from hasteward.ports.kubernetes import NETWORK_POLICIES, ApiForbidden, Kubernetes, Resource
 
 #: the permissions for a scratch server in its own namespace; deploy/verify grants them
@@ -34,7 +35,9 @@ def require_scratch_permissions(kubernetes: Kubernetes, namespace: str) -> None:
         if missing:
             raise PermissionDenied(
                 f"not allowed in namespace {namespace}: {', '.join(missing)}",
-                hint="kubectl apply -k deploy/verify   (a namespace for scratch servers,"
-                " with these privileges)",
+                hint=Hint(
+                    kubectl("apply -k deploy/verify"),
+                    "   (a namespace for scratch servers, with these privileges)",
+                ),
                 code="permission.missing",
             )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 
 from hasteward.domain.events import WAIT_REPEAT_SECONDS, StepDone, Warned
+from hasteward.domain.suggestion import Hint
 from hasteward.kit.kubernetes.workload import lasting_holdup
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PodRef
@@ -76,13 +77,13 @@ class Wait:
         if holdup:
             self._holdup = ": ".join((holdup.text, *holdup.evidence))
             # without the evidence, which changes between two attempts of Kubernetes
-            self._ask_for_help(holdup.text, "; ".join(holdup.remedy.splitlines()))
+            self._ask_for_help(holdup.text, Hint.of_lines(holdup.remedy.splitlines(), "; "))
         reason = self.explain(why)
         text = f"waiting for {self._goal}: {reason}" if reason else f"waiting for {self._goal}"
         self._context.reporter.emit(StepDone(self._phase, text, waiting=True))
 
     def _ask_for_help(self, why: str, remedy: str) -> None:
-        text = f"waiting for {self._goal}, which needs your help: {why}; {remedy}"
+        text = Hint(f"waiting for {self._goal}, which needs your help: {why}; ", remedy)
         if text not in self._warnings:
             self._warnings.add(text)
             self._context.reporter.emit(Warned("wait.needs_help", text))

@@ -33,6 +33,7 @@ from typing import TYPE_CHECKING, Any
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, InvalidInput, Refused
 from hasteward.domain.repair import ActState, Entry, Record
+from hasteward.domain.suggestion import Suggestion, kubectl
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiConflict, ApiNotFound, Json, Kubernetes
 
@@ -126,7 +127,7 @@ def _encode(records: Sequence[Record]) -> str:
 def _decode(cluster: ClusterRef, body: Json) -> tuple[Record, ...]:
     """Parse the records in the journal's ConfigMap. Raise Refused if it is invalid or of another schema."""
     name = journal_name(cluster)
-    show_command = f"kubectl get configmap {name} -n {cluster.namespace} -o yaml"
+    show_command = kubectl(f"get configmap {name} -n {cluster.namespace} -o yaml")
     try:
         document: Any = json.loads((body.get("data") or {}).get(_KEY, ""))
         schema = document.pop("schema", None)
@@ -220,7 +221,7 @@ class StoredJournal:
         except (ApiConflict, ApiNotFound) as error:
             raise Refused(
                 f"the journal {name} was changed by another run; stopping here",
-                hint=f"kubectl get configmap {name} -n {self._cluster.namespace} -o yaml",
+                hint=kubectl(f"get configmap {name} -n {self._cluster.namespace} -o yaml"),
                 code="journal.changed",
             ) from error
         self._unanswered.clear()
@@ -315,7 +316,7 @@ def create_journal(context: EngineContext, cluster: ClusterRef, records: tuple[R
     except ApiConflict as error:
         raise Refused(
             f"a repair of {cluster} is unfinished",
-            hint=f"hasteward undo -e {cluster.engine} -c {cluster.name} -n {cluster.namespace}",
+            hint=Suggestion("undo", engine=cluster.engine, cluster=cluster.name, namespace=cluster.namespace),
             code="journal.exists",
         ) from error
     return StoredJournal(context, cluster, stored, records)

@@ -14,6 +14,7 @@ from hasteward.domain.errors import HastewardError, Held, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import RELEASE, Act, ActState, Entry, Record
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.ports.context import Direction, EngineContext, HealRequest
 
@@ -150,7 +151,7 @@ def _undo(context: EngineContext, request: HealRequest, handlers: StepHandlers) 
     if barrier is not None:
         raise Refused(
             f"cannot undo any more: an irreversible step has begun ({barrier.act.text})",
-            hint="finish it with the same -e, -c and -n: hasteward repair",
+            hint=Hint("finish it with the same -e, -c and -n: ", Suggestion("repair")),
             code="undo.forward_only",
         )
     for index in reversed(range(len(journal.record.entries))):
@@ -202,10 +203,10 @@ def _undo_act(
             if attempt == _TRIES:
                 # the kubectl command that removes the cause has to run before the undo
                 has_fix = error.hint.startswith("kubectl ") or error.code.startswith("helper.")
-                fix_first = f"{error.hint}\n" if has_fix else ""
+                fix_first = Hint(error.hint, "\n") if has_fix else ""
                 raise RunFailed(
                     f"could not undo: {entry.act.text}: {error.message}",
-                    hint=f"{fix_first}continue with the same -e, -c and -n: hasteward undo",
+                    hint=Hint(fix_first, "continue with the same -e, -c and -n: ", Suggestion("undo")),
                     code="undo.failed",
                 ) from error
             wait.sleep(_PAUSE_SECONDS * attempt, error.message)

@@ -44,12 +44,17 @@ wait
 """
 
 
+#: the namespace that deploy/verify and the chart create
+USUAL_NAMESPACE = "hasteward-drills"
+NO_NAMESPACE = "the scratch server needs a namespace for its pod, preferably a separate one"
+
+
 def scratch_namespace(options: DrillOptions) -> str:
     """Return the namespace for the pod. Raises InvalidInput if none was given."""
     if not options.namespace:
         raise InvalidInput(
-            "the scratch server needs a namespace for its pod, preferably a separate one",
-            hint="add --scratch-namespace hasteward-drills   # deploy/verify creates that namespace",
+            NO_NAMESPACE,
+            hint=f"add --scratch-namespace {USUAL_NAMESPACE}   # deploy/verify creates that namespace",
             code="setting.missing",
         )
     return options.namespace

@@ -18,6 +18,7 @@ from hasteward.domain.repair import Target
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.identity import to_tag
 from hasteward.domain.snapshots.listing import SnapshotType, data_path
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, base_tags, save_dump, save_proven
 from hasteward.pipelines.common.approval import already_approved
 from hasteward.pipelines.snapshots.hold import shared_lock
@@ -46,7 +47,7 @@ def _hint_if_repository_full(*alternatives: str) -> Iterator[None]:
     except HastewardError as error:
         if error.code == "restic.full":
             again = "then run the same command again; its --backups-path may name another repository"
-            error.hint = "\n".join((error.hint, again, *alternatives))
+            error.hint = Hint.of_lines((error.hint, again, *alternatives))
         raise
 
 
@@ -124,8 +125,10 @@ class Escrow:
             if gap.code == UNREAD_TABLE and not gap.accepted:
                 raise Refused(
                     f"the backup before the repair is not whole: {gap.text}",
-                    hint="restore or drop that table first; to repair with the damage:"
-                    f" hasteward accept {self.cluster.flags} --gap {gap.id}",
+                    hint=Hint(
+                        "restore or drop that table first; to repair with the damage: ",
+                        Suggestion("accept", self.cluster.flags, gap=gap.id),
+                    ),
                     code="escrow.unread_table",
                 )
 

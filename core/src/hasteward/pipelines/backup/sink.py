@@ -25,6 +25,7 @@ from hasteward.domain.snapshots.listing import (
 from hasteward.domain.snapshots.manifest import Manifest, covers
 from hasteward.domain.snapshots.order import IN_ORDER, follows_tag
 from hasteward.domain.snapshots.tags import TREE_PROOF, selection_of, selection_tag
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import some_of
 from hasteward.pipelines.backup.gaps import BackupComparison, Baseline
 from hasteward.pipelines.snapshots.manifests import encode_within_limit, without_configuration
@@ -309,7 +310,7 @@ class SnapshotSink:
         if not tree:
             raise Unproven(
                 f"snapshot {saved.snapshot_id[:8]} is not listed",
-                hint="check the repository: hasteward check",
+                hint=Hint("check the repository: ", Suggestion("check")),
                 code="proof.no_snapshot",
             )
         self._context.reporter.emit(Progress("dump", saved.size, saved.size))

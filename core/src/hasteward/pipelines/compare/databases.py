@@ -7,9 +7,10 @@ from dataclasses import replace
 
 from hasteward.domain.backups.contents import databases_in
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.quoting import printable
 from hasteward.domain.snapshots.manifest import Manifest
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import some_of
-from hasteward.kit.quoting import printable
 from hasteward.pipelines.compare.parameters import CompareParameters
 from hasteward.pipelines.restore.destination import require_in_backup
 
@@ -29,14 +30,14 @@ def choose_databases(manifest: Manifest, asked: CompareParameters, command: str)
     if not names:
         raise InvalidInput(
             f"the snapshot of {manifest.dated} has no database with tables",
-            hint="hasteward get backups",
+            hint=Suggestion("get backups"),
             code="diff.no_such_database",
         )
     if len(names) > 1 and asked.single_database_flag:
         commands = [replace(asked, databases=(name,)).command_line(command) for name in names[:_SUGGESTED]]
         raise InvalidInput(
             f"{asked.single_database_flag} needs --database: there are {printable(some_of(names))}",
-            hint="\n".join(commands),
+            hint=Hint.of_lines(commands),
             code="setting.conflict",
         )
     return names

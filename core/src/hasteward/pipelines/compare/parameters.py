@@ -9,7 +9,7 @@ from hasteward.domain.capability import Feature
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.option import Value
 from hasteward.domain.snapshots.selection import WHOLE, Selection
-from hasteward.kit.quoting import shell_word
+from hasteward.domain.suggestion import Flag, with_flags
 from hasteward.pipelines.restore.destination import require_one_database
 from hasteward.plugins import Engine
 from hasteward.ports.drill import DrillOptions
@@ -58,23 +58,17 @@ class CompareParameters:
 
     def command_line(self, command: str) -> str:
         """Return `command` with these arguments appended, for a hint. ``--at`` and its like are left out."""
-        words = list(self.snapshots)
-        if self.instance is not None:
-            words += ["-i", str(self.instance)]
-        lists = {
-            "--database": self.databases,
-            "--table": self.tables,
-            "--changed": self.changed,
-            "--trust-key": self.trusted_keys,
-        }
-        for flag, names in lists.items():
-            for name in names:
-                words += [flag, name]
-        if self.file:
-            words += ["-o", self.file]
-        if self.force:
-            words.append("--force")
-        return " ".join([command, *map(shell_word, words)])
+        return with_flags(
+            command,
+            *map(Flag, self.snapshots),
+            instance=self.instance,
+            database=self.databases,
+            table=self.tables,
+            changed=self.changed,
+            trust_key=self.trusted_keys,
+            file=self.file or None,
+            force=self.force,
+        )
 
 
 def compares_rows(engine: Engine, options: Mapping[str, Value]) -> bool:

@@ -11,11 +11,12 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import PhaseStarted, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.quoting import printable
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES
 from hasteward.domain.snapshots.manifest import Manifest
-from hasteward.kit.quoting import printable
+from hasteward.domain.suggestion import Hint, with_flags
 from hasteward.pipelines.compare.context import PHASE, comparison_context
 from hasteward.pipelines.compare.databases import choose_databases, require_databases
 from hasteward.pipelines.compare.parameters import SIDES, CompareParameters
@@ -103,7 +104,9 @@ class ComparisonRun:
                 return CompareResult(snapshots, self._compare_each(sides, names))
             except HastewardError as error:
                 if self.asked.moment:
-                    error.add_hint(f"to continue without a new recovery: {again.command_line(self.command)}")
+                    error.add_hint(
+                        Hint("to continue without a new recovery: ", again.command_line(self.command))
+                    )
                 raise
 
     def _choose(self) -> list[SnapshotEntry]:
@@ -179,7 +182,7 @@ class ComparisonRun:
         options = RecoveryOptions(moment, selection=selection, scratch=asked.scratch, force=asked.force)
         if asked.single_database_flag and not asked.databases and history.backups:
             # A recovery can take hours, and the last backup tells now whether --database is needed.
-            command = f"{self.command} {target_flags(options)}"
+            command = with_flags(self.command, target_flags(options))
             choose_databases(self._manifest(history.backups[0]), asked, command)
         return recover_snapshot(history, options, asked.command_line(self.command), self.lineage)
 
@@ -266,7 +269,7 @@ class ComparisonRun:
             if self.asked.tables:
                 raise InvalidInput(text, hint=again.command_line(self.command), code="snapshot.partial")
             narrowed = replace(again, databases=(database,), tables=(table.name,), file="")
-            text += f": {narrowed.command_line(self.command)}"
+            text += Hint(": ", narrowed.command_line(self.command))
             self.history.context.reporter.emit(Warned("diff.snapshot_gap", text))
 
     def _open(self, entry: SnapshotEntry, database: str) -> StoredSections:

@@ -10,6 +10,7 @@ from typing import Any, BinaryIO, cast
 
 from hasteward.domain.errors import RunFailed, Unproven
 from hasteward.domain.snapshots.log_chains import StoredPiece
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.repository import Repository
 
 _BUFFER_BYTES = 256 * 1024
@@ -58,7 +59,9 @@ def _checked(chunks: Iterator[memoryview], stored: StoredPiece) -> Iterator[memo
                 _require_digest(stored, digest.hexdigest())
             yield chunk
     except RunFailed as error:
-        error.add_hint("a check tells how far damaged logs can be recovered: hasteward check --read-data")
+        error.add_hint(
+            Hint("a check tells how far damaged logs can be recovered: ", Suggestion("check", read_data=True))
+        )
         raise
     _require_digest(stored, digest.hexdigest())  # The size may be unknown, or wrong.
 
@@ -67,6 +70,6 @@ def _require_digest(stored: StoredPiece, digest: str) -> None:
     if digest != stored.piece.digest:
         raise Unproven(
             f"piece {stored.snapshot.short_id} of the saved logs does not match its digest",
-            hint="check the repository: hasteward check",
+            hint=Hint("check the repository: ", Suggestion("check")),
             code="proof.piece",
         )

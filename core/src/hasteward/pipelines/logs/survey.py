@@ -13,6 +13,7 @@ from hasteward.domain.snapshots.identity import Identity, IdentityMatch, describ
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import LogChain
 from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.suggestion import Suggestion
 from hasteward.pipelines.logs.bases import BaseSearch, FoundBase, has_left_series
 from hasteward.pipelines.logs.exclusions import exclusion_error, unallowed
 from hasteward.pipelines.logs.stored import StoredLogs
@@ -141,7 +142,7 @@ class LogSurveyor:
         if first is None:
             raise Refused(
                 f"the logs need a backup to start from, and {search.reason or 'this server has none'}",
-                hint=f"hasteward backup {self._cluster.flags}",
+                hint=Suggestion("backup", self._cluster.flags),
                 code="logs.no_base",
             )
         return NoChain(server, first)

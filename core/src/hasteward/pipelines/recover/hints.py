@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -14,6 +13,7 @@ from hasteward.domain.recovery.request import LATEST, Holdings, Recipient, Wish
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.suggestion import Flags, Hint, with_flags
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.restore.existing_table import existing_table_hint
 from hasteward.pipelines.snapshots.catalog import find_point
@@ -34,20 +34,23 @@ def suggesting_alternatives(
 
     If the recovery itself is not possible, the error also suggests the nearest backup. It does not if the
     live server is the obstacle (`_RESTORE_GATES`), because restoring a backup would fail in the same way.
-    `named` is the `` --snapshot ID`` with which the user has selected saved logs, if any.
+    `named` is the ``--snapshot ID`` with which the user has selected saved logs, if any.
     """
     try:
         yield
     except HastewardError as error:
         for what, time in error.moments:
             flags = target_flags(replace(options, target=RecoveryTarget(time)))
-            error.add_hint(f"{what}: {command} {flags}{named}")
+            error.add_hint(Hint(f"{what}: ", with_flags(command, flags, named)))
         if error.is_of_existing_table and options.restore:
-            moment = target_flags(replace(options, keep=False)) + named
+            moment = Flags(target_flags(replace(options, keep=False)), named)
             error.hint = existing_table_hint(history.engine, options.restore, command, moment=moment)
         elif error.is_forcible:
             error.add_hint(
-                f"to continue anyway: {command} {target_flags(options)}{named} {error.forcing_flag}"
+                Hint(
+                    "to continue anyway: ",
+                    with_flags(command, target_flags(options), named, error.forcing_flag),
+                )
             )
         if not isinstance(error, Refused | Untried) or error.code.startswith(_RESTORE_GATES):
             raise
@@ -59,14 +62,10 @@ def suggesting_alternatives(
 def target_flags(options: RecoveryOptions) -> str:
     """Return the flags that repeat this recovery, for a hint. "10 minutes ago" becomes an absolute time."""
     target = options.target
-    flags = ["--before", target.before]
+    moment = Flags(before=target.before)
     if target.time or target.latest:
-        flags = ["--at", format_moment(target.time) if target.time else LATEST]
-    if options.keep:
-        flags.append("--keep-server")
-    if options.scratch.programs:
-        flags += ["--programs", options.scratch.programs]
-    return shlex.join(flags)
+        moment = Flags(at=format_moment(target.time) if target.time else LATEST)
+    return Flags(moment, keep_server=options.keep, programs=options.scratch.programs or None)
 
 
 def _suggest_nearest_backup(
@@ -102,8 +101,8 @@ def _suggest_nearest_backup(
             if not earlier:
                 error.message += ", which is after that moment"
             # A restore that names no snapshot also says what it passes over.
-            named = "" if options.target.latest else f" --snapshot {entry.snapshot.short_id}"
-            error.add_hint(f"to {verb} that backup: {command}{named}")
+            named = Flags(snapshot=None if options.target.latest else entry.snapshot.short_id)
+            error.add_hint(Hint(f"to {verb} that backup: ", with_flags(command, named)))
             return
     nearest = describe_snapshot(candidates[0].snapshot)
     error.message += f"; the nearest backup, {nearest}, lacks that database or table"

@@ -27,6 +27,7 @@ from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotType, data
 from hasteward.domain.snapshots.origins import DataOrigin
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import SnapshotTags
+from hasteward.domain.suggestion import Flags, Hint, with_flags
 from hasteward.pipelines.backup.run import base_tags, save_proven
 from hasteward.pipelines.backup.sink import SnapshotSink
 from hasteward.pipelines.recover.hints import suggesting_alternatives, target_flags
@@ -98,7 +99,7 @@ def recover(
         asked.target,
         request.lineage,
         snapshot=request.snapshot,
-        command=f"{request.command} {target_flags(asked)}" if is_restored else "",
+        command=with_flags(request.command, target_flags(asked)) if is_restored else "",
         force=request.options.force,
         selection=request.selection.only(request.options.databases),
     )
@@ -187,7 +188,7 @@ class _Recovery:
         self._route = route
         self._request = request
         self._command = request.command
-        self._named = "" if route.snapshot == LATEST else f" --snapshot {route.snapshot}"
+        self._named = Flags(snapshot=None if route.snapshot == LATEST else route.snapshot)
         #: what a restore passes over; it is known once the plan is made
         self.passed_over: tuple[PassedOver, ...] = ()
 
@@ -219,8 +220,10 @@ class _Recovery:
         """Ids of transactions repeat in a new log, so the user has to say that an earlier one is meant."""
         if self._asked.restore and (earlier := self._route.point.earlier):
             refusal.add_hint(
-                f"if the id is from the saved logs that end at {format_moment(earlier.time)}:"
-                f" {self._command} {target_flags(self._asked)} --snapshot {earlier.backup.short_id}"
+                Hint(
+                    f"if the id is from the saved logs that end at {format_moment(earlier.time)}: ",
+                    with_flags(self._command, target_flags(self._asked), snapshot=earlier.backup.short_id),
+                )
             )
 
     def _report_choice(self, planned: PlannedRecovery) -> list[str]:
@@ -237,10 +240,10 @@ class _Recovery:
         if self._asked.target.latest:
             for database, change in planned.dropped.items():
                 flags = target_flags(replace(self._asked, target=RecoveryTarget(before=change)))
-                chain = f" --snapshot {planned.base[:8]}" if planned.saved_until else ""
-                text = (
-                    f"the logs drop database {database};"
-                    f" to stop before that, and lose what followed: {self._command} {flags}{chain}"
+                chain = Flags(snapshot=planned.base[:8] if planned.saved_until else None)
+                text = Hint(
+                    f"the logs drop database {database}; to stop before that, and lose what followed: ",
+                    with_flags(self._command, flags, chain),
                 )
                 reporter.emit(Warned("recovery.dropped", text))
                 lines.append(text)
@@ -280,7 +283,7 @@ class _Recovery:
             plan = replace(plan, notes=(note, *plan.notes), about=(*plan.about, planned.base))
         if asked.restore:
             plan = with_alternatives(
-                plan, f"{self._command} {target_flags(asked)}{self._named}", asked.restore
+                plan, with_flags(self._command, target_flags(asked), self._named), asked.restore
             )
         if not context.approve(plan):
             return None
@@ -514,6 +517,10 @@ def _restore_recovered(
     except HastewardError as error:
         names_command = error.is_forcible or error.is_of_existing_table or error.code == "restore.empties"
         if replayed.expires and not names_command:
-            command = request.command + (" --force" if request.options.explicit_force else "")
-            error.add_hint(f"to continue without a new recovery: {command} --snapshot {request.snapshot[:8]}")
+            command = with_flags(request.command, force=request.options.explicit_force)
+            error.add_hint(
+                Hint(
+                    "to continue without a new recovery: ", with_flags(command, snapshot=request.snapshot[:8])
+                )
+            )
         raise

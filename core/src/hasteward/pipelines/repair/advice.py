@@ -7,6 +7,7 @@ from dataclasses import replace
 from hasteward.domain.capability import Capability
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Diagnosis, Severity, TriageReport
+from hasteward.domain.suggestion import names_command
 from hasteward.pipelines.repair.decision import GateRefusal
 from hasteward.pipelines.repair.feasibility import with_feasible_choices
 from hasteward.pipelines.repair.gates import decide
@@ -42,4 +43,4 @@ def _with_choices(engine: Engine, context: EngineContext, report: TriageReport) 
 
 
 def _without_repair_command(finding: Diagnosis) -> Diagnosis:
-    return replace(finding, remedy="") if "hasteward repair " in finding.remedy else finding
+    return replace(finding, remedy="") if names_command(finding.remedy, "repair") else finding

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Authority, Remediation, TriageReport
+from hasteward.domain.suggestion import Flag, Hint, Suggestion
 from hasteward.pipelines.repair.decision import (
     GateRefusal,
     GateRule,
@@ -57,7 +58,7 @@ def describe_choice(report: TriageReport, request: RepairRequest, target: Target
         action, flag = f"repair {target.member} first ({target.remediation})", "-i"
     lost = target.gives_up.replace("; captured first", " (captured first)").replace("; ", ", and ")
     ordinal = request.instance if request.promote is None else request.promote
-    command = f"hasteward repair {report.cluster.flags} {flag} {ordinal} --force"
+    command = Suggestion("repair", report.cluster.flags, Flag(flag, str(ordinal)), force=True)
     return RepairChoice(
         request, target, f"{action}, which gives up {lost or 'nothing that is known'}", command
     )
@@ -65,9 +66,9 @@ def describe_choice(report: TriageReport, request: RepairRequest, target: Target
 
 def format_choices(choices: Sequence[RepairChoice]) -> str:
     """Format the choices as a hint, each on its own line: "either ...", "or ..."."""
-    lines = [f"{option.text}: {option.command}" for option in choices]
+    lines = [Hint(f"{option.text}: ", option.command) for option in choices]
     prefix = "either " if len(lines) > 1 else ""
-    return prefix + "\nor ".join(lines)
+    return prefix + Hint.of_lines(lines, "\nor ")
 
 
 def decide_forced_relief(report: TriageReport, request: RepairRequest) -> RepairDecision | GateRefusal | None:

@@ -7,6 +7,7 @@ from enum import StrEnum
 
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, TriageReport
+from hasteward.domain.suggestion import Suggestion
 
 
 class GateRule(StrEnum):
@@ -111,5 +112,5 @@ def find_member(report: TriageReport, ordinal: int) -> Assessment | GateRefusal:
     return GateRefusal(
         GateRule.UNKNOWN_MEMBER,
         f"{report.cluster} has no member with the number {ordinal}; it has {known}",
-        f"hasteward triage {report.cluster.flags}",
+        Suggestion("triage", report.cluster.flags),
     )

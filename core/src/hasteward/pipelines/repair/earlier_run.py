@@ -10,6 +10,7 @@ from hasteward.domain.errors import Held, Overtaken, Refused
 from hasteward.domain.events import StepDone
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.repair import CAPTURE, Act, Record, Target
+from hasteward.domain.suggestion import Suggestion
 from hasteward.kit.repair.journal import StoredJournal, load_journal
 from hasteward.pipelines.repair.executor import (
     RepairRun,
@@ -128,7 +129,7 @@ def reread_journal(run: RepairRun, journal: StoredJournal) -> StoredJournal:
     if current is None or current.records != journal.records:
         raise Refused(
             f"run {journal.run} has continued the repair of {run.cluster} in the meantime",
-            hint=f"hasteward triage {run.cluster.flags}",
+            hint=Suggestion("triage", run.cluster.flags),
             code="journal.changed",
         )
     current.take_over()

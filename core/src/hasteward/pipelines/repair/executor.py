@@ -19,6 +19,7 @@ from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Reversal, Step
 from hasteward.domain.repair import Act, Entry, Record, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import TriageReport
+from hasteward.domain.suggestion import Hint, Suggestion, names_command
 from hasteward.kit.kubernetes.helper_failures import helper_failure
 from hasteward.kit.repair.journal import StoredJournal, StoredTreatment, create_journal
 from hasteward.pipelines.backup.escrow import Escrow
@@ -113,7 +114,9 @@ def close_journal(run: RepairRun, journal: StoredJournal) -> None:
     if not remaining:
         journal.remove()
         return
-    text = f"still to be done: {'; '.join(remaining)}; finish it with: hasteward repair {run.cluster.flags}"
+    text = Hint(
+        f"still to be done: {'; '.join(remaining)}; finish it with: ", Suggestion("repair", run.cluster.flags)
+    )
     run.context.reporter.emit(Warned("repair.unfinished", text))
 
 
@@ -206,7 +209,7 @@ def treat_member(run: RepairRun, journal: StoredJournal, index: int) -> None:
 
 def warn_of_fence(run: RepairRun, held: Held) -> None:
     """Warn that a fence stays, and why. This is for a run that does not end with the error `held` itself."""
-    text = f"{held.message}; continue with: hasteward repair {run.cluster.flags}"
+    text = Hint(f"{held.message}; continue with: ", Suggestion("repair", run.cluster.flags))
     run.context.reporter.emit(Warned("undo.held", text))
 
 
@@ -219,10 +222,10 @@ def add_fence_to_error(held: Held, error: BaseException) -> None:
         what_stays = held.message.partition(": ")[0]
         error.message = f"{error.message}; {what_stays}"
         # The rollback has just made a triage, and its advice may begin with that of the error.
-        if error.hint.startswith("hasteward triage ") or held.hint.startswith(error.hint):
+        if error.hint.startswith(Suggestion("triage")) or held.hint.startswith(error.hint):
             error.hint = held.hint
-        elif "hasteward repair " not in error.hint and held.hint not in error.hint:
-            error.hint = f"{error.hint}\n{held.hint}".lstrip()
+        elif not names_command(error.hint, "repair") and held.hint not in error.hint:
+            error.hint = Hint.of_lines([error.hint, held.hint])
 
 
 def report_unfinished(run: RepairRun, text: str, error: BaseException) -> None:
@@ -231,12 +234,12 @@ def report_unfinished(run: RepairRun, text: str, error: BaseException) -> None:
     A HastewardError is raised again as RunFailed, with that command as its hint. Any other `error` gets a
     warning, and the caller raises it again.
     """
-    hint = f"hasteward repair {run.cluster.flags}"
+    hint: str = Suggestion("repair", run.cluster.flags)
     if isinstance(error, HastewardError):
         if failure := helper_failure(run.context, quoted_in=error.message):
-            hint = f"{failure.hint}\n{hint}"
+            hint = Hint(failure.hint, "\n", hint)
         raise RunFailed(f"{error.message}; {text}", hint=hint, code="repair.unfinished") from error
-    run.context.reporter.emit(Warned("repair.unfinished", f"{text}; finish it with: {hint}"))
+    run.context.reporter.emit(Warned("repair.unfinished", Hint(f"{text}; finish it with: ", hint)))
 
 
 def roll_back(
@@ -272,25 +275,26 @@ def roll_back(
             return held
         except (HastewardError, KeyboardInterrupt):
             text = f"the changes to {record.target.member} are not undone yet"
-            hint = f"hasteward {'undo' if journal.point_of_no_return is None else 'repair'}"
-            run.context.reporter.emit(
-                Warned("undo.unfinished", f"{text}; continue with: {hint} {run.cluster.flags}")
+            command = Suggestion(
+                "undo" if journal.point_of_no_return is None else "repair", run.cluster.flags
             )
+            run.context.reporter.emit(Warned("undo.unfinished", Hint(f"{text}; continue with: ", command)))
             raise
     return None
 
 
 def _advice_behind_fence(run: RepairRun, journal: StoredJournal, held: Held) -> str:
     """Return what to do about a fence that stays. Without helper pods, a person has to choose."""
-    repair = f"hasteward repair {run.cluster.flags}"
+    repair = Suggestion("repair", run.cluster.flags)
     failure = helper_failure(run.context)
     if failure is None or journal.point_of_no_return is not None:
         return held.hint or repair
-    return (
-        f"{failure.hint}\n"
-        f"either let the helper pods start and then go on, which gives up nothing: {repair}\n"
-        "or give the cluster back to its operator, which may lose data that only one member has:"
-        f" hasteward undo {run.cluster.flags} --force"
+    return Hint(
+        failure.hint,
+        "\neither let the helper pods start and then go on, which gives up nothing: ",
+        repair,
+        "\nor give the cluster back to its operator, which may lose data that only one member has: ",
+        Suggestion("undo", run.cluster.flags, force=True),
     )
 
 

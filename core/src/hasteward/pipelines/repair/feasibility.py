@@ -7,6 +7,7 @@ from dataclasses import replace
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.report import TriageReport
+from hasteward.domain.suggestion import Hint, with_flags
 from hasteward.pipelines.repair.choices import format_choices
 from hasteward.pipelines.repair.decision import GateRefusal, RepairChoice
 from hasteward.plugins import Engine
@@ -39,9 +40,9 @@ def with_feasible_choices(
         message = f"{refusal.message}; {first.message}"
         return replace(refusal, message=message, hint=first.hint or refusal.hint, choices=())
     if context.depth is Depth.STOP:  # The choice may depend on evidence that only a stop reveals.
-        possible = [replace(choice, command=f"{choice.command} --deep=stop") for choice in possible]
+        possible = [replace(choice, command=with_flags(choice.command, deep="stop")) for choice in possible]
     return replace(
-        refusal, hint="\n".join([format_choices(possible), *explanations]), choices=tuple(possible)
+        refusal, hint=Hint.of_lines([format_choices(possible), *explanations]), choices=tuple(possible)
     )
 
 

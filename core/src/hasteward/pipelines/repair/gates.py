@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Health, Remediation, TriageReport
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.pipelines.repair.choices import (
     candidate_requests,
     decide_forced_relief,
@@ -39,7 +40,9 @@ def decide(report: TriageReport, request: RepairRequest) -> RepairDecision | Gat
     if report.unrepaired:
         finding = next((diagnosis for diagnosis in report.diagnoses if diagnosis.remedy), None)
         hint = (
-            f"triage has found: {finding.summary}\n{finding.remedy}" if finding else "there is nothing to do"
+            Hint(f"triage has found: {finding.summary}\n", finding.remedy)
+            if finding
+            else "there is nothing to do"
         )
         return GateRefusal(GateRule.UNSUPPORTED, report.unrepaired, hint)
     return decide_forced_relief(report, request) or _decide_by_authority(report, request)
@@ -73,7 +76,9 @@ def _cluster_gate(report: TriageReport, request: RepairRequest) -> GateRefusal |
     match report.authority:
         case Authority.UNDETERMINABLE:
             again = (
-                f"hasteward repair {flags}" if all_recovering(report) else f"hasteward triage {flags} --deep"
+                Suggestion("repair", flags)
+                if all_recovering(report)
+                else Suggestion("triage", flags, deep=True)
             )
             return GateRefusal(
                 GateRule.UNDETERMINABLE,
@@ -87,7 +92,7 @@ def _cluster_gate(report: TriageReport, request: RepairRequest) -> GateRefusal |
                 GateRule.DIVERGED,
                 f"the members have diverged{no_primary}: {report.authority_reason}; choose whose data stays;"
                 " the other members' data is captured first",
-                f"hasteward triage {flags} --deep",
+                Suggestion("triage", flags, deep=True),
             )
             return _with_choices(report, refusal)
         case Authority.LEADER_NOT_PRIMARY if not names_member:
@@ -104,9 +109,9 @@ def _cluster_gate(report: TriageReport, request: RepairRequest) -> GateRefusal |
                 f"{report.authority_reason}; commits that only they had are lost, and their number is"
                 " unknown; to continue without them, name the member to continue with:"
                 f" {format_members(survivors)}",
-                f"hasteward repair {flags} -i {survivors[0].ordinal} --force"
+                Suggestion("repair", flags, instance=survivors[0].ordinal, force=True)
                 if survivors
-                else f"hasteward triage {flags} --deep",
+                else Suggestion("triage", flags, deep=True),
             )
         case Authority.DIVERGED | Authority.LEADER_NOT_PRIMARY | Authority.MAJORITY_LOST | Authority.PROVABLE:
             return None
@@ -149,9 +154,9 @@ def _promote_command(report: TriageReport) -> str:
     newest = [member for member in report.assessments if member.member in report.newest]
     flags = report.cluster.flags
     return (
-        f"hasteward repair {flags} --promote {newest[0].ordinal}"
+        Suggestion("repair", flags, promote=newest[0].ordinal)
         if newest
-        else f"hasteward triage {flags} --deep"
+        else Suggestion("triage", flags, deep=True)
     )
 
 
@@ -279,7 +284,7 @@ def _decide_with_illegible(report: TriageReport, request: RepairRequest) -> Repa
             f"cannot tell which member has the latest data: {report.authority_reason}; the files of"
             f" {', '.join(report.illegible)} give no position, so only you can decide, with --force; files"
             " are captured before they are overwritten",
-            f"hasteward triage {report.cluster.flags} --deep",
+            Suggestion("triage", report.cluster.flags, deep=True),
         )
         return _with_choices(report, refusal)
     member = find_member(report, ordinal)
@@ -337,7 +342,7 @@ def _decide_named_member(
             GateRule.DIVERGED,
             f"the members have diverged: {report.authority_reason};"
             f" overwriting {member.member} discards {describe_data(member)}",
-            f"hasteward repair {report.cluster.flags} -i {ordinal} --force",
+            Suggestion("repair", report.cluster.flags, instance=ordinal, force=True),
         )
     unforced = None if request.force else _decide_without_overwriting(member)
     if unforced is not None:
@@ -378,7 +383,7 @@ def _decide_survivor(
             GateRule.SURVIVOR,
             f"{member.member} does not have the latest of the remaining data; name a member that has it,"
             f" to continue with: {format_members(survivors)}",
-            f"hasteward triage {report.cluster.flags}",
+            Suggestion("triage", report.cluster.flags),
         )
     if skips_capture(request):
         return GateRefusal(
@@ -443,7 +448,7 @@ def _primary_gate(
         GateRule.PRIMARY,
         f"{member.member} is the primary or about to become it, so a repair never touches it ({remediation});"
         " --force does not override this",
-        f"hasteward triage {report.cluster.flags} --deep",
+        Suggestion("triage", report.cluster.flags, deep=True),
     )
 
 
@@ -473,7 +478,7 @@ def _authority_gate(
     return GateRefusal(
         GateRule.AUTHORITY,
         f"{member.member} {reason}, so it is never overwritten, even with --force; promote it instead",
-        f"hasteward repair {report.cluster.flags} --promote {member.ordinal}"
+        Suggestion("repair", report.cluster.flags, promote=member.ordinal)
         + (" --force" if report.illegible else ""),
     )
 
@@ -502,7 +507,7 @@ def _donor_gate(
     return GateRefusal(
         rule,
         f"there is no healthy member that {member.member} could be copied from",
-        f"hasteward triage {report.cluster.flags} --deep",
+        Suggestion("triage", report.cluster.flags, deep=True),
     )
 
 
@@ -519,8 +524,10 @@ def _branch_gate(
             GateRule.DISCARD_OTHER,
             f"--discard-branch names member {discarded}, but this repair is about {member.member}",
             # Either number may be mistyped, so no command is printed that overwrites a member.
-            f"hasteward triage {report.cluster.flags}   (check both numbers; without --discard-branch,"
-            " the member's data is saved first)",
+            Hint(
+                Suggestion("triage", report.cluster.flags),
+                "   (check both numbers; without --discard-branch, the member's data is saved first)",
+            ),
         )
     loses_branch = remediation.overwrites and has_branch(member)
     if not loses_branch or request.escrow or discarded is not None:

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.report import Diagnosis, Severity, TriageReport
+from hasteward.domain.suggestion import Suggestion
 from hasteward.kit.repair.interrupted_runs import open_repair
 from hasteward.kit.repair.journal import journal_name, load_journal
 from hasteward.ports.context import EngineContext
@@ -44,7 +45,7 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
         Severity.CRITICAL if is_critical else Severity.WARNING,
         summary,
         tuple(evidence),
-        f"hasteward repair {cluster.flags}",
+        Suggestion("repair", cluster.flags),
     )
     if not fenced:  # only postponed acts are left, and they may wait for what the other findings name
         return replace(report, diagnoses=(*report.diagnoses, finding))

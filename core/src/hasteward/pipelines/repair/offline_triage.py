@@ -12,6 +12,7 @@ from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import RELEASE, Act, Entry, Record, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Health, TriageReport
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.kit.kubernetes.helper_failures import helper_failure
 from hasteward.kit.repair.journal import StoredJournal, create_journal
 from hasteward.pipelines.repair.admission import require_admission
@@ -228,7 +229,7 @@ def _undo_stop(run: RepairRun, journal: StoredJournal) -> Held | None:
     try:
         journal.remove()
     except (HastewardError, KeyboardInterrupt):
-        text = f"the journal still exists; remove it with: hasteward undo {run.cluster.flags}"
+        text = Hint("the journal still exists; remove it with: ", Suggestion("undo", run.cluster.flags))
         run.context.reporter.emit(Warned("undo.unfinished", text))
         raise
     return None

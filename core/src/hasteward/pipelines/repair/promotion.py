@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Remediation, TriageReport
+from hasteward.domain.suggestion import Suggestion
 from hasteward.pipelines.repair.decision import (
     GateRefusal,
     GateRule,
@@ -133,14 +134,14 @@ def _not_newest(report: TriageReport, member: Assessment) -> GateRefusal:
     """Return the refusal to promote a member that is behind, which names the members with the latest data."""
     newest = [other for other in report.assessments if other.member in report.newest]
     flags = report.cluster.flags
-    force = " --force" if report.illegible else ""
+
     return GateRefusal(
         GateRule.NOT_NEWEST,
         f"{member.member} does not have the latest data, so it is never promoted, even with --force;"
         f" these have it: {format_members(newest)}",
-        f"hasteward repair {flags} --promote {newest[0].ordinal}{force}"
+        Suggestion("repair", flags, promote=newest[0].ordinal, force=bool(report.illegible))
         if newest
-        else f"hasteward triage {flags} --deep",
+        else Suggestion("triage", flags, deep=True),
     )
 
 
@@ -160,7 +161,7 @@ def _choice_gate(
     return GateRefusal(
         GateRule.DIVERGED,
         f"{why}promoting {member.member} gives up {lost}",
-        f"hasteward repair {report.cluster.flags} --promote {member.ordinal} --force",
+        Suggestion("repair", report.cluster.flags, promote=member.ordinal, force=True),
     )
 
 

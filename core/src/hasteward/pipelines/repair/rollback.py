@@ -8,6 +8,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.repair import RepairRequest
+from hasteward.domain.suggestion import Suggestion
 from hasteward.kit.kubernetes.helper_pods import abandoned_helpers
 from hasteward.kit.repair.journal import load_journal
 from hasteward.pipelines.common.approval import guarded
@@ -53,14 +54,14 @@ def undo(
     if run and run != journal.run:
         raise InvalidInput(
             f"the unfinished repair of {cluster} belongs to run {journal.run}, not to {run}",
-            hint=f"hasteward undo {journal.run} {cluster.flags}",
+            hint=Suggestion("undo", cluster.flags, arguments=[journal.run]),
             code="undo.other_run",
         )
     barrier = journal.point_of_no_return
     if barrier is not None:
         raise Refused(
             f"cannot undo any more: an irreversible step has begun ({barrier.act.text})",
-            hint=f"hasteward repair {cluster.flags}",
+            hint=Suggestion("repair", cluster.flags),
             code="undo.forward_only",
         )
     plan = leftover_plan(cluster, journal, only_back=True)

@@ -25,6 +25,7 @@ from hasteward.domain.repair import (
     describe_repair,
 )
 from hasteward.domain.report import Authority, Health, Remediation, TriageReport
+from hasteward.domain.suggestion import CommandHint, Hint, Suggestion, with_commands, with_flags
 from hasteward.kit.kubernetes.helper_failures import helper_failure
 from hasteward.kit.kubernetes.helper_pods import abandoned_helpers
 from hasteward.kit.kubernetes.waiting import Wait
@@ -288,8 +289,7 @@ def _start_from_stopped(
     decision = decide(report, run.request)
     if isinstance(decision, GateRefusal):
         decision = _explained(run, report, decision)
-        hints = (_with_stop(line, harmless=harmless) for line in decision.hint.splitlines())
-        raise refusal_error(replace(decision, hint="\n".join(hints)))
+        raise refusal_error(replace(decision, hint=_with_stop(decision.hint, harmless=harmless)))
     starts = {Remediation.BOOTSTRAP, Remediation.PROMOTE}
     if len(decision.targets) != 1 or decision.targets[0].remediation not in starts:
         return None
@@ -330,14 +330,18 @@ def _give_back(run: RepairRun, carried: StoredJournal, error: HastewardError) ->
 
 
 def _with_stop(hint: str, *, harmless: bool) -> str:
-    """Add ``--deep=stop`` to the command in a hint, so that it sees the same evidence as this run.
+    """Add ``--deep=stop`` to the commands in a hint, so that they see the same evidence as this run.
 
     A repair does not need the flag if the stop is `harmless`, because it then stops the members by itself.
     """
-    needs_flag = "hasteward triage " in hint or ("hasteward repair " in hint and not harmless)
-    if not needs_flag or hint.endswith("--deep=stop"):
-        return hint
-    return f"{hint.removesuffix(' --deep')} --deep=stop"
+    verbs = {"triage"} if harmless else {"triage", "repair"}
+
+    def stopping(command: CommandHint) -> str:
+        if isinstance(command, Suggestion) and command.verb in verbs:
+            return with_flags(command.without("--deep"), deep="stop")
+        return command
+
+    return with_commands(hint, stopping)
 
 
 def _plan_and_run(
@@ -519,7 +523,7 @@ def _save_escrow(run: RepairRun, report: TriageReport, targets: tuple[Target, ..
             target.capture for target in targets if target.remediation.overwrites
         )
         if not all_overwritten_are_captured:
-            error.hint = f"{error.hint}\n--no-escrow repairs without a backup of the cluster".lstrip()
+            error.hint = Hint(error.hint, "\n--no-escrow repairs without a backup of the cluster").lstrip()
         if not all_overwritten_are_captured or error.code != "dump.empty":
             raise
         run.context.reporter.emit(Warned("escrow.none", f"no backup is made first: {error.message}"))

@@ -9,6 +9,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import RepairRequest, Target
+from hasteward.domain.suggestion import Suggestion
 from hasteward.kit.repair.journal import StoredJournal, load_journal
 from hasteward.pipelines.repair.earlier_run import reread_journal
 from hasteward.pipelines.repair.executor import RepairRun, roll_back, undo_steps
@@ -86,5 +87,5 @@ def _end_pause(run: RepairRun, journal: StoredJournal, index: int) -> None:
     try:
         run.engine.require(Capability.HEAL).heal(context=run.context, cluster=run.cluster, order=order)
     except Refused as error:
-        error.hint = f"hasteward repair {run.cluster.flags}"
+        error.hint = Suggestion("repair", run.cluster.flags)
         raise

@@ -13,6 +13,7 @@ from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, Snapshot
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import PRE_RESTORE
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions
 
@@ -105,7 +106,7 @@ def require_in_backup(manifest: Manifest, databases: Sequence[str], table: str) 
     if missing:
         raise InvalidInput(
             f"the backup of {manifest.started} leaves out {', '.join(missing)}",
-            hint="hasteward get backups   # select another one with --snapshot ID",
+            hint=Hint(Suggestion("get backups"), "   # select another one with --snapshot ID"),
             code="snapshot.partial",
         )
 

@@ -18,6 +18,7 @@ from hasteward.domain.snapshots.identity import to_tag
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, data_path
 from hasteward.domain.snapshots.selection import WHOLE
 from hasteward.domain.snapshots.tags import PRE_RESTORE
+from hasteward.domain.suggestion import Hint, with_flags
 from hasteward.pipelines.backup.run import base_tags, save_proven
 from hasteward.pipelines.backup.sink import SnapshotSink
 from hasteward.pipelines.common.approval import already_approved
@@ -73,11 +74,13 @@ class LiveCopy:
                 check(StoredSections(context, self.repository, snapshot, lambda: manifest))
         except HastewardError as error:
             error.message = f"nothing was loaded, because the live data cannot be backed up: {error.message}"
-            error.add_hint(f"to restore without a copy of it: {self.command} --no-keep-old")
+            error.add_hint(
+                Hint("to restore without a copy of it: ", with_flags(self.command, no_keep_old=True))
+            )
             raise
-        self.way_back = f"{self.plain_command} --snapshot {(last_whole or saved.snapshot)[:8]}"
+        self.way_back = with_flags(self.plain_command, snapshot=(last_whole or saved.snapshot)[:8])
         # Said now, because a run that is killed during the load prints nothing more.
-        context.reporter.emit(StepDone("restore", f"the way back: {self.way_back}"))
+        context.reporter.emit(StepDone("restore", Hint("the way back: ", self.way_back)))
         return saved.snapshot
 
     def _dump(self, sink: SnapshotSink) -> DumpProof:

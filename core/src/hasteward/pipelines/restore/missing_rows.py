@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -13,6 +12,7 @@ from hasteward.domain.events import Warned
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES
+from hasteward.domain.suggestion import Flags, Hint, Suggestion, with_flags
 from hasteward.domain.units import some_of
 from hasteward.pipelines.snapshots.holders import last_with_rows
 from hasteward.pipelines.snapshots.missing_rows import MissingTable
@@ -77,20 +77,22 @@ class MissingRows:
         older = self._last_with_all
         if older is None:
             return ""
-        return f"to restore the older backup instead: {self.command} --snapshot {older.short_id}"
+        return Hint(
+            "to restore the older backup instead: ", with_flags(self.command, snapshot=older.short_id)
+        )
 
     def refusal(self) -> Refused:
         """Return the error for a restore that would replace the rows of live tables with none."""
         short_id = self.entry.snapshot.short_id
-        forced = f"{self.command} --snapshot {short_id} --force"
+        forced = with_flags(self.command, snapshot=short_id, force=True)
         lines = [forced]
         if self._holders:
-            lines = [self._older_restore, f"or restore this one without these rows: {forced}"]
-            lines += [f"and then, {advice}" for advice in self._follow_ups()]
+            lines = [self._older_restore, Hint("or restore this one without these rows: ", forced)]
+            lines += [Hint("and then, ", advice) for advice in self._follow_ups()]
         return Refused(
             f"snapshot {short_id} leaves out the rows of {self.names}, and would replace them with none"
             f"{self._whereabouts}",
-            hint="\n".join(lines),
+            hint=Hint.of_lines(lines),
             code="restore.empties",
         )
 
@@ -99,7 +101,7 @@ class MissingRows:
         return InvalidInput(
             f"snapshot {self.entry.snapshot.short_id} lacks the rows of {self.names}, which could not be read"
             f"{self._whereabouts}",
-            hint=self._older_restore or f"{_NO_HOLDER}: hasteward get backups",
+            hint=self._older_restore or Hint(f"{_NO_HOLDER}: ", Suggestion("get backups")),
             code="snapshot.partial",
         )
 
@@ -131,4 +133,4 @@ class MissingRows:
             words += ["--as", f"{table.database}_{older.short_id}"]
         else:
             purpose = f"for all of database {table.database} as of {date}"
-        return f"{purpose}: {self.plain_command} {shlex.join(words)}"
+        return Hint(f"{purpose}: ", with_flags(self.plain_command, Flags.of_words(words)))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
@@ -28,6 +27,7 @@ from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, entries,
 from hasteward.domain.snapshots.log_chains import log_chains
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.suggestion import Flags, Hint, Suggestion, with_flags
 from hasteward.domain.units import duration, size
 from hasteward.pipelines.common.approval import guarded, with_shared_host
 from hasteward.pipelines.extract.run import extract
@@ -112,7 +112,7 @@ def restore(
     if not request.options.keep_old and not engine.sees_options(Capability.RESTORE):
         text = f"--no-keep-old has no effect on engine {engine.info.name}, which may keep the replaced data"
         context.reporter.emit(Warned("option.unused", text))
-    request = replace(request, command=request.command or f"hasteward restore {cluster.flags}")
+    request = replace(request, command=request.command or Suggestion("restore", cluster.flags))
     context = with_shared_host(engine, context, cluster)
     named = (*request.options.databases, request.options.rename)
     copies_database = bool(request.options.rename) and not request.options.table
@@ -292,17 +292,21 @@ class _RestoreRun:
         if not last_good_id:
             return
         newest = entry.snapshot
-        command = f"{self.request.command} --snapshot"
-        earlier_hint = f"for the data as it was before: {command} {last_good_id[:8]}"
+        command = self.request.command
+        earlier_hint = Hint("for the data as it was before: ", with_flags(command, snapshot=last_good_id[:8]))
         hosts = {snapshot.id: snapshot.tags.host for snapshot in self.repository.snapshots()}
         is_new_host = hosts.get(last_good_id, "") not in {"", newest.tags.host}
         if is_new_host and self.context.via is not None and not newest.identifiers:
             raise Refused(
                 f"the newest backup, {newest.short_id}, is of a new host, and {text}",
-                hint=f"{earlier_hint}; for that of the new host: {command} {newest.short_id}",
+                hint=Hint(
+                    earlier_hint,
+                    "; for that of the new host: ",
+                    with_flags(command, snapshot=newest.short_id),
+                ),
                 code="snapshot.successor",
             )
-        self.context.reporter.emit(Warned("snapshot.shrunk", f"{text}; {earlier_hint}"))
+        self.context.reporter.emit(Warned("snapshot.shrunk", Hint(f"{text}; ", earlier_hint)))
 
     def _find_unrecorded_collapse(self, entry: SnapshotEntry) -> _Shrinkage:
         """Find the last backup before a sudden drop in size, if `entry` was copied from another repository.
@@ -473,7 +477,7 @@ class _RestoreRun:
         identifiers = describe(self.identity.identifiers) if self.identity else ""
         about = (str(self.cluster), identifiers, entry.snapshot.id, repr(options), *option_markers(options))
         plan = replace(plan, gives_up=(*plan.gives_up, *lost), notes=(*notes, *self.older), about=about)
-        command = f"{self.request.command} --snapshot {entry.snapshot.short_id}"
+        command = with_flags(self.request.command, snapshot=entry.snapshot.short_id)
         return with_alternatives(plan, command, options)
 
     def act(
@@ -481,7 +485,7 @@ class _RestoreRun:
     ) -> tuple[RestoreOutcome, str]:
         """Call the engine's hook. Return its outcome, and the way back if it has saved the live data."""
         request = self.request
-        command = f"{request.command} --snapshot {entry.snapshot.short_id}"
+        command = with_flags(request.command, snapshot=entry.snapshot.short_id)
         plain_command = request.plain_command or request.command
         copy = LiveCopy(self.engine, leased, self.cluster, self.repository, command, plain_command)
         is_empty = self.look is not None and self.look.empty
@@ -499,7 +503,7 @@ class _RestoreRun:
         except HastewardError as error:
             self.add_next_command(error, entry)
             if copy.way_back:
-                error.add_hint(f"for the data as it was before: {copy.way_back}")
+                error.add_hint(Hint("for the data as it was before: ", copy.way_back))
             raise
         return outcome, copy.way_back
 
@@ -508,15 +512,17 @@ class _RestoreRun:
         command = self.request.command
         short_id = entry.snapshot.short_id
         if error.code == "restore.no_such_table":
-            database = shlex.join(self.request.options.databases)
-            error.hint += f"\nhasteward ls --snapshot {short_id} --database {database}"
+            databases = self.request.options.databases
+            error.hint += Hint("\n", Suggestion("ls", snapshot=short_id, database=databases))
         elif error.code == "restore.no_such_file":
             error.hint += _previous_backup_hint(self.repository, entry, command)
         elif error.is_of_existing_table:
             error.hint = existing_table_hint(self.engine, self.request.options, command, snapshot=short_id)
         elif error.is_forcible:
             purpose = "to continue without it" if error.code == OBJECT_FAILED else "to continue anyway"
-            error.add_hint(f"{purpose}: {command} --snapshot {short_id} {error.forcing_flag}")
+            error.add_hint(
+                Hint(f"{purpose}: ", with_flags(command, Flags(snapshot=short_id), error.forcing_flag))
+            )
 
     def record_origin(self, chosen: SnapshotEntry) -> None:
         """Record which other cluster the data comes from, unless the restore only adds to the live data.
@@ -545,8 +551,8 @@ def option_markers(options: RestoreOptions) -> tuple[str, ...]:
 def with_alternatives(plan: Plan, command: str, options: RestoreOptions) -> Plan:
     """Return `plan` with a note for each of its alternatives. `command` repeats the restore."""
     if options.explicit_force:
-        command += " --force"
-    notes = [f"{purpose}: {command} {flags}" for purpose, flags in plan.alternatives]
+        command = with_flags(command, force=True)
+    notes = [Hint(f"{purpose}: ", with_flags(command, flags)) for purpose, flags in plan.alternatives]
     return replace(plan, notes=(*plan.notes, *notes), alternatives=())
 
 
@@ -566,8 +572,8 @@ def _previous_backup_hint(repository: Repository, taken: SnapshotEntry, command:
             if newer.snapshot.id != taken.snapshot.id:
                 continue
             snapshot = older.snapshot
-            return (
-                f"; if it was deleted before this backup, try that of {snapshot.time:%Y-%m-%d %H:%M} UTC:"
-                f" {command} --snapshot {snapshot.short_id}"
+            return Hint(
+                f"; if it was deleted before this backup, try that of {snapshot.time:%Y-%m-%d %H:%M} UTC: ",
+                with_flags(command, snapshot=snapshot.short_id),
             )
     return ""

@@ -20,6 +20,7 @@ from hasteward.domain.snapshots.listing import (
     data_path,
 )
 from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.suggestion import Suggestion
 from hasteward.pipelines.snapshots.catalog import find_point, holdings_of
 from hasteward.plugins import Engine
 from hasteward.ports.repository import Repository
@@ -122,8 +123,9 @@ def choose_point(
     raise InvalidInput(
         f"snapshot {capture.short_id} holds the captured files of member {instance} ({capture.path}),"
         f" but engine {engine.info.name} cannot turn them into a dump",
-        hint=f"hasteward export {cluster.flags} -i {instance} --snapshot {capture.short_id} --raw"
-        f" -o {files.file}",
+        hint=Suggestion(
+            "export", cluster.flags, instance=instance, snapshot=capture.short_id, raw=True, file=files.file
+        ),
         code="snapshot.files",
     )
 

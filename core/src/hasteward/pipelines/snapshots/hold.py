@@ -8,6 +8,7 @@ from functools import cache
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.snapshots.listing import Snapshot
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.optional import provides
 from hasteward.ports.repository import HoldingRepository, LockPurpose, Repository, SharedRepository
 
@@ -61,7 +62,7 @@ def snapshot_hold(
                 raise Refused(
                     f"snapshot {snapshot.short_id} was removed from the repository after this run had chosen"
                     " it; nothing was changed",
-                    hint="hasteward get backups   # select another one with --snapshot ID",
+                    hint=Hint(Suggestion("get backups"), "   # select another one with --snapshot ID"),
                     code="snapshot.gone",
                 )
 

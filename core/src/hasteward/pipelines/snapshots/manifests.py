@@ -13,6 +13,7 @@ from hasteward.domain.capability import DumpLayout
 from hasteward.domain.errors import HastewardError, Refused, Unproven
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, manifest_path
 from hasteward.domain.snapshots.manifest import MAX_BYTES, SCHEMA, Manifest, covers
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.repository import Repository
 
 if TYPE_CHECKING:
@@ -142,7 +143,9 @@ def require_proven(entry: SnapshotEntry) -> None:
     if not entry.proven:
         raise Refused(
             f"snapshot {snapshot.short_id} is unproven: it has no manifest",
-            hint=f"hasteward export --snapshot {snapshot.short_id} -o dump.sql.gz   # to inspect it",
+            hint=Hint(
+                Suggestion("export", snapshot=snapshot.short_id, file="dump.sql.gz"), "   # to inspect it"
+            ),
             code="snapshot.unproven",
         )
 
@@ -153,7 +156,7 @@ def require_format(snapshot: Snapshot, manifest: Manifest, engine: str, layout: 
         raise Refused(
             f"snapshot {snapshot.short_id} has format {manifest.format};"
             f" engine {engine} restores {layout.format}",
-            hint="hasteward get backups   # select one of this engine with --snapshot ID",
+            hint=Hint(Suggestion("get backups"), "   # select one of this engine with --snapshot ID"),
             code="snapshot.format",
         )
 
@@ -178,6 +181,6 @@ def _parse_manifest(snapshot: Snapshot, raw: bytes) -> Manifest:
 def _mismatch(snapshot: Snapshot) -> Unproven:
     return Unproven(
         f"the manifest of snapshot {snapshot.short_id} does not match it",
-        hint="choose another snapshot, and check the repository: hasteward check",
+        hint=Hint("choose another snapshot, and check the repository: ", Suggestion("check")),
         code="proof.manifest",
     )

@@ -10,6 +10,7 @@ from typing import cast
 from hasteward.domain.errors import InvalidInput, Unproven
 from hasteward.domain.snapshots.listing import Snapshot
 from hasteward.domain.snapshots.manifest import Manifest, Section
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.context import EngineContext, SectionBytes
 from hasteward.ports.repository import Repository
 from hasteward.ports.tree import TreeNode, TreeRepository
@@ -32,7 +33,7 @@ class ChunkCursor:
                 if chunk is None:
                     raise Unproven(
                         f"the stored file ends at byte {self.position}",
-                        hint="choose another snapshot, and check the repository: hasteward check",
+                        hint=Hint("choose another snapshot, and check the repository: ", Suggestion("check")),
                         code="proof.short",
                     )
                 self._rest = chunk
@@ -73,7 +74,7 @@ class _CheckedSection(Iterator[memoryview]):
         if self._digest.hexdigest() != self._section.digest:
             raise Unproven(
                 f"section {self._section.key} in the repository does not match its digest",
-                hint="hasteward get backups   # select another snapshot",
+                hint=Hint(Suggestion("get backups"), "   # select another snapshot"),
                 code="proof.section",
             )
         raise StopIteration

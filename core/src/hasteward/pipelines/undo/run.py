@@ -8,6 +8,7 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.plan import Plan
 from hasteward.domain.restore.history import nothing_kept
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.kit.repair.journal import load_journal
 from hasteward.pipelines.common.approval import guarded, with_shared_host
 from hasteward.pipelines.repair.rollback import UndoResult
@@ -109,7 +110,9 @@ def _require_selected(engine: Engine, context: EngineContext, cluster: ClusterRe
         if data.run and data.run in plan.title and not context.share.owns(data.database, None):
             raise Refused(
                 f"undoing run {data.run} would change {data.of}, which {cluster} does not select",
-                hint="hasteward get kept   # lists the runs of this cluster; name the run to undo",
+                hint=Hint(
+                    Suggestion("get kept"), "   # lists the runs of this cluster; name the run to undo"
+                ),
                 code="undo.other_cluster",
             )
 

@@ -18,6 +18,7 @@ from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.manifest import Manifest, Section
 from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.pipelines.verify.damage import find_damage
 from hasteward.pipelines.verify.verdict import VerdictWriter, VerifyResult
@@ -229,7 +230,7 @@ def _record_sections(
                 if section is None:
                     raise Unproven(
                         "the stored file has extra data after its last section",
-                        hint="choose another snapshot, and check the repository: hasteward check",
+                        hint=Hint("choose another snapshot, and check the repository: ", Suggestion("check")),
                         code="proof.section",
                     )
                 inventory.begin(section.kind, section.name)

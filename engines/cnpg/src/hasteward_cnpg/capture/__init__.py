@@ -30,12 +30,14 @@ from hasteward import (
     DumpSink,
     EngineContext,
     HastewardError,
+    Hint,
     Known,
     PhaseStarted,
     Progress,
     Refused,
     RunFailed,
     SectionWriter,
+    Suggestion,
     Unproven,
     Unread,
     Warned,
@@ -158,7 +160,7 @@ def _read_stopped_state(context: EngineContext, place: DataLocation, member: str
     if state.running:
         raise Refused(
             f"the server of {member} is running, so its files are not consistent",
-            hint=f"hasteward backup -i {ordinal_of(member)}   (dumps the running server)",
+            hint=Hint(Suggestion("backup", instance=ordinal_of(member)), "   (dumps the running server)"),
             code="capture.running",
         )
     return state

@@ -20,6 +20,7 @@ from hasteward import (
     Unread,
     Wait,
     attempt,
+    kubectl,
     short,
 )
 from hasteward_cnpg.analyse.authority import leader_of, reference_of
@@ -268,7 +269,7 @@ def _existing_clusters_hint(context: EngineContext, cluster: ClusterRef) -> str:
         names = []
     if names:
         return f"clusters in {cluster.namespace}: {', '.join(sorted(names))}"
-    return "kubectl get clusters.postgresql.cnpg.io --all-namespaces"
+    return kubectl("get clusters.postgresql.cnpg.io --all-namespaces")
 
 
 def _pod_count(pods: Known[Any] | Unread, volumes: Known[Any] | Unread) -> Reading[int]:

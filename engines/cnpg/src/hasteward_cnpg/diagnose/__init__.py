@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator
 from typing import Any
 
@@ -12,13 +11,17 @@ from hasteward import (
     Authority,
     ClusterRef,
     Diagnosis,
+    Flags,
     Forbidden,
     Health,
+    Hint,
     Known,
     Remediation,
     Severity,
+    Suggestion,
     TriageReport,
     Unread,
+    kubectl,
 )
 from hasteward_cnpg.analyse import LAG_BYTES, Analysis, analyse
 from hasteward_cnpg.analyse.authority import accepting_writes, cluster_of, reference_of
@@ -343,11 +346,15 @@ def _unfinished_restore_finding(
     """Return the finding about a database that a restore is still loading, or has left half-loaded."""
     summary = "a restore is loading, or was interrupted before its swap; the live databases are unchanged"
     evidence = [description]
-    remedy = f"hasteward restore {cluster.flags}"
+    remedy = Suggestion("restore", cluster.flags)
     if not database.name.startswith(NEW_PREFIX):
-        name = shlex.quote(database.name)
-        evidence.append(f"if you have completed it by hand: hasteward discard --mark {name} {cluster.flags}")
-        remedy += f" --database {name}"
+        evidence.append(
+            Hint(
+                "if you have completed it by hand: ",
+                Suggestion("discard", Flags(mark=database.name), cluster.flags),
+            )
+        )
+        remedy = remedy.with_flags(database=database.name)
     return Diagnosis("cnpg-restore-unfinished", Severity.WARNING, summary, tuple(evidence), remedy, member)
 
 
@@ -355,7 +362,7 @@ def _kept_database_finding(
     cluster: ClusterRef, member: str, database: DatabaseSize, description: str
 ) -> Diagnosis:
     """Return the finding about a database that a restore or an undo has replaced and kept."""
-    discard_command = f"hasteward discard {shlex.quote(database.name)} {cluster.flags}"
+    discard_command = Suggestion("discard", cluster.flags, arguments=[database.name])
     if database.undone:
         summary = "an undo kept the restored database; it takes space until you drop it"
         return Diagnosis("cnpg-undo-kept", Severity.INFO, summary, (description,), discard_command, member)
@@ -434,9 +441,9 @@ def _down_finding(
         summary = f"the server of {name} runs, but refuses logins because its files are damaged"
         has_successor = any(isinstance(other.server, Known) for other in evidence.members)
         if member is reference_of(evidence) and has_successor:
-            remedy = (
-                "its pod stays ready, so the operator fails over only once that is deleted:"
-                f" {commands.delete_pod(cluster, name)}"
+            remedy = Hint(
+                "its pod stays ready, so the operator fails over only once that is deleted: ",
+                commands.delete_pod(cluster, name),
             )
     elif member is not None and isinstance(member.pod, Absent):
         fenced = blocking_fences(evidence, name)
@@ -467,7 +474,7 @@ def _is_exec_forbidden(evidence: Evidence, name: str) -> bool:
 
 
 def _exec_privilege_check_command(cluster: ClusterRef) -> str:
-    return f"kubectl auth can-i create pods --subresource=exec -n {cluster.namespace}"
+    return kubectl(f"auth can-i create pods --subresource=exec -n {cluster.namespace}")
 
 
 def _details(evidence: Evidence, analysis: Analysis) -> dict[str, Any]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hasteward import Authority, ClusterRef, Diagnosis, Health, Known, Severity
+from hasteward import Authority, ClusterRef, Diagnosis, Health, Known, Severity, Suggestion, kubectl
 from hasteward_cnpg.analyse import Analysis, Standing, Uncertainty
 from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.analyse.operator import operator_inactive
@@ -232,7 +232,7 @@ def _timeline_rewind_findings(cluster: ClusterRef, member: MemberEvidence) -> It
             f"{member.name} comes from a restore to an earlier point in time: timeline {fork.timeline} ended"
             f" at {fork.at}, before its start",
             (member.position.source,),
-            f"hasteward get backups -c {cluster.name} -n {cluster.namespace}",
+            Suggestion("get backups", cluster=cluster.name, namespace=cluster.namespace),
             member.name,
         )
 
@@ -253,6 +253,6 @@ def _pvc_findings(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagn
         Severity.WARNING,
         f"the PVC of {member.name} {_PVC_PROBLEMS[member.claim.value]}",
         (f"persistentvolumeclaim {member.name}: {member.claim.value}",),
-        f"kubectl describe pvc {member.name} -n {cluster.namespace}",
+        kubectl(f"describe pvc {member.name} -n {cluster.namespace}"),
         member.name,
     )

@@ -6,7 +6,16 @@ import json
 import re
 import shlex
 
-from hasteward import Assessment, Authority, ClusterRef, Remediation
+from hasteward import (
+    Assessment,
+    Authority,
+    ClusterRef,
+    Hint,
+    Remediation,
+    ShellCommand,
+    Suggestion,
+    kubectl,
+)
 from hasteward_cnpg.evidence import ClusterFacts
 from hasteward_cnpg.facts.connections import TITLES
 from hasteward_cnpg.facts.names import claim_of
@@ -34,46 +43,43 @@ def shell_word(text: str) -> str:
 
 def triage(cluster: ClusterRef, depth: str = "") -> str:
     """Return the command that triages the cluster; `depth` is "", ``--deep`` or ``--deep=stop``."""
-    return f"hasteward triage {cluster.flags} {depth}".rstrip()
+    return Suggestion("triage", cluster.flags, depth)
 
 
 def repair(cluster: ClusterRef, ordinal: int | None = None) -> str:
     """Return the command that repairs the member `ordinal`; with None, the cluster."""
-    option = "" if ordinal is None else f" -i {ordinal}"
-    return f"hasteward repair {cluster.flags}{option}"
+    return Suggestion("repair", cluster.flags, instance=ordinal)
 
 
 def promote(cluster: ClusterRef, ordinal: int | None, *, force: bool = False) -> str:
     """Return the command that promotes a member, so that its data becomes the cluster's data."""
-    option = " --force" if force else ""
-    return f"hasteward repair {cluster.flags} --promote {ordinal}{option}"
+    return Suggestion("repair", cluster.flags, promote=ordinal, force=force)
 
 
 def save(cluster: ClusterRef, ordinal: int | None) -> str:
     """Return the command that backs up the member `ordinal`, running or not; with None, the cluster."""
-    option = "" if ordinal is None else f" -i {ordinal}"
-    return f"hasteward backup {cluster.flags}{option}"
+    return Suggestion("backup", cluster.flags, instance=ordinal)
 
 
 def describe(cluster: ClusterRef) -> str:
     """Return the command that shows the Cluster object."""
-    return f"kubectl describe {_KIND} {cluster.name} -n {cluster.namespace}"
+    return kubectl(f"describe {_KIND} {cluster.name} -n {cluster.namespace}")
 
 
 def describe_pod(cluster: ClusterRef, member: str) -> str:
     """Return the command that shows the member's pod."""
-    return f"kubectl describe pod {member} -n {cluster.namespace}"
+    return kubectl(f"describe pod {member} -n {cluster.namespace}")
 
 
 def logs(cluster: ClusterRef, member: str, *, previous: bool = False, container: str = CONTAINER) -> str:
     """Return the command that shows the log of a container's current or `previous` run."""
     option = "--previous" if previous else "--tail=200"
-    return f"kubectl logs {member} -n {cluster.namespace} -c {container} {option}"
+    return kubectl(f"logs {member} -n {cluster.namespace} -c {container} {option}")
 
 
 def annotate(cluster: ClusterRef, change: str) -> str:
     """Return the command that changes an annotation of the Cluster; `change` is in kubectl's syntax."""
-    return f"kubectl annotate {_KIND} {cluster.name} -n {cluster.namespace} {change}"
+    return kubectl(f"annotate {_KIND} {cluster.name} -n {cluster.namespace} {change}")
 
 
 def fence(cluster: ClusterRef, facts: ClusterFacts, member: str) -> str:
@@ -105,12 +111,12 @@ def cancel_switchover(cluster: ClusterRef, primary: str) -> str:
         {"op": "test", "path": "/status/currentPrimary", "value": primary},
         {"op": "replace", "path": "/status/targetPrimary", "value": primary},
     ]
-    return f"{patch(cluster, change)} --subresource=status"
+    return ShellCommand(*patch(cluster, change).words, "--subresource=status")
 
 
 def delete_pod(cluster: ClusterRef, member: str) -> str:
     """Return the command that deletes the member's pod, and leaves its volumes."""
-    return f"kubectl delete pod {member} -n {cluster.namespace}"
+    return kubectl(f"delete pod {member} -n {cluster.namespace}")
 
 
 def destroy(cluster: ClusterRef, member: str) -> str:
@@ -119,18 +125,19 @@ def destroy(cluster: ClusterRef, member: str) -> str:
     It does what ``kubectl cnpg destroy`` does, without needing that plugin.
     """
     labels = f"{LABEL_CLUSTER}={cluster.name},{LABEL_INSTANCE}={member}"
-    return f"kubectl delete pods,jobs,persistentvolumeclaims -n {cluster.namespace} -l {labels}"
+    return kubectl(f"delete pods,jobs,persistentvolumeclaims -n {cluster.namespace} -l {labels}")
 
 
 def events(cluster: ClusterRef, name: str) -> str:
     """Return the command that shows the events of an object, whether the object exists or not."""
-    return f"kubectl get events -n {cluster.namespace} --field-selector involvedObject.name={name}"
+    return kubectl(f"get events -n {cluster.namespace} --field-selector involvedObject.name={name}")
 
 
 def psql(cluster: ClusterRef, member: str, sql: str) -> str:
     """Return the command that runs an SQL statement on the member's server."""
-    exec_prefix = f"kubectl exec -n {cluster.namespace} {member} -c {CONTAINER}"
-    return f"{exec_prefix} -- psql -U {SUPERUSER} -c {shell_word(sql)}"
+    return kubectl(
+        f"exec -n {cluster.namespace} {member} -c {CONTAINER} -- psql -U {SUPERUSER} -c {shell_word(sql)}"
+    )
 
 
 def end_sessions(cluster: ClusterRef, member: str, role: str, *, idle: bool) -> str:
@@ -158,15 +165,15 @@ def make_readable(cluster: ClusterRef, member: str) -> str:
 
 
 def _exec_command(cluster: ClusterRef, member: str, *argv: str) -> str:
-    return f"kubectl exec -n {cluster.namespace} {member} -c {CONTAINER} -- {shlex.join(argv)}"
+    return kubectl(f"exec -n {cluster.namespace} {member} -c {CONTAINER} -- {shlex.join(argv)}")
 
 
-def patch(cluster: ClusterRef, change: object) -> str:
+def patch(cluster: ClusterRef, change: object) -> ShellCommand:
     """Return the command that patches the Cluster: a list is a JSON patch, anything else a merge patch."""
     quoted_patch = shlex.quote(json.dumps(change, separators=(",", ":")))
     patch_type = "json" if isinstance(change, list) else "merge"
-    return (
-        f"kubectl patch {_KIND} {cluster.name} -n {cluster.namespace} --type {patch_type} -p {quoted_patch}"
+    return kubectl(
+        f"patch {_KIND} {cluster.name} -n {cluster.namespace} --type {patch_type} -p {quoted_patch}"
     )
 
 
@@ -183,7 +190,7 @@ def enlarge(cluster: ClusterRef, facts: ClusterFacts | None, field: str, member:
     """
     size = _doubled_size(facts, field)
     if facts is None or not size:
-        return f"kubectl describe pvc {member} -n {cluster.namespace}"
+        return kubectl(f"describe pvc {member} -n {cluster.namespace}")
     spec_key, _, tablespace = field.partition(" ")
     if not tablespace:
         return patch(cluster, {"spec": {spec_key: {"size": size}}})
@@ -206,8 +213,8 @@ def enlarge_stopped(cluster: ClusterRef, facts: ClusterFacts | None, field: str,
         return patch_cluster
     claim = claim_of(member, field)
     change = json.dumps({"spec": {"resources": {"requests": {"storage": size}}}}, separators=(",", ":"))
-    patch_pvc = f"kubectl patch pvc {claim} -n {cluster.namespace} --type merge -p {shlex.quote(change)}"
-    return f"{patch_pvc}\n{patch_cluster}"
+    patch_pvc = kubectl(f"patch pvc {claim} -n {cluster.namespace} --type merge -p {shlex.quote(change)}")
+    return Hint(patch_pvc, "\n", patch_cluster)
 
 
 def repair_for(cluster: ClusterRef, authority: Authority, assessment: Assessment) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, Diagnosis, Known, Severity, why_not
+from hasteward import ClusterRef, Diagnosis, Hint, Known, Severity, ShellCommand, Suggestion, kubectl, why_not
 from hasteward_cnpg.analyse import Analysis
 from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.diagnose import commands
@@ -22,15 +22,18 @@ def unreadable_files(cluster: ClusterRef, evidence: Evidence, member: MemberEvid
     if all("Permission denied" in error for error in member.files.errors):
         keep = _permission_advice(cluster, facts, member)
     else:
-        keep = (
-            "have its storage fixed, which gives up nothing:"
-            f" kubectl describe pvc {name} -n {cluster.namespace}"
+        keep = Hint(
+            "have its storage fixed, which gives up nothing: ",
+            kubectl(f"describe pvc {name} -n {cluster.namespace}"),
         )
     remedy = keep
     if any(other is not member and _has_usable_data(other) for other in evidence.members):
-        remedy = (
-            f"either {keep}\nor delete {name} with its volumes for the operator to replace it, which gives up"
-            f" whatever only {name} may have (NOT captured): {commands.destroy(cluster, name)}"
+        remedy = Hint(
+            "either ",
+            keep,
+            f"\nor delete {name} with its volumes for the operator to replace it, which gives up whatever"
+            f" only {name} may have (NOT captured): ",
+            commands.destroy(cluster, name),
         )
     summary = f"files of {name} cannot be read, so no repair runs, even with --force"
     return Diagnosis("cnpg-files-unreadable", Severity.CRITICAL, summary, member.files.errors, remedy, name)
@@ -40,13 +43,13 @@ def _permission_advice(cluster: ClusterRef, facts: ClusterFacts, member: MemberE
     """Return the next step towards readable files. A container that crashes has to be kept running first."""
     name = member.name
     if member.has_container:
-        return (
-            "make them readable (files of another owner need a chown on the node), which gives up nothing:"
-            f" {commands.make_readable(cluster, name)}"
+        return Hint(
+            "make them readable (files of another owner need a chown on the node), which gives up nothing: ",
+            commands.make_readable(cluster, name),
         )
-    return (
-        f"restart {name} without its server so that triage can name the chmod, which gives up nothing:"
-        f" {commands.fence(cluster, facts, name)} && {commands.delete_pod(cluster, name)}"
+    return Hint(
+        f"restart {name} without its server so that triage can name the chmod, which gives up nothing: ",
+        ShellCommand.chain(commands.fence(cluster, facts, name), commands.delete_pod(cluster, name)),
     )
 
 
@@ -54,12 +57,13 @@ def no_usable_data(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) 
     """Return a finding if every member was read, and a server can start on the files of none."""
     if not analysis.illegible or any(_has_usable_data(member) for member in evidence.members):
         return None
-    remedy = (
-        "either put the files back from a copy of a volume, which gives up what that copy lacks:"
-        f" kubectl get volumesnapshots -n {cluster.namespace}\n"
-        "or restore a backup into a new Cluster, which gives up the commits since that backup:"
-        f" hasteward get backups -c {cluster.name} -n {cluster.namespace}\n"
-        f"before you do either, save what is left: hasteward capture {cluster.flags}"
+    remedy = Hint(
+        "either put the files back from a copy of a volume, which gives up what that copy lacks: ",
+        kubectl(f"get volumesnapshots -n {cluster.namespace}"),
+        "\nor restore a backup into a new Cluster, which gives up the commits since that backup: ",
+        Suggestion("get backups", cluster=cluster.name, namespace=cluster.namespace),
+        "\nbefore you do either, save what is left: ",
+        Suggestion("capture", cluster.flags),
     )
     return Diagnosis(
         "cnpg-no-usable-data",

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hasteward import ClusterRef, Diagnosis, Severity
+from hasteward import ClusterRef, Diagnosis, Hint, Severity, Suggestion, kubectl, with_flags
 from hasteward_cnpg.analyse import Analysis
 from hasteward_cnpg.analyse.members import server_of
 from hasteward_cnpg.diagnose import commands
@@ -32,13 +32,14 @@ def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Ite
 def _remedy(cluster: ClusterRef, name: str, primary: str, whole: list[str]) -> str:
     """Return the command that gets the database back on member `name` from the `whole` members."""
     if primary in whole:
-        reseed = f"{commands.repair(cluster, ordinal_of(name))} --force"
-        return f"clone {name} from {primary}, which gives up nothing that {primary} has: {reseed}"
+        reseed = with_flags(commands.repair(cluster, ordinal_of(name)), force=True)
+        return Hint(f"clone {name} from {primary}, which gives up nothing that {primary} has: ", reseed)
     if name != primary:
         return ""  # the primary comes first
     if not whole:
-        return f"restore the database from a backup: hasteward get backups {cluster.flags}"
-    return (
-        f"hasteward capture {cluster.flags}\nthen switch over to {whole[0]}, which has the files:"
-        f" kubectl cnpg promote {cluster.name} {whole[0]} -n {cluster.namespace}"
+        return Hint("restore the database from a backup: ", Suggestion("get backups", cluster.flags))
+    return Hint(
+        Suggestion("capture", cluster.flags),
+        f"\nthen switch over to {whole[0]}, which has the files: ",
+        kubectl(f"cnpg promote {cluster.name} {whole[0]} -n {cluster.namespace}"),
     )

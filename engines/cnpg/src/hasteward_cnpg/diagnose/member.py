@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hasteward import Assessment, ClusterRef, Diagnosis, Known, Severity, rounded_size
+from hasteward import Assessment, ClusterRef, Diagnosis, Hint, Known, Severity, rounded_size
 from hasteward_cnpg.analyse.remedy import never_streamed, why_restart_is_useless
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import ClusterFacts, MemberEvidence, ServerFacts, Trouble
@@ -155,7 +155,7 @@ def restart_in_vain(
         Severity.CRITICAL,
         f"{member.name} does not become ready, and another restart would not help",
         (reason, "a repair of this member reseeds it"),
-        f"{logs_command}\n{commands.repair(cluster, assessment.ordinal)}",
+        Hint(logs_command, "\n", commands.repair(cluster, assessment.ordinal)),
         member.name,
     )
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from hasteward import ClusterRef, Diagnosis, Known, Severity
+from hasteward import ClusterRef, Diagnosis, Hint, Known, Severity
 from hasteward_cnpg.analyse import Analysis
 from hasteward_cnpg.analyse.authority import cluster_of, reference_of
 from hasteward_cnpg.analyse.members import server_of
@@ -242,7 +242,7 @@ def _stale_copies_finding(
         Severity.CRITICAL,
         f"slot {original.slot.name} retains no WAL on the primary, but its copies still do",
         tuple(f"its copy on {copy}" for copy in stale),
-        "\n".join(commands.psql(cluster, copy.member.name, sql) for copy in stale),
+        Hint.of_lines(commands.psql(cluster, copy.member.name, sql) for copy in stale),
         stale[0].member.name,
     )
 

@@ -10,10 +10,13 @@ from hasteward import (
     Diagnosis,
     ForcedRelief,
     Health,
+    Hint,
     Known,
     Remediation,
     Severity,
     Unread,
+    kubectl,
+    with_flags,
 )
 from hasteward_cnpg.analyse import Analysis, Standing, Uncertainty
 from hasteward_cnpg.analyse.authority import CONTAINED, accepting_writes, cluster_of, reference_of
@@ -33,9 +36,9 @@ def space_advice(cluster: ClusterRef, facts: ClusterFacts | None, member: Member
 
 def cannot_grow(cluster: ClusterRef, claim: str) -> str:
     """Return the advice for a PVC whose StorageClass does not allow expansion."""
-    return (
-        "its storage class cannot enlarge it, so free some space or replace it by a larger one:"
-        f" kubectl describe pvc {claim} -n {cluster.namespace}"
+    return Hint(
+        "its storage class cannot enlarge it, so free some space or replace it by a larger one: ",
+        kubectl(f"describe pvc {claim} -n {cluster.namespace}"),
     )
 
 
@@ -52,12 +55,16 @@ def forced_relief(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
     if not replicas or not _are_only_doubt(evidence, analysis, replicas):
         return None
     loss = f"the WAL that {primary.name} keeps for {' and '.join(replicas)}, which must be cloned afterwards"
-    remedy = f"give up {loss}: {commands.repair(cluster, ordinal_of(replicas[0]))} --force"
+    remedy = Hint(
+        f"give up {loss}: ", with_flags(commands.repair(cluster, ordinal_of(replicas[0])), force=True)
+    )
     enlarge_commands = _enlarge_commands(cluster, evidence, primary)
     if enlarge_commands:
         # a size in the Cluster cannot be taken back, so it is set only if the PVC accepts it
         chained_commands = " && ".join(enlarge_commands)
-        remedy = f"either enlarge the volume, which gives up nothing: {chained_commands}\nor {remedy}"
+        remedy = Hint(
+            "either enlarge the volume, which gives up nothing: ", chained_commands, "\nor ", remedy
+        )
     return ForcedRelief(primary.name, replicas, gives_up=loss, remedy=remedy)
 
 
@@ -119,7 +126,7 @@ def disk_full(
         Severity.CRITICAL,
         f"a volume of {member.name} is full: {effect}",
         tuple(observations),
-        "\n".join(remedy for remedy in remedies if remedy),
+        Hint.of_lines(remedy for remedy in remedies if remedy),
         member.name,
     )
 
@@ -150,7 +157,9 @@ def _disk_full_remedies(
     is_stuck = assessment.health in {Health.DOWN, Health.NOT_STREAMING}
     has_no_own_commits = analysis.standing.get(member.name) in CONTAINED
     if is_stuck and has_no_own_commits and _needs_clone(evidence, analysis, member):
-        return [f"it cannot grow, so clone the member again: {commands.repair(cluster, assessment.ordinal)}"]
+        return [
+            Hint("it cannot grow, so clone the member again: ", commands.repair(cluster, assessment.ordinal))
+        ]
     return [space_advice(cluster, cluster_of(evidence), member, field) for field in member.full]
 
 

@@ -9,6 +9,7 @@ from hasteward import (
     Assessment,
     Diagnosis,
     Health,
+    Hint,
     Holdup,
     HoldupKind,
     Remediation,
@@ -160,4 +161,4 @@ def _with_retry(report: TriageReport, member: str, retry: str) -> Iterator[Diagn
     """Yield the findings, with the command that ends a failed Job after the one that shows its log."""
     for finding in report.diagnoses:
         is_about_job = (finding.id, finding.member) == ("cnpg-join-failed", member)
-        yield replace(finding, remedy=f"{finding.remedy}\n{retry}") if is_about_job else finding
+        yield replace(finding, remedy=Hint(finding.remedy, "\n", retry)) if is_about_job else finding

@@ -10,8 +10,10 @@ from hasteward import (
     DumpProof,
     DumpSink,
     EngineContext,
+    Hint,
     Known,
     SectionWriter,
+    Suggestion,
     Warned,
 )
 from hasteward_cnpg.analyse import Analysis, analyse
@@ -91,8 +93,11 @@ def _damaged_replica_warning(cluster: ClusterRef, replica: str) -> Warned:
     ordinal = replica.rpartition("-")[2]
     return Warned(
         "dump.damaged_member",
-        f"{replica} has a damaged table that is sound on the primary, and a failover to it would lose that"
-        f" table; to clone it again: hasteward repair {cluster.flags} -i {ordinal} --force",
+        Hint(
+            f"{replica} has a damaged table that is sound on the primary, and a failover to it would"
+            " lose that table; to clone it again: ",
+            Suggestion("repair", cluster.flags, instance=ordinal, force=True),
+        ),
     )
 
 

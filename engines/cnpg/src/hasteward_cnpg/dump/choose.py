@@ -13,12 +13,15 @@ from hasteward import (
     EngineContext,
     Gap,
     Health,
+    Hint,
     InvalidInput,
     Known,
     Reading,
     Refused,
     RunFailed,
+    Suggestion,
     Unread,
+    kubectl,
     short,
 )
 from hasteward_cnpg.analyse import Analysis, Uncertainty
@@ -52,14 +55,14 @@ def choose(
     """
     if instance is not None:
         return _choose_requested(context, cluster, evidence, f"{cluster.name}-{instance}")
-    triage = f"hasteward triage {cluster.flags}"
+    triage = Suggestion("triage", cluster.flags)
     split_brain = next(
         (question for question in analysis.questions if question.kind is Uncertainty.TWO_PRIMARIES), None
     )
     if split_brain is not None and analysis.authority is not Authority.PROVABLE:
         raise Refused(
             f"{split_brain.text}; it is unknown which of them has the right data",
-            hint=f"{triage}   (then choose one with -i)",
+            hint=Hint(triage, "   (then choose one with -i)"),
             code="dump.two_primaries",
         )
     skipped: list[str] = []
@@ -109,7 +112,7 @@ def staleness_gaps(
     replayed a transaction from the source's archive.
     """
     server = choice.server
-    triage = f"hasteward triage {cluster.flags}"
+    triage = Suggestion("triage", cluster.flags)
     last_replay = f" (last replayed transaction {server.last_replay})" if server.last_replay else ""
     if replay_hold := _describe_replay_hold(server):
         why = f"{choice.member} {replay_hold}{last_replay}"
@@ -148,7 +151,7 @@ def primary_instead(
     if server is None:
         raise RunFailed(
             f"only the primary can be dumped ({because}), and it cannot be read: {analysis.reason}",
-            hint=f"hasteward triage {cluster.flags}",
+            hint=Suggestion("triage", cluster.flags),
             code="dump.no_primary",
         )
     free = _read_free_memory(context, cluster, analysis.primary)
@@ -173,7 +176,7 @@ def _choose_requested(
         case Absent(reason) | Unread(reason):
             raise RunFailed(
                 f"{name} cannot be dumped: {reason}",
-                hint=f"kubectl describe pod {name} -n {cluster.namespace}",
+                hint=kubectl(f"describe pod {name} -n {cluster.namespace}"),
                 code="dump.member_unread",
             )
 

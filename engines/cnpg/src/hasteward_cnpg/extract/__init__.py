@@ -17,13 +17,16 @@ from hasteward import (
     DumpSink,
     EngineContext,
     Helper,
+    Hint,
     PhaseStarted,
+    Placeholder,
     PodRef,
     Refused,
     RestoreSource,
     RunFailed,
     Scratch,
     StepDone,
+    Suggestion,
     Unproven,
     Warned,
     capture,
@@ -136,9 +139,15 @@ def _raw_export_hint(source: RestoreSource) -> str:
     file_name = source.manifest.path.rpartition("/")[2]
     # The name of a capture's file begins with the member's number and a hyphen.
     ordinal, _, _ = file_name.partition("-")
-    return (
-        f"the files themselves: hasteward export -i {ordinal} --snapshot {source.snapshot_id[:8]} --raw"
-        " -o FILE.tar"
+    return Hint(
+        "the files themselves: ",
+        Suggestion(
+            "export",
+            instance=ordinal,
+            snapshot=source.snapshot_id[:8],
+            raw=True,
+            file=Placeholder("FILE.tar"),
+        ),
     )
 
 
@@ -168,8 +177,12 @@ def _start_scratch_server(context: EngineContext, pod: PodRef, files: Captured) 
         raise RunFailed(
             f"the captured files of {files.member} cannot be recovered:"
             f" {one_line(answer.stderr) or 'no message'}",
-            hint=f"hasteward export -i {files.member.rpartition('-')[2]} --raw -o FILE.tar   (exports the"
-            " files themselves)",
+            hint=Hint(
+                Suggestion(
+                    "export", instance=files.member.rpartition("-")[2], raw=True, file=Placeholder("FILE.tar")
+                ),
+                "   (exports the files themselves)",
+            ),
             code="extract.not_recovered",
         )
 

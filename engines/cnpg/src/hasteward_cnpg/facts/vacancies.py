@@ -12,7 +12,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
-from hasteward import Holdup, HoldupKind, Json, Workload
+from hasteward import Hint, Holdup, HoldupKind, Json, Workload, kubectl, with_flags
 from hasteward_cnpg.evidence.vacancies import UnfinishedJob, Vacancy
 from hasteward_cnpg.facts.objects import (
     declared_claims,
@@ -82,7 +82,7 @@ class Roster:
             if pod is not None and parse_pod(pod).phase != "Succeeded":
                 job = _job_of(pod)
                 holdup = self._job_holdup(member, pod)
-                wait = f"kubectl wait job {job} -n {self._namespace} --for=condition=Complete --timeout=1h"
+                wait = kubectl(f"wait job {job} -n {self._namespace} --for=condition=Complete --timeout=1h")
                 return UnfinishedJob(job, member, holdup, holdup.remedy if holdup else wait)
         return None
 
@@ -99,13 +99,13 @@ class Roster:
         may_have_data = job.member in self._members and not unfilled
         if len(staying) < self._facts.instances or may_have_data:
             return None
-        commands = [f"kubectl delete job {job.name} -n {self._namespace}"]
+        commands = [kubectl(f"delete job {job.name} -n {self._namespace}")]
         if unfilled:  # once the Job is gone, the operator may be quicker
             claims = " ".join(unfilled)
-            commands.append(f"kubectl delete pvc {claims} -n {self._namespace} --ignore-not-found")
+            commands.append(kubectl(f"delete pvc {claims} -n {self._namespace} --ignore-not-found"))
         text = f"Job {job.name} is left from a scale-up, and the operator creates no pod until it is deleted"
         evidence = (f"spec.instances is {self._facts.instances}", job.holdup.text)
-        holdup = Holdup(HoldupKind.JOB, text, "\n".join(commands), evidence)
+        holdup = Holdup(HoldupKind.JOB, text, Hint.of_lines(commands), evidence)
         return Vacancy(job.member, holdup, is_abandoned=True)
 
     def _existing_member(self, name: str) -> Vacancy:
@@ -157,9 +157,11 @@ class Roster:
         if holdup := self._quota_holdup(name, needs_pod=True):
             return Vacancy(name, holdup)
         if self._facts.reconciliation_off:
-            describe = f"kubectl describe clusters.postgresql.cnpg.io {name_of(self._body)}"
+            describe = kubectl(f"describe clusters.postgresql.cnpg.io {name_of(self._body)}")
             text = "the operator does not create it while reconciliation is paused"
-            return Vacancy(name, Holdup(HoldupKind.OTHER, text, f"{describe} -n {self._namespace}"))
+            return Vacancy(
+                name, Holdup(HoldupKind.OTHER, text, with_flags(describe, namespace=self._namespace))
+            )
         if unready := self._unready_members(name):
             return Vacancy(name, waits_for=unready[0])
         if self._seconds_since_last_step() < _STEP_SECONDS:
@@ -169,7 +171,7 @@ class Roster:
     def _job_holdup(self, member: str, pod: Json) -> Holdup | None:
         """Return why the Job whose newest pod is `pod` does not fill the member's volumes, or None."""
         job = _job_of(pod)
-        delete_job = f"kubectl delete job {job} -n {self._namespace}"
+        delete_job = kubectl(f"delete job {job} -n {self._namespace}")
         if parse_pod(pod).phase == "Failed":
             return Holdup(HoldupKind.JOB, f"Job {job} has failed", delete_job)
         holdup = self._workload.pod_holdup(name_of(pod))
@@ -184,7 +186,7 @@ class Roster:
             return replace(
                 quota,
                 text=f"{quota.text}, and Job {job} waits for its PVC",
-                remedy=f"{quota.remedy}\n{delete_job}",
+                remedy=Hint(quota.remedy, "\n", delete_job),
                 evidence=(f"PVC {lacking[0]} does not exist", deadlock),
             )
         if holdup is None:
@@ -212,19 +214,21 @@ class Roster:
         evidence = (f"phase: {self._facts.phase or 'none'} ({_phase_reason(self._body) or 'no reason'})",)
         unfilled = [] if is_seeded else self._unfilled_claims(member)
         announced = _CREATING_REPLICA.fullmatch(_phase_reason(self._body))
-        commands = [f"kubectl get events -n {self._namespace} --field-selector type=Warning"]
+        commands = [kubectl(f"get events -n {self._namespace} --field-selector type=Warning")]
         if unfilled and not self._is_primary(member):
             text = f"PVC {unfilled[0]} was never filled, and no pod is filling it"
             job = announced[1] if announced else f"{member}-join"
-            commands.append(f"kubectl delete job {job} -n {self._namespace} --ignore-not-found")
-            commands.append(f"kubectl delete pvc {' '.join(unfilled)} -n {self._namespace}")
+            commands.append(kubectl(f"delete job {job} -n {self._namespace} --ignore-not-found"))
+            commands.append(kubectl(f"delete pvc {' '.join(unfilled)} -n {self._namespace}"))
         elif announced and not is_seeded:
             text = f"the operator has begun Job {announced[1]}, but neither its pod nor its PVC exists"
-            commands.append(f"kubectl delete job {announced[1]} -n {self._namespace} --ignore-not-found")
+            commands.append(kubectl(f"delete job {announced[1]} -n {self._namespace} --ignore-not-found"))
         else:
             text = "the operator does not create it"
             commands.append(OPERATOR_PODS)
-        return self._workload.with_quota_note(Holdup(HoldupKind.OTHER, text, "\n".join(commands), evidence))
+        return self._workload.with_quota_note(
+            Holdup(HoldupKind.OTHER, text, Hint.of_lines(commands), evidence)
+        )
 
     def _unready_members(self, but: str) -> list[str]:
         pods = self._workload.pods

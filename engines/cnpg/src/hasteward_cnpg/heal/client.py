@@ -17,6 +17,7 @@ from hasteward import (
     Record,
     Refused,
     RunFailed,
+    Suggestion,
     Wait,
     is_helper,
     short,
@@ -84,13 +85,13 @@ class ClusterClient:
 
     def refused(self, code: str, text: str) -> Refused:
         """Return the error that stops a repair because the cluster is no longer as the plan found it."""
-        return Refused(text, hint=f"hasteward triage {self.cluster.flags} --deep", code=f"heal.{code}")
+        return Refused(text, hint=Suggestion("triage", self.cluster.flags, deep=True), code=f"heal.{code}")
 
     def overtaken(self, text: str) -> Overtaken:
         """Return the error for a repair that must be abandoned because the cluster has changed meanwhile."""
         return Overtaken(
             f"the cluster has changed: {text}",
-            hint=f"hasteward repair {self.cluster.flags}",
+            hint=Suggestion("repair", self.cluster.flags),
             code="heal.overtaken",
         )
 

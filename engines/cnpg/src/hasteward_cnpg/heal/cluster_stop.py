@@ -13,6 +13,7 @@ from hasteward import (
     ActState,
     EngineContext,
     HastewardError,
+    Hint,
     Memo,
     PodRef,
     Record,
@@ -239,7 +240,7 @@ class StopServer(Fence):
             text = f"{act.member} stays fenced, because its server would follow the primary and lose data"
             text += "; meanwhile the operator may create no pod for the other replicas"
             hint = promote(self.client.cluster, record.target.ordinal, force=bool(record.target.captures))
-            context.reporter.emit(Warned("undo.fenced", f"{text}; promote it with: {hint}"))
+            context.reporter.emit(Warned("undo.fenced", Hint(f"{text}; promote it with: ", hint)))
             return
         # If the primary has changed or the fence is gone already, do not wait for the member to return.
         if facts.target_primary != old_primary or not facts.is_fenced(act.member):

@@ -13,11 +13,13 @@ from hasteward import (
     EngineContext,
     HastewardError,
     HealRequest,
+    Hint,
     Overtaken,
     Record,
     Refused,
     StepDone,
     StepHandler,
+    Suggestion,
     Wait,
     Warned,
     walk,
@@ -194,5 +196,5 @@ def _end_pause_or_warn(
     with contextlib.suppress(HastewardError):
         if not read_cluster(context, client.cluster).reconciliation_off:
             return
-    text = f"failover is off: {why}; continue with: hasteward repair {client.cluster.flags}"
+    text = Hint(f"failover is off: {why}; continue with: ", Suggestion("repair", client.cluster.flags))
     context.reporter.emit(Warned("heal.failover_off", text))

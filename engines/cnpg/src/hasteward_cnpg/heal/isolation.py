@@ -15,14 +15,17 @@ from hasteward import (
     ApiConflict,
     EngineContext,
     HastewardError,
+    Hint,
     Json,
     Memo,
     Record,
     Resource,
     RunFailed,
+    Suggestion,
     Wait,
     Warned,
     capture,
+    kubectl,
     short,
 )
 from hasteward_cnpg.evidence import ContainerState
@@ -225,8 +228,8 @@ class Fence(BaseStep):
         if not self.client.is_pod_held_up(context, member):
             return
         text = f"the operator does not create pod {member} until the other members run"
-        hint = f"hasteward repair {self.client.cluster.flags}"
-        context.reporter.emit(Warned("undo.pod_waits", f"{text}: {hint}"))
+        hint = Suggestion("repair", self.client.cluster.flags)
+        context.reporter.emit(Warned("undo.pod_waits", Hint(f"{text}: ", hint)))
 
     def _await_return(self, context: EngineContext, member: str, *, fenced: bool) -> None:
         """Give the member up to `_RETURN_SECONDS` to serve again after the fence step is undone.
@@ -348,8 +351,11 @@ class Remove(BaseStep):
             if wait.is_over:
                 raise RunFailed(
                     f"pod {act.member} cannot be deleted",
-                    hint=f"kubectl describe pod {act.member} -n {cluster.namespace}; then: hasteward repair"
-                    f" {cluster.flags}",
+                    hint=Hint(
+                        kubectl(f"describe pod {act.member} -n {cluster.namespace}"),
+                        "; then: ",
+                        Suggestion("repair", cluster.flags),
+                    ),
                     code="heal.pod_stays",
                 )
             wait.sleep(POLL_SECONDS)

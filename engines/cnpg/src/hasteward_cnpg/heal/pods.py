@@ -10,9 +10,11 @@ from hasteward import (
     Act,
     ApiNotFound,
     EngineContext,
+    Hint,
     Memo,
     Record,
     Remediation,
+    Suggestion,
     Wait,
     Warned,
     end_helper,
@@ -208,9 +210,9 @@ class Rejoin(BaseStep):
         # Keep waiting until the container runs, because the final triage reads the member's files there.
         if not self.client.has_container(context, member):
             return ""
-        return (
-            f"the operator has fenced {member} as diverged during this repair, and only new PVCs end that:"
-            f" hasteward repair {cluster.flags}"
+        return Hint(
+            f"the operator has fenced {member} as diverged during this repair, and only new PVCs end that: ",
+            Suggestion("repair", cluster.flags),
         )
 
     def _why_not_rejoined(self, context: EngineContext, act: Act) -> str:

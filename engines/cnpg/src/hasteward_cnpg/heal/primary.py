@@ -13,6 +13,7 @@ from hasteward import (
     PodRef,
     Record,
     RunFailed,
+    Suggestion,
     Wait,
     capture,
     short,
@@ -76,7 +77,7 @@ class PrimaryClient(ClusterClient):
             return False
         raise RunFailed(
             f"{self.member} is no longer fenced, and may be serving although it does not answer",
-            hint=f"hasteward repair {self.cluster.flags}",
+            hint=Suggestion("repair", self.cluster.flags),
             code="heal.not_stopped",
         )
 
@@ -98,7 +99,7 @@ class PrimaryClient(ClusterClient):
             if wait.is_over:
                 raise RunFailed(
                     f"the server of {self.member} does not stop, although it is fenced",
-                    hint=f"hasteward repair {self.cluster.flags}",
+                    hint=Suggestion("repair", self.cluster.flags),
                     code="heal.not_stopped",
                 )
             wait.sleep(POLL_SECONDS)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import EngineContext, HastewardError, RunFailed
+from hasteward import EngineContext, HastewardError, RunFailed, Suggestion
 from hasteward_cnpg.collect.triage import read_cluster
 from hasteward_cnpg.facts.objects import parse_pod
 from hasteward_cnpg.heal.client import ClusterClient
@@ -39,7 +39,7 @@ def why_no_primary(context: EngineContext, client: ClusterClient, *, must_answer
 def require_primary(context: EngineContext, client: ClusterClient) -> None:
     """Raise PrimaryLost unless the cluster has a primary that serves."""
     if why := why_no_primary(context, client):
-        raise PrimaryLost(why, hint=f"hasteward repair {client.cluster.flags}")
+        raise PrimaryLost(why, hint=Suggestion("repair", client.cluster.flags))
 
 
 @dataclass(slots=True)

@@ -20,6 +20,7 @@ from hasteward import (
     RunFailed,
     StepHandler,
     Wait,
+    kubectl,
     short,
 )
 from hasteward_cnpg.collect.files import DataLocation, read_files
@@ -281,7 +282,7 @@ class StartPrimary:
             if wait.is_over:
                 raise RunFailed(
                     f"after {wait.waited:.0f} s still waiting for {goal}: {wait.explain(why)}",
-                    hint=f"kubectl describe pod {act.member} -n {cluster.namespace}",
+                    hint=kubectl(f"describe pod {act.member} -n {cluster.namespace}"),
                     code="heal.start",
                 )
             wait.sleep(POLL_SECONDS, why, pod=pod_of(cluster, act.member))

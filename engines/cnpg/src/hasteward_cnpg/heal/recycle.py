@@ -11,9 +11,11 @@ from hasteward import (
     ClusterRef,
     EngineContext,
     HastewardError,
+    Hint,
     Memo,
     PodRef,
     Record,
+    Suggestion,
     Wait,
     Warned,
     capture,
@@ -74,11 +76,13 @@ def _free_bytes(context: EngineContext, pod: PodRef) -> int:
 
 def warn_of_gap(context: EngineContext, cluster: ClusterRef, ordinal: int, snapshot: str) -> None:
     """Warn that the WAL archive gets a gap, and say how to export the missing WAL from `snapshot`."""
-    export_options = f"-i {ordinal} --raw --snapshot {snapshot[:8]} -o wal.tar"
-    text = (
-        "the WAL archive gets a gap, which a recovery to a point in time cannot cross."
-        f" Make a base backup: hasteward backup {cluster.flags} --method native."
-        f" Export the missing WAL with: hasteward export {cluster.flags} {export_options}"
+    text = Hint(
+        "the WAL archive gets a gap, which a recovery to a point in time cannot cross; make a base backup: ",
+        Suggestion("backup", cluster.flags, method="native"),
+        "; export the missing WAL with: ",
+        Suggestion(
+            "export", cluster.flags, instance=ordinal, raw=True, snapshot=snapshot[:8], file="wal.tar"
+        ),
     )
     context.reporter.emit(Warned("heal.archive_gap", text))
 
@@ -204,7 +208,10 @@ class DropSlotCopies(BaseStep):
             try:
                 self._drop_on_standby(context, pod_of(cluster, name), slots)
             except (HastewardError, ValueError) as error:
-                text = f"{name} may still retain that WAL ({error}): hasteward triage {cluster.flags} --deep"
+                text = Hint(
+                    f"{name} may still retain that WAL ({error}): ",
+                    Suggestion("triage", cluster.flags, deep=True),
+                )
                 context.reporter.emit(Warned("heal.copy_stays", text))
 
     @staticmethod

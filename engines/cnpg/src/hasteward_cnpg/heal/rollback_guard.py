@@ -4,7 +4,18 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from hasteward import Act, Depth, EngineContext, Held, Memo, Record, StepHandler, TriageReport
+from hasteward import (
+    Act,
+    Depth,
+    EngineContext,
+    Held,
+    Hint,
+    Memo,
+    Record,
+    StepHandler,
+    Suggestion,
+    TriageReport,
+)
 from hasteward_cnpg.analyse.rewinds import endangered_by_rewind
 from hasteward_cnpg.collect.triage import collect, read_cluster
 from hasteward_cnpg.diagnose import commands
@@ -69,8 +80,11 @@ class RollbackGuard:
             cluster = self.client.cluster
             raise Held(
                 f"{member} stays fenced: {why}, and the operator could promote {member} with too few commits",
-                hint=f"{commands.describe_pod(cluster, facts.current_primary)}\n"
-                f"hasteward repair {cluster.flags}",
+                hint=Hint(
+                    commands.describe_pod(cluster, facts.current_primary),
+                    "\n",
+                    Suggestion("repair", cluster.flags),
+                ),
                 code="undo.held",
             )
 
@@ -102,7 +116,7 @@ class RollbackGuard:
             stays = f"{act.member} stays fenced"
         raise Held(
             f"{stays}: the operator would rewind {names}, which may have commits that the primary lacks",
-            hint=f"hasteward repair {self.client.cluster.flags}",
+            hint=Suggestion("repair", self.client.cluster.flags),
             code="undo.held",
         )
 

@@ -27,8 +27,10 @@ from hasteward import (
     RunFailed,
     StepDone,
     StepHandler,
+    Suggestion,
     Wait,
     Warned,
+    kubectl,
 )
 from hasteward_cnpg.capture.wal import save_wal
 from hasteward_cnpg.collect.clusters import data_claims
@@ -209,10 +211,10 @@ class _WalStep(BaseStep):
             claim = f"{act.member}-wal" if args["wal"] == WAL_DIRECTORY else act.member
             raise _NoRoom(
                 f"{act.member}: its volume is too small for the WAL that is still needed ({message})",
-                hint=f"kubectl edit pvc {claim} -n {self.client.cluster.namespace}",
+                hint=kubectl(f"edit pvc {claim} -n {self.client.cluster.namespace}"),
                 code="heal.wal",
             )
-        hint = f"hasteward repair {self.client.cluster.flags}"
+        hint = Suggestion("repair", self.client.cluster.flags)
         raise RunFailed(f"{act.member}: {message or f'exit status {status}'}", hint=hint, code="heal.wal")
 
 
@@ -350,6 +352,6 @@ class AwaitWrites(BaseStep):
                     # There is no rollback any more, so a failure would leave reconciliation paused.
                     context.reporter.emit(Warned("heal.not_serving", text))
                     return
-                hint = f"hasteward triage {self.client.cluster.flags} --deep"
+                hint = Suggestion("triage", self.client.cluster.flags, deep=True)
                 raise RunFailed(wait.explain(text), hint=hint, code="heal.not_serving")
             wait.sleep(POLL_SECONDS, pod=pod_of(self.client.cluster, act.member))

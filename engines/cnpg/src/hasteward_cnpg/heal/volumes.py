@@ -24,10 +24,12 @@ from hasteward import (
     Refused,
     RunFailed,
     StepHandler,
+    Suggestion,
     Wait,
     Warned,
     capture,
     download,
+    kubectl,
     short,
     watched_captures,
 )
@@ -136,7 +138,7 @@ class VolumeMaintenance:
             return retry_command(cluster, record)
         if _REJECTED.search(error):
             return commands.logs(cluster, donor.name)
-        return f"kubectl get networkpolicies -n {cluster.namespace}"
+        return kubectl(f"get networkpolicies -n {cluster.namespace}")
 
 
 def script_arguments(act: Act, *extra: str) -> tuple[str, ...]:
@@ -345,9 +347,9 @@ def retry_command(cluster: ClusterRef, record: Record) -> str:
 
     A member that a person has fenced is named with ``-i``, because a plain repair leaves it alone.
     """
-    command = f"hasteward repair {cluster.flags}"
+    command = Suggestion("repair", cluster.flags)
     if any(entry.act.kind == StepKind.UNFENCE for entry in record.entries):
-        command += f" -i {record.target.ordinal}"
+        return command.with_flags(instance=record.target.ordinal)
     return command
 
 

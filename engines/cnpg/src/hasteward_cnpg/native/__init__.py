@@ -14,6 +14,7 @@ from hasteward import (
     ClusterRef,
     EngineContext,
     HastewardError,
+    Hint,
     Json,
     Known,
     NativeOutcome,
@@ -21,9 +22,11 @@ from hasteward import (
     Refused,
     RunFailed,
     StepDone,
+    Suggestion,
     Wait,
     Warned,
     attempt,
+    kubectl,
 )
 from hasteward_cnpg.collect.triage import cluster_body
 from hasteward_cnpg.diagnose import commands
@@ -65,7 +68,7 @@ def native(context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
         raise Refused(
             f"WAL archiving of cluster {cluster.namespace}/{cluster.name} fails ({facts.archive_error}), so a"
             " Backup would never start, and would block later ones",
-            hint=f"hasteward triage {cluster.flags}",
+            hint=Suggestion("triage", cluster.flags),
             code="native.archive_failing",
         )
     _check_not_blocked(context, cluster)
@@ -78,7 +81,7 @@ def native(context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
     try:
         state = _BackupWatcher(context, cluster, name).until_completed()
     except KeyboardInterrupt:
-        text = f"Backup {name} continues in the background: {_show_backup_command(cluster, name)}"
+        text = Hint(f"Backup {name} continues in the background: ", _show_backup_command(cluster, name))
         context.reporter.emit(Warned("native.goes_on", text))
         raise
     details = dict(state.details)
@@ -101,7 +104,7 @@ def _check_not_blocked(context: EngineContext, cluster: ClusterRef) -> None:
 
 def _stuck_error(cluster: ClusterRef, names: Sequence[str]) -> RunFailed:
     """Return the error for Backups that are stuck in walArchivingFailing, with the command to delete them."""
-    delete = f"kubectl delete backups.postgresql.cnpg.io {' '.join(names)} -n {cluster.namespace}"
+    delete = kubectl(f"delete backups.postgresql.cnpg.io {' '.join(names)} -n {cluster.namespace}")
     return RunFailed(
         f"Backup {', '.join(names)} is in walArchivingFailing: it has saved nothing and never starts, even"
         " when WAL archiving works again, and no later Backup starts until it is deleted",
@@ -130,7 +133,7 @@ def _choose_method(
         )
     raise Refused(
         f"{where} declares no backup method in spec.plugins or spec.backup",
-        hint=f"hasteward backup {cluster.flags} --method dump   (into the restic repository)",
+        hint=Hint(Suggestion("backup", cluster.flags, method="dump"), "   (into the restic repository)"),
         code="native.not_declared",
     )
 
@@ -163,7 +166,7 @@ def _was_created(context: EngineContext, cluster: ClusterRef, body: Json) -> boo
 
 
 def _show_backup_command(cluster: ClusterRef, name: str) -> str:
-    return f"kubectl get backups.postgresql.cnpg.io {name} -n {cluster.namespace} -o yaml"
+    return kubectl(f"get backups.postgresql.cnpg.io {name} -n {cluster.namespace} -o yaml")
 
 
 class _BackupWatcher:
@@ -248,7 +251,7 @@ class _BackupWatcher:
             f"the operator has not started Backup {self._name} within {waited:.0f} s: it is"
             f" {state.status}{why};"
             " it is kept and will start when possible",
-            hint=f"--heal-timeout waits longer; {_show_backup_command(self._cluster, self._name)}",
+            hint=Hint("--heal-timeout waits longer; ", _show_backup_command(self._cluster, self._name)),
             code="native.not_begun",
         )
 
@@ -259,6 +262,6 @@ class _BackupWatcher:
         why = state.error or f"the operator reports only {state.status!r}"
         raise RunFailed(
             f"Backup {self._name}{where} failed: {why}",
-            hint=f"{again}; {_show_backup_command(self._cluster, self._name)}",
+            hint=Hint(again, "; ", _show_backup_command(self._cluster, self._name)),
             code="native.failed",
         )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hasteward import ClusterRef, Known, Refused
+from hasteward import ClusterRef, Hint, Known, Refused, Suggestion
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.analyse.operator import operator_inactive, rewound_at_start
 from hasteward_cnpg.diagnose import commands
@@ -28,7 +28,7 @@ class BasePlanner:
     def _refuse(self, code: str, text: str, hint: str = "") -> Refused:
         """Return the error that refuses the plan. Without a `hint` it suggests a deep triage."""
         return Refused(
-            text, hint=hint or f"hasteward triage {self._cluster.flags} --deep", code=f"plan.{code}"
+            text, hint=hint or Suggestion("triage", self._cluster.flags, deep=True), code=f"plan.{code}"
         )
 
     def _cluster_facts(self) -> ClusterFacts:
@@ -89,13 +89,13 @@ class BasePlanner:
         if self._facts.is_fenced(member):
             endangered = rewound_at_start(self._evidence, analyse(self._evidence).standing, member)
             save_commands = "".join(
-                f"{commands.save(self._cluster, ordinal_of(name))}\n" for name in endangered
+                Hint(commands.save(self._cluster, ordinal_of(name)), "\n") for name in endangered
             )
             raise self._refuse(
                 "fenced",
                 f"{member} is fenced (annotation {FENCED_INSTANCES}) and would not start after a repair;"
                 " remove the fence first",
-                f"{save_commands}to lift it: {commands.unfence(self._cluster, self._facts, member)}",
+                Hint(save_commands, "to lift it: ", commands.unfence(self._cluster, self._facts, member)),
             )
 
     def job_notes(self) -> tuple[str, ...]:
@@ -106,4 +106,4 @@ class BasePlanner:
         note = f"{job.text}, so a member whose pod this plan deletes stays down until then"
         if job.holdup is None:
             return (note,)
-        return (note, *(f"better first: {command}" for command in job.remedy.splitlines()))
+        return (note, *(Hint("better first: ", command) for command in job.remedy.splitlines()))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward import ClusterRef, Known, Refused, Remediation, Target
+from hasteward import ClusterRef, Hint, Known, Refused, Remediation, Suggestion, Target
 from hasteward_cnpg.analyse.rewinds import endangered_by_rewind
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import Evidence
@@ -25,11 +25,11 @@ def without_pause(cluster: ClusterRef, evidence: Evidence, target: Target) -> Ev
     at_risk = endangered_by_rewind(evidence, stopped, suspects=())
     others = [name for name in at_risk if name != target.member]
     if others and target.remediation is not Remediation.PROMOTE:
-        saves = "\n".join(commands.save(cluster, ordinal_of(name)) for name in at_risk)
+        saves = Hint.of_lines(commands.save(cluster, ordinal_of(name)) for name in at_risk)
         raise Refused(
             f"the repair of {target.member} would resume reconciliation, and the operator would rewind"
             f" {' and '.join(others)}, which may have commits that the primary lacks",
-            hint=f"{saves}\nhasteward undo {cluster.flags} --force",
+            hint=Hint(saves, "\n", Suggestion("undo", cluster.flags, force=True)),
             code="plan.held",
         )
     # a paused operator does not update the status, and must not be taken for a dead operator

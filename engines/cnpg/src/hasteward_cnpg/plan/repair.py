@@ -16,6 +16,7 @@ from typing import Final
 from hasteward import (
     Act,
     ClusterRef,
+    Hint,
     Known,
     Refused,
     Remediation,
@@ -23,6 +24,7 @@ from hasteward import (
     Reversal,
     Target,
     Treatment,
+    kubectl,
     why_not,
 )
 from hasteward_cnpg.analyse import Analysis, Standing, analyse
@@ -137,7 +139,9 @@ class _RepairPlanner(BasePlanner):
 
     def _enlarge_commands(self, member: MemberEvidence) -> str:
         """Return a line for each full volume of the member that says how to get more space."""
-        return "\n".join(space_advice(self._cluster, self._facts, member, volume) for volume in member.full)
+        return Hint.of_lines(
+            space_advice(self._cluster, self._facts, member, volume) for volume in member.full
+        )
 
     def lost_quorum(self, names: list[str]) -> Iterator[str]:
         """Yield a loss to confirm for each of these members that commits need as a synchronous standby.
@@ -315,8 +319,10 @@ class _RepairPlanner(BasePlanner):
             raise self._refuse(
                 "no_image",
                 f"no image is known for a helper pod on {name}: no member has a pod",
-                f"kubectl get clusters.postgresql.cnpg.io {self._cluster.name} -n {self._cluster.namespace}"
-                " -o jsonpath='{.status.image}'",
+                kubectl(
+                    f"get clusters.postgresql.cnpg.io {self._cluster.name} -n {self._cluster.namespace} -o"
+                    " jsonpath='{.status.image}'"
+                ),
             )
         return inputs.helper
 

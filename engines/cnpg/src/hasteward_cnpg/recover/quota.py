@@ -4,7 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hasteward import ClusterRef, EngineContext, HastewardError, Json, KeptKind, Untried, small_quotas
+from hasteward import (
+    ClusterRef,
+    EngineContext,
+    HastewardError,
+    Hint,
+    Json,
+    KeptKind,
+    Suggestion,
+    Untried,
+    small_quotas,
+)
 from hasteward_cnpg.facts.objects import declared_claims, mapping
 from hasteward_cnpg.facts.recovery_job import SIDECAR
 from hasteward_cnpg.facts.scratch_cluster import newest_operator_version
@@ -40,9 +50,16 @@ def check_quotas(
     for other in scratch_clusters(context, cluster):
         if other.kind is KeptKind.LEFTOVER:
             return [f"{problem}; scratch Cluster {other.name} frees its share once its run is over"]
-        hints.append(f"or remove a server that was kept: hasteward discard {other.name} {cluster.flags}")
+        hints.append(
+            Hint(
+                "or remove a server that was kept: ",
+                Suggestion("discard", cluster.flags, arguments=[other.name]),
+            )
+        )
     raise Untried(
-        f"the scratch Cluster does not fit: {problem}", hint="\n".join(hints), code="recovery.not_admitted"
+        f"the scratch Cluster does not fit: {problem}",
+        hint=Hint.of_lines(hints),
+        code="recovery.not_admitted",
     )
 
 

@@ -22,6 +22,7 @@ from hasteward import (
     Refused,
     Reversal,
     Step,
+    Suggestion,
     Untried,
     Warned,
 )
@@ -126,7 +127,7 @@ def _check_failing_archiver(
     # `stops_at` are the WAL records at which a replay to a target time can stop.
     reach = read_reach(context, live, place=primary.place, directory=DATA_DIRECTORY, stops_at="COMMIT|ABORT")
     if reach.excludes(recovery.options.target.time):
-        hint = f"hasteward triage {recovery.cluster.flags}"
+        hint = Suggestion("triage", recovery.cluster.flags)
         require_archiver(context, primary, reach, earliest=oldest.earliest, hint=hint)
         return replace(recovery, live=replace(live, failing=False)), []
     return replace(recovery, is_archived=reach.is_exact), [f"archiving fails, and {reach}"]
@@ -296,7 +297,7 @@ class _Recovery:
         """
         time = self.options.target.time
         if self.primary and self._needs_archiver:
-            present = archive_now(self.context, self.primary, f"hasteward triage {self.cluster.flags}")
+            present = archive_now(self.context, self.primary, Suggestion("triage", self.cluster.flags))
             return time or present
         assert time  # noqa: S101  _source_primary requires a primary if there is no target time
         return time

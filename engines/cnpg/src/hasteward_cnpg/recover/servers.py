@@ -15,6 +15,7 @@ from hasteward import (
     ClusterRef,
     EngineContext,
     HastewardError,
+    Hint,
     Json,
     KeptData,
     KeptKind,
@@ -29,6 +30,7 @@ from hasteward import (
     Wait,
     Warned,
     attempt,
+    kubectl,
     require_listed,
     temporary_lease,
 )
@@ -121,7 +123,7 @@ def _remove(context: EngineContext, namespace: str, name: str) -> None:
         if wait.is_over:
             raise RunFailed(
                 f"PVC {name_of(claims[0])} of the deleted Cluster still exists",
-                hint=f"kubectl describe pvc {name_of(claims[0])} -n {namespace}",
+                hint=kubectl(f"describe pvc {name_of(claims[0])} -n {namespace}"),
                 code="recovery.left",
             )
         wait.sleep(0.5)
@@ -154,7 +156,9 @@ def await_recovery(context: EngineContext, scratch: ClusterRef) -> tuple[str, da
             raise Untried(
                 f"Cluster {scratch.name} made no progress for {context.tuning.stall_seconds:.0f} s:"
                 f" {wait.explain(state)}",
-                hint=f"kubectl get resourcequota,events -n {namespace}   # --stall-timeout waits longer",
+                hint=Hint(
+                    kubectl(f"get resourcequota,events -n {namespace}"), "   # --stall-timeout waits longer"
+                ),
                 code="recovery.scratch",
             )
         wait.sleep(1, state, pod=pod_of(scratch, name_of(pods[-1])) if pods else None)
@@ -209,7 +213,7 @@ def keep_scratch_cluster(context: EngineContext, scratch: ClusterRef, member: st
     context.kubernetes.patch(
         CLUSTERS, namespace, scratch.name, {"metadata": {"labels": {LABEL_KEPT: "true"}}}
     )
-    return KeptServer(scratch.name, f"kubectl exec -n {namespace} {member} -it -c postgres -- psql")
+    return KeptServer(scratch.name, kubectl(f"exec -n {namespace} {member} -it -c postgres -- psql"))
 
 
 def scratch_clusters(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:

@@ -10,12 +10,15 @@ from hasteward import (
     ApiNotFound,
     ClusterRef,
     EngineContext,
+    Hint,
     Json,
     Known,
     RecoveryWindow,
     Refused,
     RunFailed,
+    Suggestion,
     attempt,
+    kubectl,
     short,
 )
 from hasteward_cnpg.collect.login import login_of
@@ -56,7 +59,9 @@ def with_store(context: EngineContext, cluster: ClusterRef, archive: Archive) ->
     except ApiNotFound as error:
         raise Refused(
             f"ObjectStore {archive.store}, which says where the archive is, does not exist",
-            hint=f"create it again; kubectl get objectstores.barmancloud.cnpg.io -n {cluster.namespace}",
+            hint=Hint(
+                "create it again; ", kubectl(f"get objectstores.barmancloud.cnpg.io -n {cluster.namespace}")
+            ),
             code="recovery.archive",
         ) from error
     return replace(archive, store_body=store)
@@ -94,7 +99,7 @@ def usable_backups(
         return usable
     raise Refused(
         f"{archive} has no completed base backup that leads to the present data",
-        hint=f"hasteward backup {cluster.flags} --method native",
+        hint=Suggestion("backup", cluster.flags, method="native"),
         code="recovery.no_base_backup",
     )
 
@@ -116,7 +121,7 @@ def window(context: EngineContext, cluster: ClusterRef, *, monitoring: bool = Fa
     if backups[-1].ended < datetime.fromisoformat(body["metadata"]["creationTimestamp"]):
         raise Refused(
             "the known base backups are older than this Cluster, and may be of an earlier one of that name",
-            hint=f"hasteward backup {cluster.flags} --method native",
+            hint=Suggestion("backup", cluster.flags, method="native"),
             code="recovery.no_base_backup",
         )
     earliest = backups[0].earliest
@@ -129,7 +134,7 @@ def window(context: EngineContext, cluster: ClusterRef, *, monitoring: bool = Fa
         end = f", and has nothing after {in_utc(live.archived)}" if live.archived else ""
         raise Refused(
             f"archiving fails, so recent moments are missing; {begins}{end}",
-            hint=f"kubectl logs {primary.name} -n {cluster.namespace} --all-containers",
+            hint=kubectl(f"logs {primary.name} -n {cluster.namespace} --all-containers"),
             code="recovery.archiver",
         )
     return RecoveryWindow(str(archive), earliest, live.now)

@@ -15,6 +15,7 @@ from hasteward import (
     RestoreOutcome,
     RestoreSource,
     RunFailed,
+    kubectl,
     short,
 )
 from hasteward_cnpg.analyse import analyse
@@ -122,7 +123,7 @@ def _texts(cluster: ClusterRef, member: str) -> Texts:
         whole="the cluster",
         server="the primary",
         image="the cluster's image",
-        psql=f"kubectl exec -n {cluster.namespace} {member} -it -c postgres -- psql -U {SUPERUSER}",
+        psql=kubectl(f"exec -n {cluster.namespace} {member} -it -c postgres -- psql -U {SUPERUSER}"),
         extension="add them with spec.imageName or spec.postgresql.extensions of the Cluster",
         tablespace="declare it in spec.tablespaces of the Cluster",
         login="allow password logins from 127.0.0.1 in spec.postgresql.pg_hba (the default does)",

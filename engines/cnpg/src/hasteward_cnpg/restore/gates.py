@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hasteward import ClusterRef, EngineContext, Known, Refused, short
+from hasteward import ClusterRef, EngineContext, Known, Refused, Suggestion, kubectl, short
 from hasteward_cnpg.analyse import Analysis, Uncertainty
 from hasteward_cnpg.evidence import ClusterFacts, Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import rounded_size
@@ -28,7 +28,7 @@ def check_cluster(
     if member is None or not isinstance(member.server, Known):
         raise Refused(
             f"no member of {cluster.namespace}/{cluster.name} is proven to be its primary: {analysis.reason}",
-            hint=f"hasteward triage {cluster.flags}",
+            hint=Suggestion("triage", cluster.flags),
             code="restore.no_primary",
         )
     return member.name, member.server.value, notes
@@ -38,13 +38,13 @@ def _check_normal_operation(cluster: ClusterRef, facts: ClusterFacts) -> None:
     """Refuse a restore while a member is fenced, the cluster is hibernated, or a switchover is in
     progress.
     """
-    describe = f"kubectl describe clusters.postgresql.cnpg.io {cluster.name} -n {cluster.namespace}"
+    describe = kubectl(f"describe clusters.postgresql.cnpg.io {cluster.name} -n {cluster.namespace}")
     if facts.fenced or facts.fence_note:
         names = ", ".join(sorted(facts.fenced))
         raise Refused(
             f"instances are fenced ({names or facts.fence_note}), and a fenced member may"
             " have data that the primary lacks",
-            hint=f"hasteward triage {cluster.flags}",
+            hint=Suggestion("triage", cluster.flags),
             code="restore.fenced",
         )
     if facts.hibernated:
@@ -74,7 +74,7 @@ def _check_authority(cluster: ClusterRef, analysis: Analysis, *, force: bool) ->
     if down_only:
         rule += "; --force only ignores members that are down"
     raise Refused(
-        f"{analysis.doubt}; {rule}", hint=f"hasteward triage {cluster.flags}", code="restore.authority"
+        f"{analysis.doubt}; {rule}", hint=Suggestion("triage", cluster.flags), code="restore.authority"
     )
 
 
@@ -116,7 +116,7 @@ def check_space(
 def _space_unread_error(cluster: ClusterRef, member: str, error: Exception) -> Refused:
     return Refused(
         f"the free space of {member} could not be read ({error})",
-        hint=f"kubectl describe pod {member} -n {cluster.namespace}",
+        hint=kubectl(f"describe pod {member} -n {cluster.namespace}"),
         code="restore.space_unread",
     )
 

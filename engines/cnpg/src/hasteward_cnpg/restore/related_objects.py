@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hasteward import ClusterRef, EngineContext, Forbidden, Known, Refused, Unread
+from hasteward import ClusterRef, EngineContext, Forbidden, Hint, Known, Refused, Unread, kubectl
 from hasteward_cnpg.collect.related_objects import read_related_objects
 from hasteward_cnpg.facts.related_objects import RelatedObject, RelatedObjects
 
@@ -53,8 +53,10 @@ def _check_declared(cluster: ClusterRef, related: RelatedObjects, names: Sequenc
             raise Refused(
                 f"Database object {item.name} declares that database {item.target} must not exist:"
                 " the operator would drop the restored database when it next applies the object",
-                hint=f"{_delete_command('databases', item, cluster)}\n"
-                "with databaseReclaimPolicy: delete, that also drops a live database of this name",
+                hint=Hint(
+                    _delete_command("databases", item, cluster),
+                    "\nwith databaseReclaimPolicy: delete, that also drops a live database of this name",
+                ),
                 code="restore.declared_absent",
             )
     for item in related.subscriptions:
@@ -63,13 +65,15 @@ def _check_declared(cluster: ClusterRef, related: RelatedObjects, names: Sequenc
                 f"Subscription object {item.name} declares subscription {item.target} in database"
                 f" {item.database}: when the operator next applies the object, it would create the"
                 " subscription again, whose initial copy would write into the restored database",
-                hint=f"{_delete_command('subscriptions', item, cluster)}; create it again after the restore",
+                hint=Hint(
+                    _delete_command("subscriptions", item, cluster), "; create it again after the restore"
+                ),
                 code="restore.declared_subscription",
             )
 
 
 def _delete_command(plural: str, item: RelatedObject, cluster: ClusterRef) -> str:
-    return f"kubectl delete {plural}.postgresql.cnpg.io {item.name} -n {cluster.namespace}"
+    return kubectl(f"delete {plural}.postgresql.cnpg.io {item.name} -n {cluster.namespace}")
 
 
 def _reapply_command(plural: str, item: RelatedObject, cluster: ClusterRef) -> str:
@@ -78,25 +82,31 @@ def _reapply_command(plural: str, item: RelatedObject, cluster: ClusterRef) -> s
     The operator skips an object whose generation it has observed, so the command resets that. Deleting and
     recreating the object instead could drop the database.
     """
-    return (
-        f"kubectl patch {plural}.postgresql.cnpg.io {item.name} -n {cluster.namespace} --subresource status"
-        """ --type merge -p '{"status":{"observedGeneration":0}}'"""
+    return kubectl(
+        f"patch {plural}.postgresql.cnpg.io {item.name} -n {cluster.namespace} --subresource status"
+        ' --type merge -p \'{"status":{"observedGeneration":0}}\''
     )
 
 
 def _notes(cluster: ClusterRef, related: RelatedObjects, names: Sequence[str]) -> list[str]:
     """Return notes for the plan on how restoring the databases `names` affects the related objects."""
-    notes = [
-        f"Database object {item.name} declares database {item.target}: the operator does not apply its owner,"
-        " settings, schemas and extensions again until the object changes. To have them applied, run"
-        f" afterwards: {_reapply_command('databases', item, cluster)}"
+    notes: list[str] = [
+        Hint(
+            f"Database object {item.name} declares database {item.target}: the operator does not apply"
+            " its owner, settings, schemas and extensions again until the object changes. To have them"
+            " applied, run afterwards: ",
+            _reapply_command("databases", item, cluster),
+        )
         for item in related.databases
         if item.target in names
     ]
     notes += [
-        f"Publication object {item.name} declares publication {item.target} in database {item.database}:"
-        " its subscribers must recreate their subscriptions, because replication slots are not restored."
-        f" To have it applied again, run afterwards: {_reapply_command('publications', item, cluster)}"
+        Hint(
+            f"Publication object {item.name} declares publication {item.target} in database"
+            f" {item.database}: its subscribers must recreate their subscriptions, because replication"
+            " slots are not restored. To have it applied again, run afterwards: ",
+            _reapply_command("publications", item, cluster),
+        )
         for item in related.publications
         if item.database in names
     ]

@@ -5,7 +5,7 @@ The operator's status may be outdated, so the servers must agree with it.
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, Known, Refused, why_not
+from hasteward import ClusterRef, Known, Refused, kubectl, why_not
 from hasteward_galera.analyse.gtids import has_more
 from hasteward_galera.evidence import ClusterFacts, ReplicationEvidence
 from hasteward_galera.facts.client_errors import short_cause
@@ -94,6 +94,6 @@ def no_primary(cluster: ClusterRef, why: str) -> Refused:
     """Build the refusal for a cluster in which it is not certain which server has the latest data."""
     return Refused(
         f"it is not certain which server has the latest data: {why}",
-        hint=f"kubectl get mariadb {cluster.name} -n {cluster.namespace} -o yaml",
+        hint=kubectl(f"get mariadb {cluster.name} -n {cluster.namespace} -o yaml"),
         code="cluster.no_primary",
     )

@@ -16,6 +16,7 @@ from hasteward import (
     Refused,
     RunFailed,
     Step,
+    Suggestion,
     Unproven,
     Unread,
     helper_pod,
@@ -39,7 +40,7 @@ def capture_member(context: EngineContext, cluster: ClusterRef, captures: Captur
     member = next((member for member in evidence.members if member.ordinal == instance), None)
     if member is None:
         raise InvalidInput(
-            f"there is no member {instance}", hint=f"hasteward triage {cluster.flags}", code="member.unknown"
+            f"there is no member {instance}", hint=Suggestion("triage", cluster.flags), code="member.unknown"
         )
     _require_volume(cluster, member)
     steps = (
@@ -52,7 +53,7 @@ def capture_member(context: EngineContext, cluster: ClusterRef, captures: Captur
     if running := [user.pod for user in users if any(user.running)]:
         raise Refused(
             f"the files of {member.name} are in use by pod {running[0]}, so a copy would be inconsistent",
-            hint=f"hasteward triage {cluster.flags}",
+            hint=Suggestion("triage", cluster.flags),
             code="capture.running",
         )
 
@@ -60,7 +61,7 @@ def capture_member(context: EngineContext, cluster: ClusterRef, captures: Captur
         if volume_users(context, cluster, member.name) != users:
             raise Unproven(
                 f"a server was started on the files of {member.name} while they were read; nothing was saved",
-                hint=f"hasteward triage {cluster.flags}",
+                hint=Suggestion("triage", cluster.flags),
                 code="capture.moved",
             )
 
@@ -95,6 +96,6 @@ def _require_volume(cluster: ClusterRef, member: MemberEvidence) -> None:
         return
     raise RunFailed(
         f"the files of {member.name} cannot be captured: {why}",
-        hint=f"hasteward triage {cluster.flags}",
+        hint=Suggestion("triage", cluster.flags),
         code="capture.no_files",
     )

@@ -11,6 +11,7 @@ from hasteward import (
     Known,
     Reading,
     check_programs,
+    kubectl,
     why_not,
 )
 from hasteward_galera.analyse.replication_primary import named_primary
@@ -78,7 +79,7 @@ def _check_password_readable(cluster: ClusterRef, facts: ClusterFacts, root_pass
     if isinstance(root_password, Known):
         return Check("login", f"root's password is readable ({root_password.source})")
     secret_name, _key = facts.secret
-    remedy = f"kubectl auth can-i get secret/{secret_name} -n {cluster.namespace}"
+    remedy = kubectl(f"auth can-i get secret/{secret_name} -n {cluster.namespace}")
     return Check(
         "login", f"root's password cannot be read: {why_not(root_password)}", CheckStatus.PROBLEM, remedy
     )

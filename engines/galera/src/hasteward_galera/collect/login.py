@@ -15,6 +15,7 @@ from hasteward import (
     Reading,
     Unread,
     attempt,
+    kubectl,
 )
 from hasteward_galera.evidence import ClusterFacts
 
@@ -45,6 +46,6 @@ def require_password(context: EngineContext, cluster: ClusterRef, facts: Cluster
         case Absent(why) | Unread(why):
             raise DependencyError(
                 f"root's password could not be read: {why}",
-                hint=f"kubectl auth can-i get secret/{facts.secret[0]} -n {cluster.namespace}",
+                hint=kubectl(f"auth can-i get secret/{facts.secret[0]} -n {cluster.namespace}"),
                 code="secret.unread",
             )

@@ -30,6 +30,7 @@ from hasteward import (
     Wait,
     attempt,
     capture_each,
+    kubectl,
     short,
     split_answers,
     why_not,
@@ -186,7 +187,7 @@ def _collect_once(
     if not facts.galera:
         raise InvalidInput(
             f"MariaDB {cluster.namespace}/{cluster.name}: {SINGLE_SERVER}",
-            hint=f"kubectl get mariadb {cluster.name} -n {cluster.namespace}",
+            hint=kubectl(f"get mariadb {cluster.name} -n {cluster.namespace}"),
             code="cluster.not_understood",
         )
     stateful_set = attempt(
@@ -232,7 +233,7 @@ def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:
         existing = ", ".join(_mariadb_names(context, cluster.namespace))
         raise InvalidInput(
             f"there is no MariaDB {cluster.namespace}/{cluster.name}",
-            hint=f"existing: {existing}" if existing else f"kubectl get mariadbs -n {cluster.namespace}",
+            hint=f"existing: {existing}" if existing else kubectl(f"get mariadbs -n {cluster.namespace}"),
             code="cluster.not_found",
         ) from error
     try:
@@ -240,7 +241,7 @@ def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:
     except (KeyError, ValueError, TypeError, AttributeError) as error:
         raise InvalidInput(
             f"MariaDB {cluster.namespace}/{cluster.name}: {error}",
-            hint=f"kubectl get mariadb {cluster.name} -n {cluster.namespace} -o yaml",
+            hint=kubectl(f"get mariadb {cluster.name} -n {cluster.namespace} -o yaml"),
             code="cluster.not_understood",
         ) from error
 

@@ -5,7 +5,7 @@ These are full volumes, Services without endpoints, and commits that hang or are
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, Diagnosis, Known, Severity, counted
+from hasteward import ClusterRef, Diagnosis, Known, Severity, counted, kubectl
 from hasteward_galera.analyse import LAG_SETS, Analysis, work_of
 from hasteward_galera.analyse.components import answering_servers
 from hasteward_galera.diagnose.commands import repair_command_for, sql_command
@@ -65,7 +65,7 @@ def _about_unready_pods(cluster: ClusterRef, evidence: Evidence, analysis: Analy
         probe_login,
         "unless the servers have just started, check that; the operator stops all members if it lasts",
     )
-    remedy = f"kubectl describe pod {evidence.members[0].name} -n {cluster.namespace}"
+    remedy = kubectl(f"describe pod {evidence.members[0].name} -n {cluster.namespace}")
     return [Diagnosis("galera-none-ready", Severity.CRITICAL, summary, details, remedy)]
 
 

@@ -15,6 +15,7 @@ from hasteward import (
     Known,
     Severity,
     TriageReport,
+    kubectl,
     with_findings,
 )
 from hasteward_galera.analyse import Standing, components, has_no_socket, server_of
@@ -50,7 +51,7 @@ def report_without_retired(cluster: ClusterRef, evidence: Evidence) -> TriageRep
             Severity.INFO,
             f"PVC {claim_of(name)} is left from a scale-down; its data is not used",
             (f"spec.replicas is {evidence.cluster.replicas}",),
-            f"kubectl describe pvc {claim_of(name)} -n {cluster.namespace}",
+            kubectl(f"describe pvc {claim_of(name)} -n {cluster.namespace}"),
         )
         for name in retired
     ]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, Diagnosis, Known, Severity
+from hasteward import ClusterRef, Diagnosis, Known, Severity, kubectl
 from hasteward_galera.analyse import (
     Analysis,
     OperatorWork,
@@ -88,7 +88,7 @@ def _about_versions(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
     if len(versions) <= 1 or work_of(evidence) is OperatorWork.UPDATING:
         return []
     details = tuple(f"{', '.join(names)}: {version}" for version, names in sorted(versions.items()))
-    remedy = f"kubectl get pods -n {cluster.namespace} -l app.kubernetes.io/instance={cluster.name} -o wide"
+    remedy = kubectl(f"get pods -n {cluster.namespace} -l app.kubernetes.io/instance={cluster.name} -o wide")
     summary = "the members run different versions: a state transfer from a newer to an older one fails"
     return [Diagnosis("galera-mixed-versions", Severity.WARNING, summary, details, remedy)]
 

@@ -5,29 +5,29 @@ from __future__ import annotations
 import json
 import shlex
 
-from hasteward import Assessment, Authority, ClusterRef, Remediation
+from hasteward import Assessment, Authority, ClusterRef, Hint, Remediation, Suggestion, kubectl, with_flags
 from hasteward_galera.analyse import Analysis
 from hasteward_galera.analyse.members import awaits_deep_read
 from hasteward_galera.evidence import ClusterFacts, Evidence
 from hasteward_galera.resources import CONTAINER, GATE, claim_of, config_claim_of
 
 #: The operator's Deployment replaces the pod. The labels are those of its Helm chart.
-RESTART_OPERATOR = "kubectl delete pod -A -l app.kubernetes.io/name=mariadb-operator"
+RESTART_OPERATOR = kubectl("delete pod -A -l app.kubernetes.io/name=mariadb-operator")
 
 
 def deep_triage_command(cluster: ClusterRef) -> str:
     """Return the command for a deep triage, which also reads the volumes of stopped members."""
-    return f"hasteward triage {cluster.flags} --deep"
+    return Suggestion("triage", cluster.flags, deep=True)
 
 
 def repair_command(cluster: ClusterRef) -> str:
     """Return the command that repairs the cluster."""
-    return f"hasteward repair {cluster.flags}"
+    return Suggestion("repair", cluster.flags)
 
 
 def patch_command(cluster: ClusterRef, merge: str) -> str:
     """Return the command that applies the JSON merge patch `merge` to the MariaDB object."""
-    return f"kubectl patch mariadb {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
+    return kubectl(f"patch mariadb {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'")
 
 
 def suspend_command(cluster: ClusterRef) -> str:
@@ -42,14 +42,14 @@ def delete_volumes_command(cluster: ClusterRef, facts: ClusterFacts, member: str
     if not facts.shared_volume:
         claims += " " + config_claim_of(member, shared=False)
     where = f"-n {cluster.namespace}"
-    return f"kubectl delete pvc {claims} {where} --wait=false && kubectl delete pod {member} {where}"
+    return kubectl(f"delete pvc {claims} {where} --wait=false && kubectl delete pod {member} {where}")
 
 
 def gate_command(cluster: ClusterRef, *, wanted: bool) -> str:
     """Return the command that sets (`wanted`) or removes the gate that keeps new pods from starting."""
     spec = {"schedulingGates": [{"name": GATE}] if wanted else None}
     merge = json.dumps({"spec": {"template": {"spec": spec}}}, separators=(",", ":"))
-    return f"kubectl patch statefulset {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
+    return kubectl(f"patch statefulset {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'")
 
 
 def scale_to_zero(cluster: ClusterRef) -> str:
@@ -58,31 +58,31 @@ def scale_to_zero(cluster: ClusterRef) -> str:
     It uses a patch, because `kubectl scale` needs a permission that the repair role lacks.
     """
     merge = '{"spec":{"replicas":0}}'
-    return f"kubectl patch statefulset {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
+    return kubectl(f"patch statefulset {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'")
 
 
 def redirect_primary(cluster: ClusterRef, member: str) -> str:
     """Return the command that points the primary Service at a member, until the operator is resumed."""
     selector = {"statefulset.kubernetes.io/pod-name": member}
     merge = json.dumps({"spec": {"selector": selector}}, separators=(",", ":"))
-    return f"kubectl patch service {cluster.name}-primary -n {cluster.namespace} --type merge -p '{merge}'"
+    return kubectl(f"patch service {cluster.name}-primary -n {cluster.namespace} --type merge -p '{merge}'")
 
 
 def overwrite_advice(cluster: ClusterRef, member: Assessment, lost: str = "") -> str:
     """Return the command that overwrites a member by force, preceded by the data that is `lost` by it."""
     lost = lost or (member.branch.text if member.branch is not None else "its data")
-    command = f"{repair_command(cluster)} -i {member.ordinal} --force"
-    return f"overwrite {member.member}, which gives up {lost} (captured first): {command}"
+    command = with_flags(repair_command(cluster), instance=member.ordinal, force=True)
+    return Hint(f"overwrite {member.member}, which gives up {lost} (captured first): ", command)
 
 
 def logs_command(cluster: ClusterRef, member: str) -> str:
     """Return the command that shows the log of a member's server."""
-    return f"kubectl logs {member} -n {cluster.namespace} -c {CONTAINER} --tail=200"
+    return kubectl(f"logs {member} -n {cluster.namespace} -c {CONTAINER} --tail=200")
 
 
 def wait_command(cluster: ClusterRef) -> str:
     """Return the command that waits until the operator reports the MariaDB as Ready."""
-    return f"kubectl wait mariadb {cluster.name} -n {cluster.namespace} --for=condition=Ready --timeout=5m"
+    return kubectl(f"wait mariadb {cluster.name} -n {cluster.namespace} --for=condition=Ready --timeout=5m")
 
 
 def repair_command_for(cluster: ClusterRef, analysis: Analysis, member: str) -> str:
@@ -108,4 +108,4 @@ def sql_command(cluster: ClusterRef, member: str, statement: str) -> str:
     client = shlex.quote('MYSQL_PWD=$MARIADB_ROOT_PASSWORD exec mariadb -u root -e "$0"')
     # double quotes read better around SQL strings, but a shell expands some characters in them
     argument = shlex.quote(statement) if set(statement) & set('`$"\\!') else f'"{statement}"'
-    return f"kubectl exec {member} -n {cluster.namespace} -c {CONTAINER} -- sh -c {client} {argument}"
+    return kubectl(f"exec {member} -n {cluster.namespace} -c {CONTAINER} -- sh -c {client} {argument}")

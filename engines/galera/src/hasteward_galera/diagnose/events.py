@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from hasteward import ClusterRef, Diagnosis, Severity, TriageReport, counted
+from hasteward import ClusterRef, Diagnosis, Hint, Severity, TriageReport, counted
 from hasteward_galera.analyse.events import EventFault, find_idle_events
 from hasteward_galera.diagnose.commands import sql_command
 from hasteward_galera.facts.events import ScheduledEvent, ServerEvents
@@ -70,7 +70,7 @@ def _remedy(cluster: ClusterRef, member: str, server: ServerEvents, events: Sequ
         statements.append("SET GLOBAL event_scheduler=ON")
         lines.append("to outlast a restart, event_scheduler=ON also belongs in spec.myCnf of the MariaDB")
     commands = [sql_command(cluster, member, "; ".join(batch)) for batch in batches(statements)]
-    return "\n".join([*lines, *commands])
+    return Hint.of_lines([*lines, *commands])
 
 
 def _enable_statement(event: ScheduledEvent) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, Diagnosis, Known, Severity
+from hasteward import ClusterRef, Diagnosis, Hint, Known, Severity, kubectl
 from hasteward_galera.analyse import Analysis
 from hasteward_galera.analyse.fence_release import DataAtRisk, data_at_risk
 from hasteward_galera.diagnose.commands import deep_triage_command, gate_command, overwrite_advice
@@ -23,11 +23,11 @@ def about_gate(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> l
         remedy = next_command_behind_fence(cluster, evidence, analysis, stake)
     else:
         deletions = [
-            f"kubectl delete pod {member.name} -n {cluster.namespace}"
+            kubectl(f"delete pod {member.name} -n {cluster.namespace}")
             for member in evidence.members
             if member.gated
         ]
-        remedy = "\n".join([gate_command(cluster, wanted=False), *deletions])
+        remedy = Hint.of_lines([gate_command(cluster, wanted=False), *deletions])
     details = (f"the StatefulSet or its pods have the scheduling gate {GATE}",)
     return [Diagnosis("galera-gated", Severity.CRITICAL, "new pods are kept from starting", details, remedy)]
 

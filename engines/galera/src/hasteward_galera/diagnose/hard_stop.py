@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from hasteward import Authority, ClusterRef, Diagnosis, Known, Severity
+from hasteward import Authority, ClusterRef, Diagnosis, Hint, Known, Severity, Suggestion, kubectl
 from hasteward_galera.analyse import Analysis, Standing, Uncertainty
 from hasteward_galera.diagnose.commands import delete_volumes_command, gate_command, suspend_command
 from hasteward_galera.evidence import Evidence, MemberEvidence
@@ -38,16 +38,17 @@ def hard_stop_advice(cluster: ClusterRef, evidence: Evidence, analysis: Analysis
 
 def _no_data_advice(cluster: ClusterRef, evidence: Evidence) -> str:
     """Return the way to a backup. It can be restored once the operator has started an empty cluster."""
-    backups = f"hasteward get backups {cluster.flags}"
+    backups = Suggestion("get backups", cluster.flags)
     # The operator's recovery finds no position on empty volumes, and fails forever, even if it is forced.
-    restore = (
+    restore = Hint(
         "if the operator's recovery keeps failing, delete the MariaDB and its PVCs, and create it again\n"
-        f"once the operator has started an empty cluster, restore a backup: {backups}"
+        "once the operator has started an empty cluster, restore a backup: ",
+        backups,
     )
     if not evidence.cluster.held:
         return restore
-    release = f"hasteward undo {cluster.flags} --force"
-    return f"resume the operator, which gives up what is left on the volumes: {release}\n{restore}"
+    release = Suggestion("undo", cluster.flags, force=True)
+    return Hint("resume the operator, which gives up what is left on the volumes: ", release, "\n", restore)
 
 
 def _unreadable_advice(
@@ -55,14 +56,15 @@ def _unreadable_advice(
 ) -> str:
     """Return the choices about an unreadable volume. To delete it is one only if another member has data."""
     name = member.name
-    describe = f"kubectl describe pvc {claim_of(name)} -n {cluster.namespace}"
+    describe = kubectl(f"describe pvc {claim_of(name)} -n {cluster.namespace}")
     fix = f"fix the permissions or the file system of the volume of {name}"
     if not _others_have_data(member, analysis):
-        return f"{fix}: {describe}"
-    return (
-        f"either {fix}, which gives up nothing: {describe}\n"
-        f"or delete that volume, which gives up whatever only {name} may have (not captured):"
-        f" {_deletion_command(cluster, evidence, analysis, name)}"
+        return Hint(f"{fix}: ", describe)
+    return Hint(
+        f"either {fix}, which gives up nothing: ",
+        describe,
+        f"\nor delete that volume, which gives up whatever only {name} may have (not captured): ",
+        _deletion_command(cluster, evidence, analysis, name),
     )
 
 

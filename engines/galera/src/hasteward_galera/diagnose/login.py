@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hasteward import ClusterRef, Diagnosis, Known, Refused, Severity, Unread
+from hasteward import ClusterRef, Diagnosis, Hint, Known, Refused, Severity, Unread, kubectl
 from hasteward_galera.evidence import ClusterFacts, MemberEvidence, ReplicationMember
 from hasteward_galera.facts.formatting import listed
 
@@ -46,10 +46,10 @@ def _password_advice(cluster: ClusterRef, secret: str) -> str:
     """Explain how to make root's password match the Secret again. `secret` is "" if it should be empty."""
     if not secret:
         return "remove the password with ALTER USER, for root@localhost and root@'%'"
-    return (
+    return Hint(
         "if ALTER USER has changed the password, change it back, for root@localhost and root@'%'\n"
-        "if the Secret was changed, put the former password back:"
-        f" kubectl edit secret {secret} -n {cluster.namespace}"
+        "if the Secret was changed, put the former password back: ",
+        kubectl(f"edit secret {secret} -n {cluster.namespace}"),
     )
 
 

@@ -12,9 +12,11 @@ from hasteward import (
     Diagnosis,
     Forbidden,
     Health,
+    Hint,
     Known,
     Severity,
     counted,
+    kubectl,
 )
 from hasteward_galera.analyse import (
     Analysis,
@@ -103,8 +105,8 @@ def _remedy(
     if command := repair_command_for(cluster, analysis, member.name):
         return command
     if _retries_transfer(member):
-        wait = f"kubectl wait pod {member.name} -n {cluster.namespace} --for=condition=Ready --timeout=5m"
-        return f"it asks for a state transfer by itself when it is restarted: {wait}"
+        wait = kubectl(f"wait pod {member.name} -n {cluster.namespace} --for=condition=Ready --timeout=5m")
+        return Hint("it asks for a state transfer by itself when it is restarted: ", wait)
     if awaits_deep_read(member):
         return _remedy_for_unread(cluster, evidence, member, assessment, analysis)
     # The others are not proven to have this member's data, so the advice is a forced overwrite with a
@@ -147,8 +149,8 @@ def _remedy_for_unread(
 def _describe_command(cluster: ClusterRef, member: MemberEvidence) -> str:
     """Return the command that describes the member's pod, or the StatefulSet if there is no pod."""
     if isinstance(member.pod, Absent):
-        return f"kubectl describe statefulset {cluster.name} -n {cluster.namespace}"
-    return f"kubectl describe pod {member.name} -n {cluster.namespace}"
+        return kubectl(f"describe statefulset {cluster.name} -n {cluster.namespace}")
+    return kubectl(f"describe pod {member.name} -n {cluster.namespace}")
 
 
 def _about_failed_join(member: MemberEvidence, analysis: Analysis, remedy: str) -> list[Finding]:
@@ -175,7 +177,7 @@ def _about_health(
     """Return a finding if the member is down, outside the cluster, or in an unknown state."""
     name = member.name
     if isinstance(member.server, Forbidden):
-        command = f"kubectl auth can-i --list -n {cluster.namespace}"
+        command = kubectl(f"auth can-i --list -n {cluster.namespace}")
         return [
             Finding(
                 "galera-member-unread", Severity.WARNING, f"the server of {name} may not be queried", command
@@ -219,7 +221,9 @@ def _about_unsynced(cluster: ClusterRef, evidence: Evidence, name: str, server: 
     lock = "FLUSH TABLES WITH READ LOCK or BACKUP STAGE"
     if server.state == DESYNCED and len(not_joining) >= server.size:
         summary = f"{name} is desynced while no member joins: a session holds {lock}, as backups do"
-        remedy = f"let that session end, or KILL it: {sql_command(cluster, name, 'SHOW FULL PROCESSLIST')}"
+        remedy = Hint(
+            "let that session end, or KILL it: ", sql_command(cluster, name, "SHOW FULL PROCESSLIST")
+        )
         return Finding("galera-locked", Severity.WARNING, summary, remedy)
     activities = {
         DESYNCED: f"it sends a state transfer, or a session holds {lock}",
@@ -271,6 +275,6 @@ def _about_pod_and_pvc(cluster: ClusterRef, member: MemberEvidence) -> list[Find
     users = member.claim.value.users if isinstance(member.claim, Known) else ()
     if users and member.job is None:
         summary = f"another pod uses the volume of {member.name}: {', '.join(users)}"
-        remedy = f"kubectl describe pod {users[0]} -n {cluster.namespace}"
+        remedy = kubectl(f"describe pod {users[0]} -n {cluster.namespace}")
         findings.append(Finding("galera-volume-in-use", Severity.WARNING, summary, remedy))
     return findings

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, Diagnosis, Severity
+from hasteward import ClusterRef, Diagnosis, Hint, Severity, kubectl
 from hasteward_galera.analyse import (
     Analysis,
     OperatorWork,
@@ -56,7 +56,7 @@ def about_hazard(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
         remedy = repair
     else:
         action = "stop the operator's recovery before anything else"
-        remedy = "\n".join(_fence_commands(cluster, evidence))
+        remedy = Hint.of_lines(_fence_commands(cluster, evidence))
     summary = f"{action}, or data may be lost: {analysis.hazard}"
     return [Diagnosis("galera-operator-unsafe", Severity.CRITICAL, summary, (when,), remedy)]
 
@@ -88,7 +88,7 @@ def _fence_commands(cluster: ClusterRef, evidence: Evidence) -> list[str]:
     if first is not None and components(evidence) and stopped_last(evidence, first) is LastStopProof.MISSING:
         # Nothing speaks against the member that serves, so it goes on serving.
         pods = " ".join(member.name for member in members_at_stake(evidence, first))
-        delete = f"kubectl delete pod {pods} -n {cluster.namespace} --grace-period=1 --ignore-not-found"
+        delete = kubectl(f"delete pod {pods} -n {cluster.namespace} --grace-period=1 --ignore-not-found")
         return [*commands, gate_command(cluster, wanted=True), delete]
     if can_halt(evidence):
         commands.append(scale_to_zero(cluster))
@@ -253,7 +253,9 @@ def _about_bootstrap_file(cluster: ClusterRef, member: MemberEvidence) -> Diagno
             f"{name} cannot rejoin after its next restart: 1-bootstrap.cnf makes it bootstrap a new cluster"
             " (mariadb-operator#1626)"
         )
-        remedy = f"kubectl exec {name} -n {cluster.namespace} -c {CONTAINER} -- rm {CONFIG}/1-bootstrap.cnf"
+        remedy: str = kubectl(
+            f"exec {name} -n {cluster.namespace} -c {CONTAINER} -- rm {CONFIG}/1-bootstrap.cnf"
+        )
     else:
         summary = (
             f"{name} does not start: 1-bootstrap.cnf makes it bootstrap a new cluster (mariadb-operator#1626)"

@@ -6,8 +6,11 @@ from hasteward import (
     Authority,
     ClusterRef,
     Diagnosis,
+    Hint,
     Severity,
+    kubectl,
     why_not,
+    with_flags,
 )
 from hasteward_galera.analyse import (
     Analysis,
@@ -123,14 +126,14 @@ def _repair_advice(
             for assessment in analysis.assessments
             if assessment.branch is not None
         )
-        command = f"{repair} --promote {leader.ordinal} --force"
-        return f"keep the data of {leader.member}, which gives up {lost} (captured first): {command}"
+        command = with_flags(repair, promote=leader.ordinal, force=True)
+        return Hint(f"keep the data of {leader.member}, which gives up {lost} (captured first): ", command)
     # A repair can read files that only need a helper pod or a stopped server.
     if any(map(awaits_deep_read, evidence.members)):
         return repair
     unknown = (question.member for question in analysis.verdict.questions if question.member)
     name = next(unknown, "")
-    return f"kubectl describe pvc {claim_of(name)} -n {cluster.namespace}" if name else repair
+    return kubectl(f"describe pvc {claim_of(name)} -n {cluster.namespace}") if name else repair
 
 
 def _why_no_answer(member: MemberEvidence) -> str:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 
-from hasteward import ClusterRef, Known
+from hasteward import ClusterRef, Hint, Known, Suggestion, kubectl
 from hasteward_galera.analyse.replicas import compare_with_primary, errant_members
 from hasteward_galera.diagnose.commands import patch_command, sql_command, wait_command
 from hasteward_galera.evidence import ClusterFacts, ReplicationEvidence, ReplicationMember
@@ -35,20 +35,20 @@ def rebuild(cluster: ClusterRef, evidence: ReplicationEvidence, member: str) -> 
         replica.name for replica in to_rebuild if isinstance(replica.pod, Known) and replica.pod.value.ready
     ]
     must_pause = facts.replica.recovery and bool(diverged or running)
-    lines = []
+    lines: list[str] = []
     if must_pause:
         pause = _replica_patch_command(cluster, {"recovery": {"enabled": False}})
-        lines.append(f"keep the operator from copying yet: {pause}")
+        lines.append(Hint("keep the operator from copying yet: ", pause))
     lines += _backup_steps(cluster, evidence, diverged)
     for name in running:
         lines.append(f"give up the data of {name}, by stopping it with error 1236 so that it is rebuilt")
         lines.append(sql_command(cluster, name, _CAUSE_ERROR_1236))
     if ready:
         pods = f"pod {' '.join(ready)} -n {cluster.namespace}"
-        lines.append(f"kubectl wait {pods} --for=condition=Ready=false --timeout=5m")
+        lines.append(kubectl(f"wait {pods} --for=condition=Ready=false --timeout=5m"))
     if must_pause or not (facts.replica.recovery and facts.replica.template):
         lines += _enable_recovery_steps(cluster, facts)
-    return "\n".join([*lines, await_operator(cluster, facts)])
+    return Hint.of_lines([*lines, await_operator(cluster, facts)])
 
 
 def _backup_steps(
@@ -57,7 +57,10 @@ def _backup_steps(
     """Yield the steps that back up each member which has, or may have, transactions of its own."""
     for member in evidence.members:
         if member in diverged:
-            yield f"save what only {member.name} has: hasteward backup {cluster.flags} -i {member.ordinal}"
+            yield Hint(
+                f"save what only {member.name} has: ",
+                Suggestion("backup", cluster.flags, instance=member.ordinal),
+            )
             continue
         gtids = compare_with_primary(evidence, member)
         if gtids is None or gtids.unknown:
@@ -71,9 +74,9 @@ def await_operator(cluster: ClusterRef, facts: ClusterFacts) -> str:
     """Return the step that waits for the operator, or resumes it if the MariaDB is suspended."""
     resume = patch_command(cluster, _compact_json({"spec": {"suspend": False}}))
     return (
-        f"resume the operator: {resume}"
+        Hint("resume the operator: ", resume)
         if facts.suspended
-        else f"wait for the operator: {wait_command(cluster)}"
+        else Hint("wait for the operator: ", wait_command(cluster))
     )
 
 
@@ -94,11 +97,14 @@ def _enable_recovery_steps(cluster: ClusterRef, facts: ClusterFacts) -> list[str
                 "storage": {"persistentVolumeClaim": {"accessModes": ["ReadWriteOnce"], "resources": size}},
             },
         }
-        command = f"kubectl apply -n {cluster.namespace} -f - <<<'{_compact_json(template)}'"
-        lines.append(f"give the operator a template for the copy: {command}")
+        apply = kubectl(f"apply -n {cluster.namespace} -f - <<<'{_compact_json(template)}'")
+        lines.append(Hint("give the operator a template for the copy: ", apply))
     replica = {"bootstrapFrom": {"physicalBackupTemplateRef": {"name": name}}, "recovery": {"enabled": True}}
     command = _replica_patch_command(cluster, replica)
-    return [*lines, f"let the operator overwrite failed replicas from now on, without a backup: {command}"]
+    return [
+        *lines,
+        Hint("let the operator overwrite failed replicas from now on, without a backup: ", command),
+    ]
 
 
 def _replica_patch_command(cluster: ClusterRef, replica: Mapping[str, object]) -> str:

@@ -12,10 +12,13 @@ from hasteward import (
     ClusterRef,
     Diagnosis,
     Forbidden,
+    Hint,
     Known,
     Severity,
+    Suggestion,
     TriageReport,
     counted,
+    kubectl,
     rounded_size,
     why_not,
 )
@@ -127,7 +130,7 @@ def _assessment(evidence: ReplicationEvidence, member: ReplicationMember) -> Ass
 
 def _describe_command(cluster: ClusterRef, kind: str, name: str = "") -> str:
     """Return the ``kubectl describe`` command for an object, which by default has the cluster's name."""
-    return f"kubectl describe {kind} {name or cluster.name} -n {cluster.namespace}"
+    return kubectl(f"describe {kind} {name or cluster.name} -n {cluster.namespace}")
 
 
 def _about_operator(cluster: ClusterRef, evidence: ReplicationEvidence) -> Iterator[Diagnosis]:
@@ -180,7 +183,7 @@ def _about_gtids(
     if member.channel:
         remedy = rebuild(cluster, evidence, name)
     else:
-        remedy = f"save them now: hasteward backup {cluster.flags} -i {member.ordinal}"
+        remedy = Hint("save them now: ", Suggestion("backup", cluster.flags, instance=member.ordinal))
     yield Diagnosis(
         "replication-errant",
         Severity.CRITICAL,
@@ -241,7 +244,7 @@ def _remedy(
 def _inspect_command(cluster: ClusterRef, member: ReplicationMember) -> str:
     """Return the read-only command that is most likely to show what is wrong with the member."""
     if isinstance(member.server, Forbidden):
-        return f"kubectl auth can-i --list -n {cluster.namespace}"
+        return kubectl(f"auth can-i --list -n {cluster.namespace}")
     if isinstance(member.pod, Absent):
         return _describe_command(cluster, "statefulset")
     started = isinstance(member.pod, Known) and (member.pod.value.running or member.pod.value.restarts)

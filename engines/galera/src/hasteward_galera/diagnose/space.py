@@ -2,7 +2,18 @@
 
 from __future__ import annotations
 
-from hasteward import Authority, ClusterRef, Diagnosis, Known, Severity, Unread, rounded_size
+from hasteward import (
+    Authority,
+    ClusterRef,
+    Diagnosis,
+    Hint,
+    Known,
+    Severity,
+    Unread,
+    kubectl,
+    rounded_size,
+    with_flags,
+)
 from hasteward_galera.analyse import Analysis, Standing, is_almost_full, is_full, server_of, would_fit
 from hasteward_galera.analyse.components import is_serving
 from hasteward_galera.analyse.space import is_low_on_space
@@ -31,7 +42,7 @@ def about_volume(
     if volume is not None and volume.read_only:
         summary = f"the volume of {name} cannot be written to"
         detail = "it is read-only for the server's user"
-        remedy = f"kubectl describe pod {name} -n {cluster.namespace}"
+        remedy: str = kubectl(f"describe pod {name} -n {cluster.namespace}")
         return [Diagnosis("galera-disk-read-only", Severity.CRITICAL, summary, (detail,), remedy, name)]
     if not is_low_on_space(member):
         return []
@@ -52,7 +63,7 @@ def about_volume(
         if volume is None:
             summary = f"the server of {name} has run out of space"
         if _is_unmeasured(evidence, member):
-            remedy = f"measure its volume and the data first: {deep_triage_command(cluster)}"
+            remedy = Hint("measure its volume and the data first: ", deep_triage_command(cluster))
         remedy = _reseed_command(cluster, evidence, analysis, member) or remedy
     return [Diagnosis(finding_id, severity, summary, (detail,), remedy, name)]
 
@@ -74,7 +85,10 @@ def _about_deleted_files(cluster: ClusterRef, evidence: Evidence, member: Member
     donors = _serving_peers(evidence, member)
     remedy = "restart no member: copy the tables that the servers still have open, or restore a backup"
     if donors and not any(map(_runs_on_deleted_files, donors)):
-        remedy = f"rebuild {name} from the others: {repair_command(cluster)} -i {member.ordinal} --force"
+        remedy = Hint(
+            f"rebuild {name} from the others: ",
+            with_flags(repair_command(cluster), instance=member.ordinal, force=True),
+        )
     summary = f"the files of {name} were deleted under its running server"
     detail = "its data directory lacks the schema mysql"
     return Diagnosis("galera-files-deleted", Severity.CRITICAL, summary, (detail,), remedy, name)
@@ -110,23 +124,25 @@ def _serving_peers(evidence: Evidence, member: MemberEvidence) -> list[MemberEvi
 
 def space_advice(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: MemberEvidence) -> str:
     """Return advice on giving the member more space: expand its PVC, or replace it if it cannot grow."""
-    describe = f"kubectl describe pvc {claim_of(member.name)} -n {cluster.namespace}"
+    describe = kubectl(f"describe pvc {claim_of(member.name)} -n {cluster.namespace}")
     if not isinstance(member.claim, Known) or not _larger_size(evidence):
         return describe
     claim = member.claim.value
     # A file system of more than twice the PVC's capacity cannot belong to this PVC alone.
     if isinstance(member.volume, Known) and 0 < 2 * size_of(claim.capacity) < member.volume.value.size:
-        return f"it shares its file system with others, so free some space there: {describe}"
+        return Hint("it shares its file system with others, so free some space there: ", describe)
     if claim.resizing:
-        return f"the PVC is being enlarged to {claim.requested}: {describe}"
+        return Hint(f"the PVC is being enlarged to {claim.requested}: ", describe)
     enlarge = _enlarge_command(cluster, evidence, member.name, claim)
     replace = _replacement_advice(cluster, evidence, analysis, member)
     # some classes accept a larger request, and nothing ever carries it out
     if claim.grows is False or 0 < size_of(claim.capacity) < size_of(claim.requested):
-        return f"its PVC cannot grow, so {replace}"
+        return Hint("its PVC cannot grow, so ", replace)
     if claim.grows:
         return enlarge
-    return f"either enlarge its PVC: {enlarge}\nor, if its storage class does not allow that, {replace}"
+    return Hint(
+        "either enlarge its PVC: ", enlarge, "\nor, if its storage class does not allow that, ", replace
+    )
 
 
 def _enlarge_command(cluster: ClusterRef, evidence: Evidence, member: str, claim: ClaimFacts) -> str:
@@ -141,7 +157,7 @@ def _enlarge_command(cluster: ClusterRef, evidence: Evidence, member: str, claim
         return patch_command(cluster, f'{{"spec":{{"storage":{{"size":"{_larger_size(evidence)}"}}}}}}')
     size = doubled(max(claim.requested, claim.capacity, facts.storage, key=size_of)) or _larger_size(evidence)
     change = f'{{"spec":{{"resources":{{"requests":{{"storage":"{size}"}}}}}}}}'
-    return f"kubectl patch pvc {claim_of(member)} -n {cluster.namespace} --type merge -p '{change}'"
+    return kubectl(f"patch pvc {claim_of(member)} -n {cluster.namespace} --type merge -p '{change}'")
 
 
 def _larger_size(evidence: Evidence) -> str:
@@ -164,18 +180,18 @@ def _replacement_advice(
     facts = evidence.cluster
     serving = _serving_peers(evidence, member)
     if not serving or facts.latched or facts.suspended:
-        describe = f"kubectl describe pvc {claim_of(name)} -n {cluster.namespace}"
-        return f"delete other files on the volume, such as core dumps and old binary logs: {describe}"
+        describe = kubectl(f"describe pvc {claim_of(name)} -n {cluster.namespace}")
+        return Hint("delete other files on the volume, such as core dumps and old binary logs: ", describe)
     new_size = evidence.stateful_set.value.storage if isinstance(evidence.stateful_set, Known) else ""
     if not isinstance(member.claim, Known) or size_of(new_size) <= size_of(member.claim.value.capacity):
         change = f'{{"spec":{{"storage":{{"size":"{_larger_size(evidence)}","resizeInUseVolumes":false}}}}}}'
-        return f"raise the size of new PVCs, and triage again: {patch_command(cluster, change)}"
+        return Hint("raise the size of new PVCs, and triage again: ", patch_command(cluster, change))
     next_in_turn = next(
         other for other in _replacement_order(evidence) if other is member or is_low_on_space(other)
     )
     is_still_needed = server_of(member) is not None and len(serving) < len(evidence.members) - 1
     if next_in_turn is not member or is_still_needed:
-        return f"replace it once the others are Synced on larger ones: {deep_triage_command(cluster)}"
+        return Hint("replace it once the others are Synced on larger ones: ", deep_triage_command(cluster))
     return _pvc_deletion_advice(cluster, evidence, analysis, member, new_size)
 
 
@@ -192,10 +208,12 @@ def _pvc_deletion_advice(
     dispensable = standing.holds_nothing_else or standing is Standing.UNFINISHED
     if analysis.authority is Authority.PROVABLE and dispensable:
         command = delete_volumes_command(cluster, evidence.cluster, name)
-        return f"replace it by one of {new_size}, because the other members have all its data: {command}"
+        return Hint(
+            f"replace it by one of {new_size}, because the other members have all its data: ", command
+        )
     if assessment is None or not isinstance(member.files, Known):
-        return f"find out whether it has data of its own: {deep_triage_command(cluster)}"
-    return f"first {overwrite_advice(cluster, assessment)}"
+        return Hint("find out whether it has data of its own: ", deep_triage_command(cluster))
+    return Hint("first ", overwrite_advice(cluster, assessment))
 
 
 def _replacement_order(evidence: Evidence) -> list[MemberEvidence]:

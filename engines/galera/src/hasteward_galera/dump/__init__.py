@@ -23,6 +23,7 @@ from hasteward import (
     Known,
     RunFailed,
     SourceLost,
+    Suggestion,
     Unproven,
     noted,
     why_not,
@@ -56,7 +57,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     chosen = choose_member(cluster, evidence, analyse(evidence), options.instance)
     root_password = require_password(context, cluster, evidence.cluster)
     if chosen.doubt:
-        context.reporter.emit(Gap("dump.uncompared", chosen.doubt, hint=f"hasteward triage {cluster.flags}"))
+        context.reporter.emit(Gap("dump.uncompared", chosen.doubt, hint=Suggestion("triage", cluster.flags)))
     try:
         server = mysql.connect(context, pod_of(cluster, chosen.member), user="root", password=root_password)
         proof = mysql.dump(
@@ -184,5 +185,5 @@ def _membership_change(before: ServerFacts, after: ServerFacts) -> str:
 
 def _left_component_error(cluster: ClusterRef, member: str, how: str) -> SourceLost:
     return SourceLost(
-        f"{member} left its component while it was dumped ({how})", hint=f"hasteward triage {cluster.flags}"
+        f"{member} left its component while it was dumped ({how})", hint=Suggestion("triage", cluster.flags)
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import Authority, ClusterRef, InvalidInput, Refused
+from hasteward import Authority, ClusterRef, Hint, InvalidInput, Refused, Suggestion
 from hasteward_galera.analyse import Analysis, server_of
 from hasteward_galera.analyse.components import answering_servers, members_by_load, primary_servers
 from hasteward_galera.diagnose.login import require_login
@@ -39,7 +39,7 @@ def choose_member(
             return chosen
         raise Refused(
             f"there is no single Primary component to dump from: {analysis.verdict.reason}",
-            hint=f"hasteward triage {cluster.flags} --deep   (or choose a member with -i N)",
+            hint=Hint(Suggestion("triage", cluster.flags, deep=True), "   (or choose a member with -i N)"),
             code="dump.no_component",
         )
     servers = answering_servers(evidence)
@@ -67,7 +67,7 @@ def _choose_without_history(cluster: ClusterRef, evidence: Evidence) -> ChosenMe
     if len(views) > 1 or any(server.size < len(servers) for server in servers.values()):
         raise Refused(
             f"{listed(tuple(servers))} accept writes, but not in one Primary component",
-            hint=f"hasteward triage {cluster.flags} --deep   (or choose a member with -i N)",
+            hint=Hint(Suggestion("triage", cluster.flags, deep=True), "   (or choose a member with -i N)"),
             code="dump.no_component",
         )
     synced = [name for name, server in servers.items() if server.synced]
@@ -84,7 +84,7 @@ def _choose_without_history(cluster: ClusterRef, evidence: Evidence) -> ChosenMe
 def _none_synced_error(cluster: ClusterRef, members: tuple[str, ...]) -> Refused:
     return Refused(
         f"no member of {listed(members)} is Synced",
-        hint=f"hasteward triage {cluster.flags}",
+        hint=Suggestion("triage", cluster.flags),
         code="dump.no_synced",
     )
 
@@ -96,14 +96,14 @@ def _requested_member(cluster: ClusterRef, evidence: Evidence, instance: int) ->
         known = ", ".join(str(other.ordinal) for other in evidence.members)
         raise InvalidInput(
             f"there is no member {instance}, only {known}",
-            hint=f"hasteward triage {cluster.flags}",
+            hint=Suggestion("triage", cluster.flags),
             code="member.unknown",
         )
     server = server_of(member)
     if server is None or not server.ready:
         raise Refused(
             f"{member.name} cannot be dumped: its server does not answer queries",
-            hint=f"hasteward triage {cluster.flags}",
+            hint=Suggestion("triage", cluster.flags),
             code="dump.member_down",
         )
     return ChosenMember(member.name, server, (f"{member.name} was requested with -i {instance}",))

@@ -14,6 +14,7 @@ from hasteward import (
     DumpSink,
     EngineContext,
     Helper,
+    Hint,
     Manifest,
     Plan,
     RestoreSource,
@@ -21,6 +22,7 @@ from hasteward import (
     RunFailed,
     Scratch,
     Step,
+    Suggestion,
     capture_pod,
     helper_like,
     rounded_size,
@@ -93,7 +95,14 @@ def _plan(cluster: ClusterRef, source: RestoreSource, helper: Helper) -> Plan:
 def _raw_export_command(cluster: ClusterRef, source: RestoreSource) -> str:
     """Return the command that exports the captured files as they are, for when they cannot be dumped."""
     ordinal = source.manifest.member.rpartition("-")[2]
-    return (
-        f"hasteward export {cluster.flags} -i {ordinal} --snapshot {source.snapshot_id[:8]} --raw"
-        f" -o {CAPTURE_FILE}   # the files themselves"
+    return Hint(
+        Suggestion(
+            "export",
+            cluster.flags,
+            instance=ordinal,
+            snapshot=source.snapshot_id[:8],
+            raw=True,
+            file=CAPTURE_FILE,
+        ),
+        "   # the files themselves",
     )

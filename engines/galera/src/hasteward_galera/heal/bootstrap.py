@@ -18,9 +18,11 @@ from hasteward import (
     Record,
     RunFailed,
     StepHandler,
+    Suggestion,
     Wait,
     Warned,
     helper_failure,
+    kubectl,
     short,
 )
 from hasteward_galera.analyse import (
@@ -289,7 +291,7 @@ class Start(ClusterStep):
         if not self.client.server_uid(context, act.member) and not _why_down(context, self.client):
             raise Overtaken(
                 f"somebody has started the cluster without {act.member}, which would start a second one",
-                hint=f"hasteward repair {self.client.cluster.flags}",
+                hint=Suggestion("repair", self.client.cluster.flags),
                 code="heal.running",
             )
         self.client.latch(context, record.run)
@@ -323,7 +325,7 @@ class AwaitBootstrap(ClusterStep):
             return
         text = f"{act.member} has not started the cluster after {context.tuning.heal_seconds:.0f} s: {why}"
         if record.run == context.run.id:
-            logs = f"kubectl logs {act.member} -n {self.client.cluster.namespace} -c mariadb --tail=200"
+            logs = kubectl(f"logs {act.member} -n {self.client.cluster.namespace} -c mariadb --tail=200")
             raise RunFailed(text, hint=logs, code="heal.not_leading")
         context.reporter.emit(Warned("heal.not_leading", f"{text}; this bootstrap is abandoned"))
 

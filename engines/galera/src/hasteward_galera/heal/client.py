@@ -18,14 +18,18 @@ from hasteward import (
     ApiNotFound,
     ClusterRef,
     EngineContext,
+    Hint,
     Json,
     Refused,
     Resource,
     RunFailed,
+    ShellCommand,
+    Suggestion,
     Wait,
     Warned,
     end_helper,
     is_helper,
+    kubectl,
 )
 from hasteward_galera.diagnose.commands import RESTART_OPERATOR
 from hasteward_galera.facts.objects import is_gated, mapping, name_of, pvcs_in_use, recovery_job_member
@@ -42,7 +46,7 @@ _KEPT_METADATA = ("name", "namespace", "labels", "annotations", "ownerReferences
 _SWITCH_SECONDS = 60.0
 #: an idle operator confirms a suspension within ten seconds
 _ADVICE_SECONDS = 15.0
-_SHOW_OPERATOR = "kubectl get pods -A -l app.kubernetes.io/name=mariadb-operator"
+_SHOW_OPERATOR = kubectl("get pods -A -l app.kubernetes.io/name=mariadb-operator")
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +57,7 @@ class ClusterClient:
 
     def refused(self, code: str, text: str) -> Refused:
         """Build the refusal for a step that finds the cluster in another state than the plan expects."""
-        return Refused(text, hint=f"hasteward triage {self.cluster.flags} --deep", code=f"heal.{code}")
+        return Refused(text, hint=Suggestion("triage", self.cluster.flags, deep=True), code=f"heal.{code}")
 
     # -- the MariaDB -------------------------------------------------------------------------------------
 
@@ -158,7 +162,7 @@ class ClusterClient:
                 context.clock.monotonic() > advise_at
                 and _condition(body, "Ready").get("reason") == "Suspending"
             ):
-                text = f"the operator does not react; if it is not running, start it: {_SHOW_OPERATOR}"
+                text = Hint("the operator does not react; if it is not running, start it: ", _SHOW_OPERATOR)
                 context.reporter.emit(Warned("heal.operator_busy", text))
                 advise_at = math.inf
             return why
@@ -181,8 +185,11 @@ class ClusterClient:
         members = {recovery_job_member(pod) for pod in context.kubernetes.list(PODS, namespace)}
         jobs = sorted(f"{name}-recovery" for name in members if name.rpartition("-")[0] == self.cluster.name)
         if jobs:
-            command += f" && kubectl delete job {' '.join(jobs)} -n {namespace} --ignore-not-found"
-        text = f"the operator's recovery may take five minutes to give up; to end this wait, run: {command}"
+            deletion = kubectl(f"delete job {' '.join(jobs)} -n {namespace} --ignore-not-found")
+            command = ShellCommand.chain(command, deletion)
+        text = Hint(
+            "the operator's recovery may take five minutes to give up; to end this wait, run: ", command
+        )
         context.reporter.emit(Warned("heal.operator_busy", text))
 
     def resume(self, context: EngineContext, was: object = None) -> None:
@@ -269,7 +276,7 @@ class ClusterClient:
         if why:
             raise RunFailed(
                 f"the operator has not made {self.cluster.name}-{new} the primary: {why}",
-                hint=f"kubectl describe mariadb {self.cluster.name} -n {self.cluster.namespace}",
+                hint=kubectl(f"describe mariadb {self.cluster.name} -n {self.cluster.namespace}"),
                 code="heal.not_switched",
             )
 
@@ -409,7 +416,7 @@ class ClusterClient:
             kind, _, name = what.partition(" ")
             raise RunFailed(
                 f"{what} is not gone after {context.tuning.delete_seconds:.0f} s: {why}",
-                hint=f"kubectl describe {kind.lower()} {name} -n {self.cluster.namespace}",
+                hint=kubectl(f"describe {kind.lower()} {name} -n {self.cluster.namespace}"),
                 code="heal.not_deleted",
             )
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from dataclasses import dataclass
 
-from hasteward import ApiForbidden, EngineContext, HastewardError, Record, Unread, Warned
+from hasteward import ApiForbidden, EngineContext, HastewardError, Hint, Record, Suggestion, Unread, Warned
 from hasteward_galera.analyse import server_of
 from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.diagnose.commands import redirect_primary
@@ -55,9 +55,10 @@ class PrimaryWatch:
             patch_service(context, self.client, {"selector": {POD_NAME_LABEL: successor}})
         except ApiForbidden:
             self.has_warned = True
-            text = (
+            text = Hint(
                 f"failover is off although {lost}: the operator is suspended, and this run may not patch"
-                f" Services; to use {successor} now, run: {redirect_primary(self.client.cluster, successor)}"
+                f" Services; to use {successor} now, run: ",
+                redirect_primary(self.client.cluster, successor),
             )
             context.reporter.emit(Warned("heal.failover_off", text))
             return
@@ -92,8 +93,9 @@ def warn_if_suspended(context: EngineContext, client: ClusterClient, record: Rec
     with contextlib.suppress(HastewardError):
         if not read_cluster(context, client.cluster).suspended:
             return
-    text = (
-        f"failover is off: the MariaDB stays suspended until the repair of {record.target.member} is"
-        f" finished; continue with: hasteward repair {client.cluster.flags}"
+    text = Hint(
+        f"failover is off: the MariaDB stays suspended until the repair of {record.target.member}"
+        " is finished; continue with: ",
+        Suggestion("repair", client.cluster.flags),
     )
     context.reporter.emit(Warned("heal.failover_off", text))

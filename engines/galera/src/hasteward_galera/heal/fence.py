@@ -5,7 +5,18 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 
-from hasteward import Act, EngineContext, Entry, Memo, Overtaken, Record, Refused, Warned, require_helpers
+from hasteward import (
+    Act,
+    EngineContext,
+    Entry,
+    Memo,
+    Overtaken,
+    Record,
+    Refused,
+    Suggestion,
+    Warned,
+    require_helpers,
+)
 from hasteward_galera.analyse import analyse, possible_writers
 from hasteward_galera.analyse.components import primary_servers
 from hasteward_galera.facts.formatting import listed
@@ -63,7 +74,7 @@ class Fence:
         cause = "somebody has resumed the MariaDB (pause a GitOps controller first), and " if resumed else ""
         return Overtaken(
             f"the fence around {self.client.cluster} is broken: {cause}{why}",
-            hint=f"hasteward repair {self.client.cluster.flags}",
+            hint=Suggestion("repair", self.client.cluster.flags),
             code="heal.fence_broken",
         )
 
@@ -144,7 +155,7 @@ class StopAll(ClusterStep):
         evidence = read_now(context, self.client.cluster)
         if analyse(evidence).outage is None:
             text = f"{self.client.cluster} accepts writes again, so no server is stopped"
-            raise Refused(text, hint=f"hasteward repair {self.client.cluster.flags}", code="heal.running")
+            raise Refused(text, hint=Suggestion("repair", self.client.cluster.flags), code="heal.running")
         silent = possible_writers(evidence)
         return f"{listed(silent)} did not answer and may accept writes" if silent else ""
 
@@ -159,7 +170,7 @@ class StopAll(ClusterStep):
             if new_servers:
                 raise Overtaken(
                     f"servers of {self.client.cluster} have begun to serve since {act.member} was chosen",
-                    hint=f"hasteward repair {self.client.cluster.flags}",
+                    hint=Suggestion("repair", self.client.cluster.flags),
                     code="heal.running",
                 )
         self.client.suspend_again(context, record.run)

@@ -12,7 +12,18 @@ import json
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from hasteward import PODS, ApiNotFound, EngineContext, Json, Known, Refused, RunFailed
+from hasteward import (
+    PODS,
+    ApiNotFound,
+    EngineContext,
+    Hint,
+    Json,
+    Known,
+    Refused,
+    RunFailed,
+    Suggestion,
+    kubectl,
+)
 from hasteward_galera.analyse import server_of
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import (
@@ -112,7 +123,11 @@ class Gate:
             names = " ".join(sorted({f"{recovery_job_member(pod)}-recovery" for pod in left}))
             raise Refused(
                 f"{what}, which uses the volume of a member: {_still_exist(left)}",
-                hint=f"kubectl delete job {names} -n {cluster.namespace}\nhasteward repair {cluster.flags}",
+                hint=Hint(
+                    kubectl(f"delete job {names} -n {cluster.namespace}"),
+                    "\n",
+                    Suggestion("repair", cluster.flags),
+                ),
                 code="heal.job_left",
             )
 
@@ -168,7 +183,7 @@ class Gate:
         if why := poll_until_done(context, left, seconds, what="the pods to be deleted"):
             raise RunFailed(
                 f"{what} after {seconds:.0f} s: {why}",
-                hint=f"kubectl get pods -n {self.client.cluster.namespace} -o wide",
+                hint=kubectl(f"get pods -n {self.client.cluster.namespace} -o wide"),
                 code="heal.not_stopped",
             )
 

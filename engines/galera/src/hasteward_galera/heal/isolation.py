@@ -13,6 +13,7 @@ from hasteward import (
     Overtaken,
     Record,
     StepHandler,
+    Suggestion,
     Warned,
 )
 from hasteward_galera.analyse import server_of
@@ -52,7 +53,7 @@ class ClusterStep(StepHandler):
             f" {record.preconditions['history']}, so {record.target.member} is not touched"
         )
         if record.point_of_no_return and donors_are_gone(evidence, record):
-            raise Overtaken(text, hint=f"hasteward repair {self.client.cluster.flags}", code="heal.no_donor")
+            raise Overtaken(text, hint=Suggestion("repair", self.client.cluster.flags), code="heal.no_donor")
         raise self.client.refused("no_donor", text)
 
 
@@ -172,7 +173,7 @@ class Stop(ClusterStep):
         server = server_of(read_now(context, self.client.cluster).member(member))
         text = f"the fence around {member} is broken: somebody has created its pod"
         if server is not None and server.primary and not server.empty:
-            hint = f"hasteward repair {self.client.cluster.flags}"
+            hint = Suggestion("repair", self.client.cluster.flags)
             raise Overtaken(f"{text}, and its server accepts writes", hint=hint, code="heal.fence_broken")
         context.reporter.emit(Warned("heal.fence_broken", f"{text}; it is stopped again"))
 

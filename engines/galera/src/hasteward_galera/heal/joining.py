@@ -6,7 +6,7 @@ import math
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from hasteward import Act, ActState, EngineContext, Known, Memo, Record, Warned
+from hasteward import Act, ActState, EngineContext, Hint, Known, Memo, Record, Suggestion, Warned, kubectl
 from hasteward_galera.analyse import Standing, analyse, has_no_socket, is_full, server_of
 from hasteward_galera.analyse.components import possible_writers, primary_servers
 from hasteward_galera.analyse.fence_release import is_down
@@ -85,7 +85,7 @@ class Rejoin(ClusterStep):
             previous = current
         waited = f"{context.tuning.heal_seconds:.0f} s (--heal-timeout)"
         again = f"check again with hasteward triage {self.client.cluster.flags}"
-        text = f"{act.member} is not Synced after {waited}: {why}; {again}"
+        text = Hint(f"{act.member} is not Synced after {waited}: {why}; ", again)
         context.reporter.emit(Warned("heal.not_synced", text))
 
 
@@ -127,7 +127,7 @@ class _JoinWatcher:
         self.primary_watch.check(evidence)
         why = why_not_joined(evidence, self.member, others_of(self.record))
         if why and _ran_out_of_space(evidence, self.member):
-            way = f"for how to enlarge the volume: hasteward triage {self.client.cluster.flags}"
+            way = Hint("for how to enlarge the volume: ", Suggestion("triage", self.client.cluster.flags))
             text = f"{self.member} cannot join: its volume is full; {way}"
             context.reporter.emit(Warned("heal.not_synced", text))
             return ""
@@ -155,10 +155,10 @@ class _JoinWatcher:
             self.standstill = (progress, math.inf)
             (donor,) = servers
             cluster = self.client.cluster
-            text = (
+            text = Hint(
                 f"the cluster is down: {donor} accepts no queries, and sends nothing to {self.member}; to"
-                f" start it anew, run this, and then repair again: kubectl delete pod {donor}"
-                f" -n {cluster.namespace}"
+                " start it anew, run this, and then repair again: ",
+                kubectl(f"delete pod {donor} -n {cluster.namespace}"),
             )
             self.context.reporter.emit(Warned("heal.donor_stuck", text))
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 from enum import StrEnum
 
-from hasteward import Act, ApiNotFound, EngineContext, Known, Record, StepDone, Warned
+from hasteward import Act, ApiNotFound, EngineContext, Hint, Known, Record, StepDone, Warned
 from hasteward_galera.analyse.bootstrap import operator_agrees
 from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.diagnose.commands import RESTART_OPERATOR
@@ -93,9 +93,10 @@ def let_pass_end(context: EngineContext, client: ClusterClient, record: Record) 
         case HarmlessPass.AGREES:  # it may still write 1-bootstrap.cnf
             client.await_idle(context, lambda: client.keep_suspended(context, record.run))
         case HarmlessPass.FAILS if not read_cluster(context, client.cluster).idle:
-            text = (
+            text = Hint(
                 "the operator waits for its deleted Job for up to five minutes, and makes no failover until"
-                f" then; to end that now, run: {RESTART_OPERATOR}"
+                " then; to end that now, run: ",
+                RESTART_OPERATOR,
             )
             context.reporter.emit(Warned("heal.operator_busy", text))
         case _:

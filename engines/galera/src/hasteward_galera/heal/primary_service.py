@@ -15,6 +15,7 @@ from hasteward import (
     ApiForbidden,
     ApiNotFound,
     EngineContext,
+    Hint,
     Json,
     Known,
     Memo,
@@ -88,9 +89,10 @@ class RouteClients(ClusterStep):
     def _advise(self, context: EngineContext, primary: str, first: str) -> None:
         """Tell the user how to redirect the Service while its member receives all data."""
         command = redirect_primary(self.client.cluster, first)
-        text = (
-            f"Service {self._service} leads to {primary}, which has to receive all data first;"
-            f" to use {first} until the repair ends, run: {command}"
+        text = Hint(
+            f"Service {self._service} leads to {primary}, which has to receive all data first; to use"
+            f" {first} until the repair ends, run: ",
+            command,
         )
         context.reporter.emit(Warned("heal.primary_joins", text))
 

@@ -13,12 +13,14 @@ from hasteward import (
     HastewardError,
     HealRequest,
     Held,
+    Hint,
     Known,
     Memo,
     Record,
     Reversal,
     RunFailed,
     StepHandler,
+    Suggestion,
     Warned,
     helper_failure,
     why_not,
@@ -138,7 +140,7 @@ class Rollback:
         """Build the error that says why the rollback leaves the fence in place."""
         return Held(
             f"MariaDB {self.client.cluster} stays suspended, and no new pod starts: {why}",
-            hint=hint or f"hasteward repair {self.client.cluster.flags}",
+            hint=hint or Suggestion("repair", self.client.cluster.flags),
             code="undo.held",
         )
 
@@ -195,7 +197,7 @@ def _require_inventory(evidence: Evidence) -> Evidence:
     if not isinstance(evidence.inventory, Known):
         raise RunFailed(
             f"cannot tell which members run: {why_not(evidence.inventory)}",
-            hint="when they can be read: hasteward undo",
+            hint=Hint("when they can be read: ", Suggestion("undo")),
             code="undo.unread",
         )
     return evidence

@@ -16,15 +16,18 @@ from hasteward import (
     Act,
     Authority,
     ClusterRef,
+    Hint,
     Json,
     Known,
     Refused,
     Remediation,
     RepairPlan,
     Reversal,
+    Suggestion,
     Target,
     Treatment,
     Unread,
+    kubectl,
     manifest,
 )
 from hasteward_galera.analyse import (
@@ -225,7 +228,7 @@ def _check_stateful_set(cluster: ClusterRef, evidence: Evidence, target: Target)
             raise Refused(
                 "the servers have to be stopped, and scaling down deletes volumes here"
                 " (persistentVolumeClaimRetentionPolicy.whenScaled is Delete)",
-                hint=f"hasteward triage {cluster.flags}   (see galera-scale-down-deletes)",
+                hint=Hint(Suggestion("triage", cluster.flags), "   (see galera-scale-down-deletes)"),
                 code="plan.retention",
             )
         case Known():
@@ -233,7 +236,7 @@ def _check_stateful_set(cluster: ClusterRef, evidence: Evidence, target: Target)
         case Absent(why) | Unread(why):
             raise Refused(
                 f"the StatefulSet that starts the servers could not be read: {why}",
-                hint=f"kubectl get statefulset {cluster.name} -n {cluster.namespace}",
+                hint=kubectl(f"get statefulset {cluster.name} -n {cluster.namespace}"),
                 code="plan.no_set",
             )
     if target.ordinal >= evidence.cluster.replicas:

@@ -15,12 +15,15 @@ from hasteward import (
     Act,
     Authority,
     ClusterRef,
+    Hint,
     Known,
     Refused,
     Reversal,
+    Suggestion,
     Target,
     Treatment,
     Unread,
+    kubectl,
     rounded_size,
 )
 from hasteward_galera.analyse import Analysis, Component, Standing, fits, server_of
@@ -59,7 +62,7 @@ def plan_member_repair(
     if member is None or component is None or not donors:
         raise Refused(
             f"{target.member} cannot be repaired: no other member is Synced in a Primary component",
-            hint=f"hasteward triage {cluster.flags} --deep",
+            hint=Suggestion("triage", cluster.flags, deep=True),
             code="plan.no_component",
         )
     standing = analysis.verdict.standings[target.member]
@@ -67,7 +70,7 @@ def plan_member_repair(
         raise Refused(
             f"{target.member} is on the side that the others would join,"
             " so overwriting it would not end the split-brain",
-            hint=f"hasteward repair {cluster.flags}",
+            hint=Suggestion("repair", cluster.flags),
             code="plan.kept_side",
         )
     plan = _MemberPlan(cluster, evidence, member, target, tuple(donors), run)
@@ -342,7 +345,7 @@ class _MemberPlan:
             case Known(claim) if claim.users:
                 raise Refused(
                     f"the volume of {name} is in use by {', '.join(claim.users)}",
-                    hint=f"kubectl describe pod {claim.users[0]} -n {self.cluster.namespace}",
+                    hint=kubectl(f"describe pod {claim.users[0]} -n {self.cluster.namespace}"),
                     code="plan.volume_in_use",
                 )
             case Known():
@@ -350,14 +353,14 @@ class _MemberPlan:
             case Absent() | Unread():
                 raise Refused(
                     f"PVC {claim_of(name)} could not be read",
-                    hint=f"kubectl get pvc -n {self.cluster.namespace}",
+                    hint=kubectl(f"get pvc -n {self.cluster.namespace}"),
                     code="plan.no_claim",
                 )
         if isinstance(stateful_set, Known) and stateful_set.value.deletes_claims:
             raise Refused(
                 "scaling down deletes volumes here (persistentVolumeClaimRetentionPolicy.whenScaled is"
                 " Delete), and the operator's recovery scales to 0",
-                hint=f"hasteward triage {self.cluster.flags}   (see galera-scale-down-deletes)",
+                hint=Hint(Suggestion("triage", self.cluster.flags), "   (see galera-scale-down-deletes)"),
                 code="plan.retention",
             )
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cached_property
 
-from hasteward import ClusterRef, EngineContext, Known, Reading, Refused, Wait, why_not
+from hasteward import ClusterRef, EngineContext, Known, Reading, Refused, Suggestion, Wait, why_not
 from hasteward_galera.analyse import analyse
 from hasteward_galera.analyse.components import component_key
 from hasteward_galera.analyse.replication_primary import named_primary
@@ -183,6 +183,6 @@ class LogMembers:
     def _unusable_error(self, name: str, why: str) -> Refused:
         return Refused(
             f"the binary log of {name} may lack the latest writes: {why}",
-            hint=f"hasteward triage {self.cluster.flags}",
+            hint=Suggestion("triage", self.cluster.flags),
             code="logs.member_away",
         )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
-from hasteward import ClusterRef, EngineContext, RecoveryOptions, RecoveryWindow, Untried, short
+from hasteward import ClusterRef, EngineContext, RecoveryOptions, RecoveryWindow, Suggestion, Untried, short
 from hasteward_galera.analyse.replication_primary import named_primary
 from hasteward_galera.collect.clusters import member_pods
 from hasteward_galera.collect.login import require_password
@@ -46,7 +46,7 @@ def _require_logging(context: EngineContext, members: LogMembers) -> None:
     ready = [name_of(pod) for pod in member_pods(context, cluster) if parse_pod(pod).ready]
     name = next((name for name in wanted if name in ready), None)
     if name is None:
-        raise Untried("no member is ready to be asked", hint=f"hasteward triage {cluster.flags}")
+        raise Untried("no member is ready to be asked", hint=Suggestion("triage", cluster.flags))
     server = mysql.connect(context, pod_of(cluster, name), user="root", password=password)
     with naming_settings(context, server):
         list_logs(context, server)

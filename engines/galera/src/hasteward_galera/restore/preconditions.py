@@ -4,7 +4,17 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import Authority, ClusterRef, Known, Manifest, Refused, RestoreOptions, rounded_size
+from hasteward import (
+    Authority,
+    ClusterRef,
+    Hint,
+    Known,
+    Manifest,
+    Refused,
+    RestoreOptions,
+    Suggestion,
+    rounded_size,
+)
 from hasteward_galera.analyse import Analysis, Component
 from hasteward_galera.analyse.components import synced_members
 from hasteward_galera.diagnose.login import require_login
@@ -39,7 +49,7 @@ def find_target(
     if component is None or analysis.authority is not Authority.PROVABLE:
         raise Refused(
             f"a restore needs a cluster whose data is proven: {analysis.verdict.reason}",
-            hint=f"hasteward triage {cluster.flags} --deep",
+            hint=Suggestion("triage", cluster.flags, deep=True),
             code="restore.not_proven",
         )
     notes = [
@@ -50,7 +60,7 @@ def find_target(
     if not synced:
         raise Refused(
             f"no member of {component} is Synced",
-            hint=f"hasteward triage {cluster.flags}",
+            hint=Suggestion("triage", cluster.flags),
             code="restore.no_synced",
         )
     first = evidence.cluster.primary if evidence.cluster.primary in synced else synced[0]
@@ -67,7 +77,7 @@ def _check_operator(cluster: ClusterRef, evidence: Evidence, options: RestoreOpt
         return ["FORCED past: the operator is recovering the cluster and may stop every member meanwhile"]
     raise Refused(
         "GaleraReady is False, so the operator may stop every member to recover the cluster",
-        hint=f"hasteward triage {cluster.flags}   (shows the command that sets it to True)",
+        hint=Hint(Suggestion("triage", cluster.flags), "   (shows the command that sets it to True)"),
         code="restore.operator",
     )
 
@@ -93,7 +103,7 @@ def _check_all_synced(
         ]
     raise Refused(
         f"{listed(tuple(out))} is not Synced, so it may not receive the restored data",
-        hint=f"hasteward triage {cluster.flags}   (or --force, if it will join later)",
+        hint=Hint(Suggestion("triage", cluster.flags), "   (or --force, if it will join later)"),
         code="restore.member_out",
     )
 
@@ -118,7 +128,7 @@ def check_space(
                 continue
             raise Refused(
                 f"the free space of {name} could not be read, and {rounded_size(needed)} are needed",
-                hint=f"hasteward triage {cluster.flags}   (--force restores without this check)",
+                hint=Hint(Suggestion("triage", cluster.flags), "   (--force restores without this check)"),
                 code="restore.space_unread",
             )
         if member.volume.value.free < needed:

@@ -12,6 +12,7 @@ from hasteward import (
     ApiNotFound,
     ClusterRef,
     EngineContext,
+    Hint,
     HostRef,
     InvalidInput,
     Json,
@@ -19,6 +20,7 @@ from hasteward import (
     Place,
     PodRef,
     Refused,
+    kubectl,
     read_small,
     text_of,
 )
@@ -62,7 +64,9 @@ def find_place(context: EngineContext, cluster: ClusterRef, wanted: StandaloneSe
     if not matching:
         raise InvalidInput(
             f"no pod in namespace {cluster.namespace} has the name or the app label {name}",
-            hint=f"kubectl get pods -n {cluster.namespace} --show-labels   ({flag} takes a pod's name)",
+            hint=Hint(
+                kubectl(f"get pods -n {cluster.namespace} --show-labels"), f"   ({flag} takes a pod's name)"
+            ),
             code="pod.unknown",
         )
     if wanted.db_type is DbType.POSTGRES and not wanted.db_host:
@@ -83,7 +87,7 @@ def selected_pods(context: EngineContext, cluster: ClusterRef, selector: str) ->
     if not pods:
         raise InvalidInput(
             f"no pod in namespace {cluster.namespace} matches the selector {selector}",
-            hint=f"kubectl get pods -n {cluster.namespace} --show-labels",
+            hint=kubectl(f"get pods -n {cluster.namespace} --show-labels"),
             code="pod.unknown",
         )
     return pods

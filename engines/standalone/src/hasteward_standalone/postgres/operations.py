@@ -9,7 +9,7 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hasteward import Check, CheckStatus, DataOperation, InvalidInput, Refused, check_programs
+from hasteward import Check, CheckStatus, DataOperation, InvalidInput, Refused, Suggestion, check_programs
 from hasteward_standalone.operations import DatabaseOperations, KeptDataOperations
 
 if TYPE_CHECKING:
@@ -161,7 +161,7 @@ class Operations(DatabaseOperations):
         if self.context.via is None:
             raise Refused(
                 "PostgreSQL in a pod has point-in-time recovery only under CloudNativePG",
-                hint="hasteward get backups",
+                hint=Suggestion("get backups"),
                 code="recovery.off",
             )
 
@@ -169,6 +169,6 @@ class Operations(DatabaseOperations):
 def _only_to_a_time() -> InvalidInput:
     return InvalidInput(
         "`get changes` and --before are for MariaDB and MySQL; PostgreSQL is recovered to a time",
-        hint="hasteward restore --at '10 minutes ago' --dry-run",
+        hint=Suggestion("restore", at="10 minutes ago", dry_run=True),
         code="engine.unsupported",
     )

@@ -15,7 +15,9 @@ from hasteward import (
     ClusterRef,
     DependencyError,
     EngineContext,
+    Hint,
     InvalidInput,
+    kubectl,
     read_small,
 )
 from hasteward_vault.facts.token import DEFAULT, Origin, TokenSource, parse_source
@@ -94,7 +96,9 @@ def _from_secret(context: EngineContext, cluster: ClusterRef, source: TokenSourc
     except ApiForbidden as error:
         raise DependencyError(
             f"no permission to read the token's Secret {cluster.namespace}/{source.name}: {error.message}",
-            hint="give another source with --token-from; or grant it: kubectl apply -k deploy/vault",
+            hint=Hint(
+                "give another source with --token-from; or grant it: ", kubectl("apply -k deploy/vault")
+            ),
             code="token.forbidden",
         ) from error
     value = (body.get("data") or {}).get(source.detail)

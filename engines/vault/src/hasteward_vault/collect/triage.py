@@ -22,6 +22,7 @@ from hasteward import (
     Unread,
     Wait,
     attempt,
+    kubectl,
 )
 from hasteward_vault.analyse.leadership import claims_to_lead, leads
 from hasteward_vault.collect.files import with_files
@@ -138,7 +139,7 @@ def read_set(context: EngineContext, cluster: ClusterRef) -> SetFacts:
             f" with the label {LABEL_INSTANCE}={cluster.name}",
             hint=f"give an existing one: {existing}"
             if existing
-            else f"kubectl get sts -n {cluster.namespace}",
+            else kubectl(f"get sts -n {cluster.namespace}"),
             code="cluster.not_found",
         )
     try:

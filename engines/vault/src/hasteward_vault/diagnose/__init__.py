@@ -10,10 +10,13 @@ from hasteward import (
     ClusterRef,
     Diagnosis,
     Health,
+    Hint,
     Known,
     Remediation,
     Severity,
+    Suggestion,
     TriageReport,
+    kubectl,
 )
 from hasteward_vault.analyse import (
     LAG_ENTRIES,
@@ -108,7 +111,9 @@ def _refused_token_finding(evidence: Evidence) -> _Finding:
         remedy = NEW_TOKEN
     else:
         summary = "the token lacks permission to read the Raft configuration"
-        remedy = "give the token this policy: hasteward get file deploy/vault/backup.hcl"
+        remedy = Hint(
+            "give the token this policy: ", Suggestion("get file", arguments=["deploy/vault/backup.hcl"])
+        )
     return _Finding("vault-token-refused", Severity.CRITICAL, summary, remedy)
 
 
@@ -158,9 +163,11 @@ def _leader_finding(cluster: ClusterRef, evidence: Evidence, question: Question)
             pod = evidence.members[0].name if evidence.members else "POD"
             remedy = cli_command(cluster, evidence, pod, "status")
             if question.kind is Uncertainty.NOT_INITIALIZED:
-                remedy = (
-                    f"check that the members have the right volumes: kubectl get pvc -n {cluster.namespace}\n"
-                    f"if all data is lost, which gives up all writes since the last backup, {START_ANEW}"
+                remedy = Hint(
+                    "check that the members have the right volumes: ",
+                    kubectl(f"get pvc -n {cluster.namespace}"),
+                    "\nif all data is lost, which gives up all writes since the last backup, ",
+                    START_ANEW,
                 )
             return _Finding(
                 f"vault-{question.kind.replace('_', '-')}", Severity.CRITICAL, question.text, remedy
@@ -206,7 +213,7 @@ def _about_quorum(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
     ]
     suspects = unhealthy or [match.member for match in analysis.peers if match.member]
     pod = suspects[0] if suspects else "POD"
-    describe = f"kubectl describe pod {pod} -n {cluster.namespace}"
+    describe = kubectl(f"describe pod {pod} -n {cluster.namespace}")
     if quorum.spare < 0:
         return [
             Diagnosis(
@@ -239,9 +246,9 @@ def _bootstrap_remedy(cluster: ClusterRef, evidence: Evidence, remaining: Surviv
         unseal = cli_command(cluster, evidence, survivor.name, "operator unseal")
         return f"{survivor.name} has a raft/peers.json, and continues with it once it is unsealed: {unseal}"
     saved = " (damaged files are captured first)" if remaining.illegible else ""
-    return (
-        f"continue with {survivor.name}{saved}, which gives up what only the lost members had:"
-        f" hasteward repair {cluster.flags} -i {survivor.ordinal} --force"
+    return Hint(
+        f"continue with {survivor.name}{saved}, which gives up what only the lost members had: ",
+        Suggestion("repair", cluster.flags, instance=survivor.ordinal, force=True),
     )
 
 
@@ -270,7 +277,7 @@ def _about_versions(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
     if len(members_by_version) < _LEAST_VERSIONS:
         return []
     lines = tuple(f"{', '.join(names)}: {version}" for version, names in sorted(members_by_version.items()))
-    remedy = f"kubectl get pods -n {cluster.namespace} -o wide"
+    remedy = kubectl(f"get pods -n {cluster.namespace} -o wide")
     summary = "the members run different versions"
     return [Diagnosis("vault-version-skew", Severity.WARNING, summary, lines, remedy)]
 
@@ -334,7 +341,7 @@ def _health_finding(
     is_repairable = assessment.remediation in {Remediation.RESTART, Remediation.RESEED}
     match assessment.health:
         case Health.DOWN:
-            describe = f"kubectl describe pod {member.name} -n {cluster.namespace}"
+            describe = kubectl(f"describe pod {member.name} -n {cluster.namespace}")
             remedy = crash_remedy(cluster, evidence, member, analysis) if crash_loops(member) else describe
             return _Finding("vault-member-down", Severity.CRITICAL, f"{member.name} is down", remedy)
         case Health.LAGGING:
@@ -342,7 +349,9 @@ def _health_finding(
         case Health.NOT_STREAMING if claims_to_lead(member):
             # A server that was frozen during an election may never step down.
             summary = f"{member.name} still claims to lead, but {analysis.leader} leads"
-            remedy = f"if that persists, restart it: kubectl delete pod {member.name} -n {cluster.namespace}"
+            remedy = Hint(
+                "if that persists, restart it: ", kubectl(f"delete pod {member.name} -n {cluster.namespace}")
+            )
             return _Finding("vault-not-following", Severity.CRITICAL, summary, remedy)
         case Health.NOT_STREAMING:
             summary = f"{member.name} runs, but does not follow the leader"
@@ -363,7 +372,7 @@ def _about_kept_data(cluster: ClusterRef, member: MemberEvidence) -> list[Diagno
             Severity.INFO,
             "a restore kept the replaced data; it takes space until you remove it",
             (kept,),
-            f"hasteward discard {member.name}:{kept.split()[0]} {cluster.flags}",
+            Suggestion("discard", cluster.flags, arguments=[f"{member.name}:{kept.split()[0]}"]),
             member.name,
         )
         for kept in member.kept

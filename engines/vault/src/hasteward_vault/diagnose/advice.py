@@ -6,7 +6,7 @@ import json
 import math
 import shlex
 
-from hasteward import ClusterRef, Known, Remediation
+from hasteward import ClusterRef, Hint, Known, Remediation, Suggestion, kubectl, with_flags
 from hasteward_vault.analyse import Analysis, status_of
 from hasteward_vault.analyse.leadership import claims_to_lead, is_capturable
 from hasteward_vault.evidence import Evidence, MemberEvidence
@@ -27,8 +27,8 @@ def cli_name(evidence: Evidence) -> str:
 def cli_command(cluster: ClusterRef, evidence: Evidence, member: str, arguments: str) -> str:
     """Return the command that runs the server's CLI in a member's container."""
     container = evidence.stateful_set.container
-    return (
-        f"kubectl exec -it {member} -n {cluster.namespace} -c {container} -- {cli_name(evidence)} {arguments}"
+    return kubectl(
+        f"exec -it {member} -n {cluster.namespace} -c {container} -- {cli_name(evidence)} {arguments}"
     )
 
 
@@ -50,12 +50,12 @@ def way_back_command(cluster: ClusterRef, evidence: Evidence, member: str, path:
         f" {cli} operator raft snapshot restore -force {shlex.quote(path)}"
     )
     container = evidence.stateful_set.container
-    return f"kubectl exec -it {member} -n {cluster.namespace} -c {container} -- sh -c {shlex.quote(script)}"
+    return kubectl(f"exec -it {member} -n {cluster.namespace} -c {container} -- sh -c {shlex.quote(script)}")
 
 
 def logs_command(cluster: ClusterRef, evidence: Evidence, member: str) -> str:
     """Return the command that shows the end of a server's log."""
-    return f"kubectl logs {member} -n {cluster.namespace} -c {evidence.stateful_set.container} --tail=200"
+    return kubectl(f"logs {member} -n {cluster.namespace} -c {evidence.stateful_set.container} --tail=200")
 
 
 def is_almost_full(member: MemberEvidence) -> bool:
@@ -76,12 +76,15 @@ def enlarge(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> 
     """Advise to double the size of the member's PVC."""
     claim = evidence.stateful_set.claim
     if not claim or not isinstance(member.volume, Known):
-        return f"give it a larger volume: kubectl get pvc -n {cluster.namespace}"
+        return Hint("give it a larger volume: ", kubectl(f"get pvc -n {cluster.namespace}"))
     gibibytes = math.ceil(2 * member.volume.value.size / 2**30)
     wanted = {"spec": {"resources": {"requests": {"storage": f"{gibibytes}Gi"}}}}
-    return (
-        f"enlarge it, if its storage class allows that: kubectl patch pvc {claim}-{member.name}"
-        f" -n {cluster.namespace} --type merge -p '{json.dumps(wanted, separators=(',', ':'))}'"
+    return Hint(
+        "enlarge it, if its storage class allows that: ",
+        kubectl(
+            f"patch pvc {claim}-{member.name} -n {cluster.namespace} --type merge -p"
+            f" '{json.dumps(wanted, separators=(',', ':'))}'"
+        ),
     )
 
 
@@ -95,12 +98,12 @@ def _without_claim(member: str) -> str:
 def plain_repair(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> str:
     """Advise the repair of all members, and say whose data it gives up."""
     rebuilt = [row.member for row in analysis.assessments if row.remediation is Remediation.RESEED]
-    command = f"hasteward repair {cluster.flags}"
+    command = Suggestion("repair", cluster.flags)
     if not rebuilt:
         return command
     if not evidence.stateful_set.claim:
         return _without_claim(rebuilt[0])
-    return f"rebuild {' and '.join(rebuilt)}, which gives up the old data (captured first): {command}"
+    return Hint(f"rebuild {' and '.join(rebuilt)}, which gives up the old data (captured first): ", command)
 
 
 def rebuild(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: MemberEvidence) -> str:
@@ -109,19 +112,19 @@ def rebuild(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member:
     if not evidence.stateful_set.claim:
         return _without_claim(name)
     if claims_to_lead(member):
-        restart = f"kubectl delete pod {name} -n {cluster.namespace}"
-        return f"it claims to lead, so restart it, which gives up what it holds in memory: {restart}"
+        restart = kubectl(f"delete pod {name} -n {cluster.namespace}")
+        return Hint("it claims to lead, so restart it, which gives up what it holds in memory: ", restart)
     remaining = analysis.quorum_without(name)
     if remaining is not None and remaining.spare < 0:
         return f"the majority needs {name}, so repair the other members first"
-    command = f"hasteward repair {cluster.flags} -i {member.ordinal} --force"
+    command = Suggestion("repair", cluster.flags, instance=member.ordinal, force=True)
     leader = f"{analysis.leader} has every acknowledged entry"
     assessment = analysis.assessment(name)
     if assessment is not None and assessment.branch is None:
-        return f"rebuild {name}, which gives up nothing ({leader}): {command}"
+        return Hint(f"rebuild {name}, which gives up nothing ({leader}): ", command)
     if is_capturable(member):
-        return f"rebuild {name}, which gives up its files (captured first, and {leader}): {command}"
-    return (
-        f"rebuild {name} without a capture, which gives up its data for good ({leader}):"
-        f" {command} --discard-branch {member.ordinal}"
+        return Hint(f"rebuild {name}, which gives up its files (captured first, and {leader}): ", command)
+    return Hint(
+        f"rebuild {name} without a capture, which gives up its data for good ({leader}): ",
+        with_flags(command, discard_branch=member.ordinal),
     )

@@ -4,7 +4,20 @@ from __future__ import annotations
 
 import re
 
-from hasteward import Absent, ClusterRef, Diagnosis, Health, Known, Severity, Unread, size
+from hasteward import (
+    Absent,
+    ClusterRef,
+    Diagnosis,
+    Health,
+    Hint,
+    Known,
+    Severity,
+    Suggestion,
+    Unread,
+    kubectl,
+    size,
+    with_flags,
+)
 from hasteward_vault.analyse import Analysis, Question, status_of
 from hasteward_vault.analyse.leadership import crash_loops
 from hasteward_vault.analyse.survival import total_loss
@@ -62,7 +75,7 @@ def about_files(
         remedy = ""
         if analysis.leader and status.initialized:
             unseal = cli_command(cluster, evidence, name, "operator unseal")
-            remedy = f"it copies the data from {analysis.leader} once it is unsealed: {unseal}"
+            remedy = Hint(f"it copies the data from {analysis.leader} once it is unsealed: ", unseal)
         return [
             Diagnosis("vault-member-empty", Severity.CRITICAL, summary, (member.log.proof,), remedy, name)
         ]
@@ -74,8 +87,8 @@ def _if_hanging(cluster: ClusterRef, member: MemberEvidence) -> str:
     is_running = isinstance(member.pod, Known) and member.pod.value.alive
     if not is_running or status_of(member) is not None or not isinstance(member.log, Illegible):
         return ""
-    restart = f"kubectl delete pod {member.name} -n {cluster.namespace}"
-    return f"its server does not answer, so restart it and leave it sealed: {restart}"
+    restart = kubectl(f"delete pod {member.name} -n {cluster.namespace}")
+    return Hint("its server does not answer, so restart it and leave it sealed: ", restart)
 
 
 def _deleted_remedy(
@@ -92,9 +105,11 @@ def _deleted_remedy(
     ):
         return f"do not restart {member.name}; repair the other members first"
     if not analysis.reached_without(member.name):
-        return (
-            f"no other voter has the data, so back it up now: hasteward backup {cluster.flags}\n"
-            f"then restart {member.name}, which gives up all later writes; {START_ANEW}"
+        return Hint(
+            "no other voter has the data, so back it up now: ",
+            Suggestion("backup", cluster.flags),
+            f"\nthen restart {member.name}, which gives up all later writes; ",
+            START_ANEW,
         )
     step_down = cli_command(cluster, evidence, member.name, "operator step-down")
     return f"let another member lead, so that this one can be rebuilt (log in first): {step_down}"
@@ -102,24 +117,24 @@ def _deleted_remedy(
 
 def crash_remedy(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence, analysis: Analysis) -> str:
     """Advise what to do about a server that keeps crashing, if its files are not known to be damaged."""
-    logs = f"{logs_command(cluster, evidence, member.name)} --previous"
+    logs = with_flags(logs_command(cluster, evidence, member.name), previous=True)
     if analysis.survival is not None and not analysis.survival.short:
         return logs  # The others can elect a leader, and that comes first.
     if isinstance(member.log, NeedsHelper):
-        return f"{logs}\nread its files: hasteward triage {cluster.flags} --deep"
+        return Hint(logs, "\nread its files: ", Suggestion("triage", cluster.flags, deep=True))
     if is_full(member):
         return enlarge(cluster, evidence, member)
     if not analysis.leader and isinstance(member.log, Absent):
         return logs
     if not analysis.leader:
-        return "\n".join([logs, *_failed_read(member), _way_out(member)])
+        return Hint.of_lines([logs, *_failed_read(member), _way_out(member)])
     if _is_unread_for_outside_cause(member):
-        return "\n".join([logs, *_failed_read(member), _FIX])
+        return Hint.of_lines([logs, *_failed_read(member), _FIX])
     if isinstance(member.log, Unread):
         cause = f"{member.log.reason}\nfix that if you can; otherwise"
     else:
         cause = "if that log blames its files,"
-    return f"{logs}\n{cause} {rebuild(cluster, evidence, analysis, member)}"
+    return Hint(logs, f"\n{cause} ", rebuild(cluster, evidence, analysis, member))
 
 
 def _is_unread_for_outside_cause(member: MemberEvidence) -> bool:
@@ -147,13 +162,13 @@ def return_remedy(cluster: ClusterRef, evidence: Evidence, question: Question) -
     if member is None:
         return "start that server again; if it was a pod of this StatefulSet, scale the StatefulSet up again"
     if isinstance(member.log, NeedsHelper):
-        return f"read its files: hasteward triage {cluster.flags} --deep"
+        return Hint("read its files: ", Suggestion("triage", cluster.flags, deep=True))
     if member.deleted:
         return _COPY_BACK
     if is_full(member):
         return enlarge(cluster, evidence, member)
-    describe = f"kubectl describe pod {member.name} -n {cluster.namespace}"
-    return _if_hanging(cluster, member) or "\n".join([describe, *_failed_read(member), _way_out(member)])
+    describe = kubectl(f"describe pod {member.name} -n {cluster.namespace}")
+    return _if_hanging(cluster, member) or Hint.of_lines([describe, *_failed_read(member), _way_out(member)])
 
 
 def about_lost_data(evidence: Evidence) -> list[Diagnosis]:
@@ -161,9 +176,10 @@ def about_lost_data(evidence: Evidence) -> list[Diagnosis]:
     reasons = total_loss(evidence)
     if not reasons:
         return []
-    remedy = (
-        "save the members' files with the command capture and delete their PVCs and pods, which gives up"
-        f" all writes since the last backup; {START_ANEW}"
+    remedy = Hint(
+        "save the members' files with the command capture and delete their PVCs and pods, which"
+        " gives up all writes since the last backup; ",
+        START_ANEW,
     )
     summary = "no member has usable data; only a backup can bring it back"
     return [Diagnosis("vault-no-data", Severity.CRITICAL, summary, reasons, remedy)]

@@ -17,12 +17,15 @@ from hasteward import (
     DumpSink,
     EngineContext,
     Gap,
+    Hint,
     InvalidInput,
     Known,
+    Placeholder,
     PodRef,
     Refused,
     RunFailed,
     SectionWriter,
+    Suggestion,
     Unproven,
     Warned,
     end_orphans,
@@ -120,7 +123,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
         checking_sink.flush()
     if doubt:
         text = f"{member.name} may lack recent data: {doubt}"
-        context.reporter.emit(Gap("dump.not_proven_newest", text, hint=f"hasteward triage {cluster.flags}"))
+        context.reporter.emit(Gap("dump.not_proven_newest", text, hint=Suggestion("triage", cluster.flags)))
     catalog = _catalog(evidence, analysis, member, meta)
     return DumpProof(member.name, status.version, writer.sections, catalog)
 
@@ -134,7 +137,7 @@ def _warn_of_token_expiry(context: EngineContext, member: MemberEvidence, token_
     if warning:
         #: The token expires within 14 days or cannot be renewed, so later backups will fail. Create a
         #: periodic token whose policy allows `lookup-self` and `renew-self`.
-        context.reporter.emit(Warned("token.expiry", f"{warning.what}; {warning.remedy}"))
+        context.reporter.emit(Warned("token.expiry", Hint(f"{warning.what}; ", warning.remedy)))
 
 
 def _stream_snapshot(
@@ -160,7 +163,9 @@ def _stream_snapshot(
             f"{error.message} (the token is {token_access.source})",
             hint=NEW_TOKEN
             if is_token_invalid
-            else "this policy allows it: hasteward get file deploy/vault/backup.hcl",
+            else Hint(
+                "this policy allows it: ", Suggestion("get file", arguments=["deploy/vault/backup.hcl"])
+            ),
             code="token.refused",
         ) from error
 
@@ -173,7 +178,7 @@ def _choose_member(
     A requested member must at least claim to lead, because a standby does not take a snapshot of its own
     data.
     """
-    triage = f"hasteward triage {cluster.flags}"
+    triage = Suggestion("triage", cluster.flags)
     if instance is None:
         leader = evidence.member(analysis.leader)
         if leader is None:
@@ -182,7 +187,11 @@ def _choose_member(
                 " only the leader's snapshot is known to be complete",
                 hint=NEW_TOKEN
                 if evidence.invalid_token
-                else f"{triage}   (to back up one member anyway: hasteward backup {cluster.flags} -i N)",
+                else Hint(
+                    triage,
+                    "\nto back up one member anyway: ",
+                    Suggestion("backup", cluster.flags, instance=Placeholder("N")),
+                ),
                 code="dump.no_leader"
                 if not analysis.has(Uncertainty.LEADER_UNREAD)
                 else "dump.leader_unread",

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from datetime import datetime
 
-from hasteward import Answer, Check, CheckStatus, Known, Reading, Unread
+from hasteward import Answer, Check, CheckStatus, Hint, Known, Reading, Suggestion, Unread
 from hasteward_vault.evidence import Lifetime
 from hasteward_vault.facts.answers import error_message
 
@@ -59,7 +59,9 @@ def expiry(reading: Reading[Lifetime]) -> Check | None:
                 text = f"the token expires in {_span(left)}, and cannot be renewed beyond that"
             return Check("expiry", text, CheckStatus.WARNING, NEW_TOKEN)
         case Unread(why):
-            remedy = "this policy allows it: hasteward get file deploy/vault/backup.hcl"
+            remedy = Hint(
+                "this policy allows it: ", Suggestion("get file", arguments=["deploy/vault/backup.hcl"])
+            )
             return Check(
                 "expiry", f"the token is not renewed, and may expire: {why}", CheckStatus.WARNING, remedy
             )

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward import Answer, Check, CheckStatus, InvalidInput
+from hasteward import Answer, Check, CheckStatus, Hint, InvalidInput, Suggestion
 from hasteward_vault.resources import TOKEN_KEY, TOKEN_SECRET
 
 DEFAULT = f"secret:{TOKEN_SECRET}/{TOKEN_KEY}"
@@ -90,7 +90,9 @@ def check_capabilities(token: str, answer: Answer) -> Check:
     if answer.exit_status != 0:
         return Check("token", f"{token}: its permissions are unknown: {output}", CheckStatus.SKIPPED)
     if not capabilities & {"read", "root"}:
-        remedy = "this policy allows it: hasteward get file deploy/vault/backup.hcl"
+        remedy = Hint(
+            "this policy allows it: ", Suggestion("get file", arguments=["deploy/vault/backup.hcl"])
+        )
         return Check(
             "token",
             f"{token} lacks the permission to take a snapshot ({output})",

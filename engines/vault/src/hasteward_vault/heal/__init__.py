@@ -15,6 +15,7 @@ from hasteward import (
     ClusterRef,
     EngineContext,
     HealRequest,
+    Hint,
     Memo,
     Overtaken,
     Record,
@@ -22,8 +23,10 @@ from hasteward import (
     Remediation,
     RunFailed,
     StepHandler,
+    Suggestion,
     Wait,
     capture,
+    kubectl,
     walk,
 )
 from hasteward_vault.analyse import Analysis
@@ -150,7 +153,9 @@ class _RemovePeer(ClusterStep):
         if answer.exit_status != 0:
             raise RunFailed(
                 f"peer {peer} was not removed: {' '.join(answer.stderr.split())}",
-                hint="this policy allows it: hasteward get file deploy/vault/repair.hcl",
+                hint=Hint(
+                    "this policy allows it: ", Suggestion("get file", arguments=["deploy/vault/repair.hcl"])
+                ),
                 code="heal.remove_peer",
             )
 
@@ -188,7 +193,7 @@ class _Wipe(ClusterStep):
     def _pod_replaced_error(self, member: str) -> Refused:
         return Refused(
             f"pod {member} was replaced since the plan was made",
-            hint=f"hasteward repair {self.cluster.flags}",
+            hint=Suggestion("repair", self.cluster.flags),
             code="heal.pod_changed",
         )
 
@@ -216,7 +221,7 @@ class _Wipe(ClusterStep):
             if wait.is_over:
                 raise RunFailed(
                     f"PVC {claim} is still being deleted",
-                    hint=f"kubectl describe pvc {claim} -n {self.cluster.namespace}",
+                    hint=kubectl(f"describe pvc {claim} -n {self.cluster.namespace}"),
                     code="heal.claim",
                 )
             wait.sleep(POLL_SECONDS)
@@ -252,6 +257,6 @@ class _Rejoin(AwaitMember):
         self.require_leader(analysis)
         return RunFailed(
             f"{member} has not joined: {describe_member(analysis, member)}",
-            hint=f"hasteward triage {self.cluster.flags}",
+            hint=Suggestion("triage", self.cluster.flags),
             code="heal.not_joined",
         )

@@ -12,6 +12,7 @@ from hasteward import (
     ApiNotFound,
     ClusterRef,
     EngineContext,
+    Hint,
     Memo,
     Overtaken,
     Record,
@@ -19,6 +20,7 @@ from hasteward import (
     Resource,
     RunFailed,
     StepHandler,
+    Suggestion,
     Wait,
     Warned,
 )
@@ -46,7 +48,7 @@ class ClusterStep(StepHandler):
 
     def refused(self, code: str, text: str) -> Refused:
         """Build the error that stops a repair because the cluster is no longer as the plan found it."""
-        return Refused(text, hint=f"hasteward triage {self.cluster.flags}", code=f"heal.{code}")
+        return Refused(text, hint=Suggestion("triage", self.cluster.flags), code=f"heal.{code}")
 
     def read(self, context: EngineContext, *, deep: bool = False) -> ClusterState:
         """Read the cluster as it is now; with `deep`, also the files of crashed servers."""
@@ -75,7 +77,9 @@ class ClusterStep(StepHandler):
                 return ClusterState(evidence, analysis)
             if needs_keys(evidence.member(member)):
                 unseal = cli_command(self.cluster, evidence, member, "operator unseal")
-                wait.sleep(POLL_SECONDS, "it is sealed", remedy=f"run once for each unseal key: {unseal}")
+                wait.sleep(
+                    POLL_SECONDS, "it is sealed", remedy=Hint("run once for each unseal key: ", unseal)
+                )
             else:
                 pod = pod_of(self.cluster, member, evidence.stateful_set.container)
                 wait.sleep(POLL_SECONDS, describe_member(analysis, member), pod=pod)
@@ -121,14 +125,14 @@ class AwaitMember(ClusterStep):
         evidence, analysis = failed_state
         if evidence.member(act.member) is None:
             raise Overtaken(
-                f"{act.member} is no longer a member", hint=f"hasteward triage {self.cluster.flags}"
+                f"{act.member} is no longer a member", hint=Suggestion("triage", self.cluster.flags)
             )
         status = status_of(evidence.member(act.member))
         if status is None or not status.sealed or not self.only_needs_unsealing(status, analysis):
             raise self.failure(analysis, act.member)
         unseal = cli_command(self.cluster, evidence, act.member, "operator unseal")
         context.reporter.emit(
-            Warned("heal.sealed", f"{act.member} is sealed; {self.once_unsealed}: {unseal}")
+            Warned("heal.sealed", Hint(f"{act.member} is sealed; {self.once_unsealed}: ", unseal))
         )
 
     def only_needs_unsealing(self, status: Status, analysis: Analysis) -> bool:

@@ -15,6 +15,7 @@ from hasteward import (
     RunFailed,
     Warned,
     capture,
+    kubectl,
 )
 from hasteward_vault.analyse import Analysis
 from hasteward_vault.analyse.survival import bootstrap_candidate
@@ -63,8 +64,9 @@ class WritePeersFile(_BootstrapStep):
         if answer.exit_status != 0:
             raise RunFailed(
                 f"raft/peers.json was not written on {act.member}: {' '.join(answer.stderr.split())}",
-                hint=f"kubectl exec {act.member} -n {self.cluster.namespace} --"
-                f" ls -l {act.args['data']}/raft",
+                hint=kubectl(
+                    f"exec {act.member} -n {self.cluster.namespace} -- ls -l {act.args['data']}/raft"
+                ),
                 code="heal.alone",
             )
 
@@ -134,7 +136,7 @@ class AwaitLeader(AwaitMember):
         """Return the error for a survivor that has not become the leader in time."""
         return RunFailed(
             f"{member} does not lead: {analysis.reason}",
-            hint=f"kubectl logs {member} -n {self.cluster.namespace} --tail=200",
+            hint=kubectl(f"logs {member} -n {self.cluster.namespace} --tail=200"),
             code="heal.not_leading",
         )
 

@@ -19,12 +19,14 @@ from hasteward import (
     ClusterRef,
     EngineContext,
     HastewardError,
+    Hint,
     PhaseStarted,
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
     RunFailed,
     StepDone,
+    Suggestion,
     capture,
     end_orphans,
     outdated,
@@ -154,7 +156,7 @@ def _unknown_outcome_hint(target: RestoreTarget) -> str:
 def _refusal_hint(error: HastewardError) -> str:
     """Return the hint for a snapshot that the server has refused."""
     if "permission denied" in error.message:
-        return "this policy allows it: hasteward get file deploy/vault/repair.hcl"
+        return Hint("this policy allows it: ", Suggestion("get file", arguments=["deploy/vault/repair.hcl"]))
     if "could not verify hash file" in error.message:
         return "the snapshot has other unseal keys than the live cluster; --force installs it anyway"
     return error.hint

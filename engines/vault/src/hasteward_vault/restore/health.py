@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, EngineContext, PhaseStarted, RunFailed, Wait, Warned
+from hasteward import ClusterRef, EngineContext, Hint, PhaseStarted, RunFailed, Suggestion, Wait, Warned
 from hasteward_vault.analyse import Analysis, analyse, lacks_token, status_of
 from hasteward_vault.collect.triage import collect
 from hasteward_vault.diagnose.advice import cli_command, needs_keys
@@ -59,8 +59,8 @@ def _remaining_steps(cluster: ClusterRef, target: RestoreTarget, unseal_commands
         lines += [_unseal_advice(target), *unseal_commands]
     if target.differences and target.access.lasting:
         lines.append(f"replace hasteward's token ({target.access.source}) by one of the restored cluster")
-    lines.append(f"hasteward triage {cluster.flags}")
-    return "\n".join(lines)
+    lines.append(Suggestion("triage", cluster.flags))
+    return Hint.of_lines(lines)
 
 
 def _why_unhealthy(evidence: Evidence, analysis: Analysis, target: RestoreTarget) -> str:

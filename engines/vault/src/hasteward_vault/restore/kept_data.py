@@ -12,6 +12,7 @@ from hasteward import (
     Known,
     PodRef,
     RunFailed,
+    Suggestion,
     require_listed,
     restores_on_lease,
 )
@@ -40,7 +41,7 @@ def find_kept(context: EngineContext, cluster: ClusterRef) -> dict[KeptData, Pod
         if not isinstance(member.volume, Known):
             raise RunFailed(
                 f"the volume of {member.name} cannot be read, so its pre-restore copies cannot be listed",
-                hint=f"hasteward triage {cluster.flags}",
+                hint=Suggestion("triage", cluster.flags),
                 code="vault.ask",
             )
         for description in member.kept:

@@ -18,6 +18,8 @@ from hasteward import (
     Refused,
     RestoreOptions,
     RestoreSource,
+    Suggestion,
+    kubectl,
     size,
 )
 from hasteward_vault.analyse import Analysis, Uncertainty, analyse, raft_of, status_of
@@ -129,7 +131,7 @@ def _check_source(cluster: ClusterRef, manifest: Manifest, options: RestoreOptio
     if options.databases:
         raise Refused(
             "a Raft snapshot is restored as a whole; databases cannot be selected",
-            hint=f"hasteward restore {cluster.flags}",
+            hint=Suggestion("restore", cluster.flags),
             code="restore.databases",
         )
 
@@ -144,7 +146,7 @@ def _require_leader(
         raise Refused(
             f"no member of {cluster.namespace}/{cluster.name} is proven to lead: {analysis.reason};"
             " a restore goes through the leader",
-            hint=NEW_TOKEN if evidence.invalid_token else f"hasteward triage {cluster.flags}",
+            hint=NEW_TOKEN if evidence.invalid_token else Suggestion("triage", cluster.flags),
             code="restore.leader_unread" if analysis.has(Uncertainty.LEADER_UNREAD) else "restore.no_leader",
         )
     return leader, status, raft
@@ -242,7 +244,7 @@ def _check_space(
         case unread:
             raise Refused(
                 f"the free space of {leader.name} could not be read ({getattr(unread, 'reason', '')})",
-                hint=f"kubectl describe pod {leader.name} -n {cluster.namespace}",
+                hint=kubectl(f"describe pod {leader.name} -n {cluster.namespace}"),
                 code="restore.space_unread",
             )
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from hasteward.cli.command import Answer, Argument, Command
 from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.suggestion import Hint, Suggestion
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -42,7 +43,7 @@ def _answer(inputs: Inputs) -> Answer:
     if name not in files:
         raise InvalidInput(
             f"no file {name!r} comes with hasteward",
-            hint="list them: hasteward get file",
+            hint=Hint("list them: ", Suggestion("get file")),
             code="file.unknown",
         )
     return Answer({"text": files[name].read_text(encoding="utf-8")}, _text)

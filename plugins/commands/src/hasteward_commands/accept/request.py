@@ -20,6 +20,7 @@ from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.gaps import FORKED, BackupGap, accepted_ids
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, entries
 from hasteward.domain.snapshots.log_chains import cluster_of, log_chains
+from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.units import some_of
 from hasteward.pipelines.backup.gaps import record_acceptance
 from hasteward.ports.request import RepositoryRequest
@@ -154,7 +155,7 @@ class AcceptRequest:
         if not clusters:
             raise InvalidInput(
                 f"{some_of(list(self.repositories))} holds no backup of {self.wanted.cluster or 'a cluster'}",
-                hint="hasteward get status --fleet",
+                hint=Suggestion("get status", fleet=True),
                 code="snapshot.none",
             )
         if len(clusters) > 1:
@@ -167,7 +168,7 @@ class AcceptRequest:
         if unknown_ids:
             raise InvalidInput(
                 f"no backup of {cluster} has a gap with the id {some_of(sorted(unknown_ids))}",
-                hint=f"hasteward get backups {cluster.flags}",
+                hint=Suggestion("get backups", cluster.flags),
                 code="gap.unknown",
             )
         return cluster
@@ -218,7 +219,7 @@ def _ask_approval(
         raise Refused(
             f"this would accept {some_of(plan.replaced)}, which is not the list of the dry run; nothing was"
             " accepted",
-            hint=f"hasteward accept {cluster.flags} --dry-run",
+            hint=Suggestion("accept", cluster.flags, dry_run=True),
             code="gate.token",
         )
     return run.approve(plan)

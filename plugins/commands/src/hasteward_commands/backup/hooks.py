@@ -14,6 +14,7 @@ from hasteward.domain.errors import ExitCode, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.hosts.command_secrets import masked_text
 from hasteward.domain.run import RunInfo
+from hasteward.domain.suggestion import Hint
 from hasteward.domain.text import others_may_read
 from hasteward.pipelines.snapshots.hold import must_wait, shared_lock
 from hasteward_commands.backup.after_hook import HookProgram, run_afterwards
@@ -90,7 +91,7 @@ class BackupWithHooks:
                 if failure := self._hook_program(run, "before", self.before).run(run.recorder.detail):
                     raise Refused(
                         f"{failure}, so no backup was made",
-                        hint=f"when that is fixed: {self.cluster.command('backup')}",
+                        hint=Hint("when that is fixed: ", self.cluster.command("backup")),
                         code="hook.refused",
                     )
             yield

@@ -17,6 +17,7 @@ from hasteward.domain.lost_connection import ConnectionLost
 from hasteward.domain.snapshots.listing import SnapshotType, data_path
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN
 from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.suggestion import Hint
 from hasteward.pipelines.logs.run import BrokenChain, LogsOptions, LogsResult, save_logs
 from hasteward.pipelines.logs.stored import NeedsListing
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
@@ -69,15 +70,17 @@ class LogsRequest:
         cluster = self.cluster.cluster
         command = result.selection.backup_command(cluster.flags)
         if result.has_crashed:
-            text = (
-                "the server has crashed, which can truncate its log; the logs are saved, but may lack changes"
-                f" until the next backup: {command}"
+            text = Hint(
+                "the server has crashed, which can truncate its log; the logs are saved, but may lack"
+                " changes until the next backup: ",
+                command,
             )
             run.warn("logs.crashed", text)
         elif result.has_swap:
-            text = (
-                "an undo or a restore has moved data that the last backup lacks; the logs are saved, but may"
-                f" not replay until the next backup: {command}"
+            text = Hint(
+                "an undo or a restore has moved data that the last backup lacks; the logs are saved, but"
+                " may not replay until the next backup: ",
+                command,
             )
             run.warn("logs.need_backup", text)
         broken = _broken_data(result.broken) if result.broken else None

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -34,6 +33,7 @@ from hasteward.domain.snapshots.gaps import INCOMPLETE, SHRUNK, truncate_text
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, describe_losses, describe_moves
 from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import size, some_of
 from hasteward.kit.scratch.cleanup import remove_abandoned_folders
 from hasteward.pipelines.backup.member import save_member
@@ -195,9 +195,11 @@ class BackupData(Result):
             )
         else:
             text = describe_incomplete(self.snapshot, [database])
-            hint = (
-                f"to see which restore to repeat or undo: hasteward get kept {flags};"
-                f" if it is whole: hasteward discard {flags} --mark {shlex.quote(database)}"
+            hint = Hint(
+                "to see which restore to repeat or undo: ",
+                Suggestion("get kept", flags),
+                "; if it is whole: ",
+                Suggestion("discard", flags, mark=database),
             )
         text += "; the backup is saved, but does not count as `latest` for that database"
         return error_data(RunFailed(text, hint=hint, code="backup.incomplete"))
@@ -208,34 +210,34 @@ class BackupData(Result):
         text = f"the saved logs end at {format_moment(broken.until)}: {broken.reason}"
         way_back = ""
         if broken.newest_time:
-            restore = f"hasteward restore {flags} --at latest --snapshot {broken.newest[:8]}"
-            way_back = f"go back to the data of {format_moment(broken.newest_time)}: {restore}"
+            restore = Suggestion("restore", flags, at="latest", snapshot=broken.newest[:8])
+            way_back = Hint(f"go back to the data of {format_moment(broken.newest_time)}: ", restore)
         if is_over:
             text += "; new ones are saved from the newest backup on"
             hint = "any time from that end to the backup cannot be recovered"
             if broken.has_data:
                 hint = f"nothing needs to be done, but {hint}"
             elif way_back:
-                hint += f"\nthat backup may lack saved data; if it does, {way_back}"
+                hint += Hint("\nthat backup may lack saved data; if it does, ", way_back)
             return error_data(RunFailed(text, hint=hint, code="logs.broken"))
-        backup = f"hasteward backup {flags}"
+        backup = Suggestion("backup", flags)
         if not way_back:
-            hints = [f"to save logs again: {backup}"]
+            hints = [Hint("to save logs again: ", backup)]
         elif broken.has_lost_data:
             hints = [
-                f"the server lacks saved data; to {way_back}",
-                f"or keep it as it is, and save logs again: {backup}",
+                Hint("the server lacks saved data; to ", way_back),
+                Hint("or keep it as it is, and save logs again: ", backup),
             ]
         else:
             text += "; it is not known whether the server still has the saved data"
-            hints = [f"if it has, save logs again: {backup}", f"if it has lost data, {way_back}"]
-        hint = "\n".join(filter(None, (broken.obstacle, *hints)))
+            hints = [Hint("if it has, save logs again: ", backup), Hint("if it has lost data, ", way_back)]
+        hint = Hint.of_lines((broken.obstacle, *hints))
         return error_data(RunFailed(text, hint=hint, code="logs.broken"))
 
     def _gap_error(self, gap: GapData) -> ErrorData:
         flags = ClusterRef(self.cluster.engine, self.cluster.namespace, self.cluster.name).flags
         text = f"snapshot {self.snapshot[:8]} is saved, but has a gap: {gap.text}"
-        hint = f"hasteward get backups {flags}"
+        hint = Suggestion("get backups", flags)
         if gap.code == SHRUNK:
             return error_data(RunFailed(text, hint=hint, code="backup.shrunk"))
         return error_data(RunFailed(text, hint=hint, code="backup.gap"))

@@ -19,6 +19,7 @@ from hasteward.domain.snapshots.lost_data import (
     restore_command,
     restore_flags,
 )
+from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
@@ -89,7 +90,7 @@ def _lost_table_lines(data: BackupData, paint: Paint) -> Iterator[str]:
         yield f"{paint.warn('Lost')} since the last backup: {text}"
         yield "  hint: if that was not intended, an earlier backup has the rows"
         for restore in restore_flags(data.losses, data.more_losses):
-            yield f"  next: {restore_command(flags(data.cluster), restore)}"
+            yield Hint("  next: ", restore_command(flags(data.cluster), restore))
     if data.recurring_losses:
         yield f"{paint.dim('As happens regularly')}: {describe_losses(data.recurring_losses)}"
     if data.moved_tables:
@@ -126,12 +127,12 @@ def _growth(data: BackupData) -> str:
 
 def _restore_hint(data: BackupData) -> str:
     """Return the line with the command that restores a backup, or exports the snapshot of one member."""
-    source = f"{flags(data.cluster)} --snapshot {data.snapshot[:8]}"
+    source = Flags(flags(data.cluster), snapshot=data.snapshot[:8])
     if data.type == "backup":
-        return f"Get it back: hasteward restore {source}"
+        return Hint("Get it back: ", Suggestion("restore", source))
     file_name = data.path.rpartition("/")[2]
     ordinal = file_name.partition("-")[0]  # the file name begins with the member's number
-    return f"Get it back: hasteward export -o {file_name} {source} -i {ordinal}"
+    return Hint("Get it back: ", Suggestion("export", Flags(file=file_name), source, instance=ordinal))
 
 
 def _native(data: BackupData, native: NativeData, paint: Paint) -> Iterable[str]:

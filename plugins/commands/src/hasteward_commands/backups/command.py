@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -12,6 +11,7 @@ from hasteward.cli.parsing.global_flags import GLOBAL_FLAGS
 from hasteward.cli.shared import ALL_NAMESPACES, ENGINE, NAME, NAMESPACE, REPOSITORY
 from hasteward.cli.shared.repository import SELECTING, TYPE
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.suggestion import Flags, Suggestion
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -39,7 +39,7 @@ def _repository(inputs: Inputs) -> RepositoryRequest:
     if len(names) > 1:
         raise InvalidInput(
             f"--backups-path is required, because there are several repositories: {', '.join(names)}",
-            hint=shlex.join(["hasteward", "get", "backups", backups_path.setting.flag, names[0]]),
+            hint=Suggestion("get backups", backups_path=names[0]),
             code="setting.missing",
         )
     # go on as if the user had named the only declared repository with --backups-path
@@ -61,7 +61,7 @@ def _work(inputs: Inputs) -> Work:
         cluster=settings.text("cluster"),
         type="" if kind == "all" else kind,
     )
-    flag = "" if settings.text("backups_path") else f" --backups-path {request.repository.name}"
+    flag = Flags(backups_path=None if settings.text("backups_path") else request.repository.name)
     return Work(request, partial(backups, flag=flag))
 
 

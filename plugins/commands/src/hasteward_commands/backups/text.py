@@ -13,6 +13,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshots.gaps import FORKED, INCOMPLETE, REJECTED, SHRUNK, truncate_text
 from hasteward.domain.snapshots.identity import describe
 from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
@@ -35,7 +36,7 @@ def backups(data: BackupsData, paint: Paint, flag: str = "") -> Iterable[str]:
     if data.damage_found:
         caveat = "backups that are newer than the last check may be affected too"
         yield f"{paint.bad('Damage')} was found at {moment(data.damage_found)}; {caveat}"
-        yield f"  next: hasteward check{flag}"
+        yield Hint("  next: ", Suggestion("check", flag))
 
 
 def _log_lines(data: BackupsData, paint: Paint) -> Iterator[str]:
@@ -77,7 +78,9 @@ def _open_gap_lines(data: BackupsData, paint: Paint, flag: str) -> Iterator[str]
         backup, gap = newest[gap_id]
         origin = f"of {backup.namespace}/{backup.cluster}, since {moment(gap.since)}"
         yield f"{paint.warn(f'Gap {gap.id}')} {origin}: {gap.text}"
-        yield from gap_advice(gap, ClusterRef(backup.engine, backup.namespace, backup.cluster).flags + flag)
+        yield from gap_advice(
+            gap, Flags(ClusterRef(backup.engine, backup.namespace, backup.cluster).flags, flag)
+        )
 
 
 def _table(data: BackupsData, paint: Paint) -> Iterable[str]:

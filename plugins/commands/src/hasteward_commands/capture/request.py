@@ -12,6 +12,7 @@ from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.app.storage.space import after_writing
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.suggestion import Suggestion
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.pipelines.common.approval import guarded
 from hasteward.pipelines.repair.decision import target_ordinal
@@ -128,7 +129,7 @@ def _capture(escrow: Escrow, member: Assessment) -> CapturedData | UncapturedDat
         if not needs_stop(error.code):
             return UncapturedData(member.member, ordinal, needs_stop=False, error=error_data(error))
         # The engine's hint is to dump the server, which has just failed.
-        reason = replace(error_data(error), hint=f"hasteward repair {escrow.cluster.flags} --dry-run")
+        reason = replace(error_data(error), hint=Suggestion("repair", escrow.cluster.flags, dry_run=True))
         return UncapturedData(member.member, ordinal, needs_stop=True, error=reason)
     layout = escrow.engine.info.capture
     has_files = layout is not None and saved.path.endswith(f"/{ordinal}-{layout.file}")

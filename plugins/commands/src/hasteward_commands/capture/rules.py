@@ -5,6 +5,7 @@ from __future__ import annotations
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.report import Assessment, Health, TriageReport
+from hasteward.domain.suggestion import Suggestion
 
 #: the codes with which an engine says that a server is using the files
 _FILES_IN_USE = frozenset({"capture.running", "capture.moved"})
@@ -20,7 +21,7 @@ def members_to_capture(report: TriageReport, instance: int | None) -> list[Asses
     if not members:
         raise InvalidInput(
             f"{cluster} has no members that could be captured one by one",
-            hint=f"hasteward backup {cluster.flags}",
+            hint=Suggestion("backup", cluster.flags),
             code="capture.no_members",
         )
     if instance is None:
@@ -30,7 +31,7 @@ def members_to_capture(report: TriageReport, instance: int | None) -> list[Asses
         known = ", ".join(str(member.ordinal) for member in members)
         raise InvalidInput(
             f"there is no member {instance}, only {known}",
-            hint=f"hasteward triage {cluster.flags}",
+            hint=Suggestion("triage", cluster.flags),
             code="member.unknown",
         )
     return named

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.common_text import dry_run, flags
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import indented_hint
+from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
@@ -23,7 +24,7 @@ def capture(data: CaptureData, paint: Paint) -> Iterable[str]:
     for member in data.captured:
         content = "its files" if member.files else "a dump"
         yield f"  {member.member}: {content}, {size(member.size)}, as snapshot {member.snapshot[:8]}"
-        yield f"    Get it back: {_export_command(data, member)}"
+        yield Hint("    Get it back: ", _export_command(data, member))
     yield from (f"  {name} has no data" for name in data.empty)
     for missed in data.uncaptured:
         if not missed.needs_stop:
@@ -48,5 +49,5 @@ def _headline(data: CaptureData, paint: Paint) -> str:
 
 def _export_command(data: CaptureData, member: CapturedData) -> str:
     file_name = member.path.rpartition("/")[2]
-    source = f"{flags(data.cluster)} -i {member.ordinal} --snapshot {member.snapshot[:8]}"
-    return f"hasteward export {source}{' --raw' if member.files else ''} -o {file_name}"
+    source = Flags(flags(data.cluster), instance=member.ordinal, snapshot=member.snapshot[:8])
+    return Suggestion("export", source, raw=member.files, file=file_name)

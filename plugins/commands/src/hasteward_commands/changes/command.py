@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING
@@ -12,6 +11,7 @@ from hasteward.cli.shared import REPOSITORY, SNAPSHOT
 from hasteward.cli.shared.selection import SHARE
 from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward_commands.kept.command import GET as GET_KEPT
 from hasteward_commands.kept.command import SERVER_SETTINGS
 
@@ -40,9 +40,11 @@ def _text(request: ChangesRequest, data: ChangesData, _paint: Paint) -> Iterable
     else:
         yield f"The logs show no such change since {moment(data.since)}. --since and --min-rows find more."
     if earlier := data.earlier:
-        limits = f"--since {shlex.quote(moment(data.since))} --min-rows {request.rows}"
+        limits = Flags(since=moment(data.since), min_rows=request.rows)
         yield f"Earlier saved logs end at {moment(earlier.until)}. To list their changes too:"
-        yield f"next: hasteward get changes {flags(data.cluster)} --snapshot {earlier.snapshot} {limits}"
+        yield Hint(
+            "next: ", Suggestion("get changes", flags(data.cluster), Flags(snapshot=earlier.snapshot), limits)
+        )
 
 
 def _table(data: ChangesData, snapshot: str) -> Iterable[str]:
@@ -55,10 +57,8 @@ def _table(data: ChangesData, snapshot: str) -> Iterable[str]:
     ]
     yield from table(("ID", "TIME", "CHANGE", "OF", "ROWS"), rows, right=("ROWS",))
     yield "To see how the moment before the last one is restored (--database and --table restore less):"
-    target = ["--before", data.changes[-1].id]
-    if snapshot:
-        target += ["--snapshot", snapshot]
-    yield f"next: hasteward restore {flags(data.cluster)} {shlex.join(target)} --dry-run"
+    target = Flags(before=data.changes[-1].id, snapshot=snapshot or None)
+    yield Hint("next: ", Suggestion("restore", flags(data.cluster), target, dry_run=True))
 
 
 def _repository(inputs: Inputs) -> RepositoryRequest | None:

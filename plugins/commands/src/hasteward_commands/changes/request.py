@@ -11,6 +11,7 @@ from hasteward.app.output.results import ClusterData
 from hasteward.app.recovery import LogAccess
 from hasteward.app.world import is_out_of_reach
 from hasteward.domain.errors import HastewardError, Interrupted, InvalidInput
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:
@@ -76,7 +77,7 @@ class ChangesRequest:
         if not engine.supports("changes"):
             raise InvalidInput(
                 f"engine {engine.info.name} cannot list changes",
-                hint="hasteward engines   (shows what each engine supports)",
+                hint=Hint(Suggestion("engines"), "   (shows what each engine supports)"),
                 code="engine.unsupported",
             )
         saves_logs = engine.saves_logs(self.cluster.options)

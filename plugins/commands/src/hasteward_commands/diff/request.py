@@ -11,6 +11,7 @@ from hasteward.app.output.document import Result
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.recovery.named import snapshot_by_id
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, entries
+from hasteward.domain.suggestion import Suggestion
 from hasteward.pipelines.snapshots.catalog import require_one_cluster
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.ports.request import RepositoryRequest
@@ -157,7 +158,7 @@ def _file_changes(
 
 
 def _too_few_backups(message: str) -> InvalidInput:
-    return InvalidInput(message, hint="hasteward get backups", code="snapshot.none")
+    return InvalidInput(message, hint=Suggestion("get backups"), code="snapshot.none")
 
 
 def _compared_data(entry: SnapshotEntry, size: int) -> ComparedData:

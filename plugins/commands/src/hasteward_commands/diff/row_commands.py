@@ -6,7 +6,7 @@ import re
 from dataclasses import replace
 
 from hasteward.app.output_file import STDOUT, compressed
-from hasteward.kit.quoting import shell_word
+from hasteward.domain.quoting import shell_word
 from hasteward.pipelines.compare.parameters import CompareParameters
 from hasteward.ports.comparison import RowComparison
 from hasteward_commands.diff.row_results import RowCommandsData

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING
 from hasteward.app.output_file import STDOUT
 from hasteward.cli.common_text import dry_run
 from hasteward.cli.render.units import Verbatim, moment, table
+from hasteward.domain.quoting import printable
 from hasteward.domain.snapshots.listing import SnapshotType
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import counted, some_of
-from hasteward.kit.quoting import printable
 
 if TYPE_CHECKING:
     from hasteward.cli.paint import Paint
@@ -47,7 +48,7 @@ def row_diff(data: RowDiffData, paint: Paint) -> Iterator[str]:
         yield ""
         yield "No row is missing or changed, but the latest backup may be from after the accident."
         yield "Give the id of an earlier backup, or a moment with --at."
-        yield "  next: hasteward get backups"
+        yield Hint("  next: ", Suggestion("get backups"))
 
 
 def _title(snapshot: ComparedSnapshotData) -> str:
@@ -125,7 +126,7 @@ def _script(data: RowDiffData, database: ComparedDatabaseData) -> Iterator[str]:
         yield "Do not apply it to the compared server as it is now. Review it, and strike out unwanted rows:"
     for command in (commands.write, commands.review, commands.apply):
         if command:
-            yield f"  next: {command}"
+            yield Hint("  next: ", command)
 
 
 def _deleted_on_purpose(data: RowDiffData) -> str:
@@ -148,10 +149,10 @@ def _choices(database: ComparedDatabaseData) -> Iterator[str]:
         suspects = with_reused_keys.union(database.suspect_keys)
         tables = printable(some_of([name for name in database.doubted_keys if name not in suspects]))
         yield f"In {tables}, a key may stand for another row now. Only if equal keys are the same rows:"
-        yield f"  next: {commands.trust_keys}"
+        yield Hint("  next: ", commands.trust_keys)
     if commands.changed:
         yield (
             "--changed TABLE.COLUMN also puts back a column's old values, and overwrites later writes to"
             " that column. For example:"
         )
-        yield f"  next: {commands.changed}"
+        yield Hint("  next: ", commands.changed)

@@ -14,6 +14,7 @@ from hasteward.app.threads import map_in_threads
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.check import Check, CheckStatus
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.suggestion import Suggestion
 from hasteward.kit.kubernetes.permissions import missing_permissions
 from hasteward_commands.doctor.saved_logs import check_saved_logs
 
@@ -48,7 +49,10 @@ def check_engines(
         clusters = [(engine, cluster) for engine, cluster in clusters if cluster.cluster.name == only]
         if not clusters and not is_given:
             text = f"no engine lists a cluster {only!r} in namespace {search.namespace}"
-            yield None, Check("cluster", text, CheckStatus.PROBLEM, "hasteward get status -A")
+            yield (
+                None,
+                Check("cluster", text, CheckStatus.PROBLEM, Suggestion("get status", all_namespaces=True)),
+            )
 
     # `unread` are the engines that failed to list their clusters, and so may have some
     may_have_clusters = {engine.info.name for engine, _ in (*clusters, *unread)}

@@ -20,6 +20,7 @@ from hasteward.app.storage.space import Measuring, remedy
 from hasteward.app.threads import map_in_threads
 from hasteward.domain.backups.space import shortage
 from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.suggestion import Suggestion
 from hasteward.plugins import INSTALL_AN_ENGINE
 from hasteward.ports.kubernetes import NO_KUBERNETES, SECRETS
 from hasteward.ports.request import Access, ClusterRequest, PasswordSecret, RepositoryRequest
@@ -296,9 +297,9 @@ def _check_plugins(run: Execution) -> Iterator[CheckData]:
         yield CheckData("engines", "problem", "none is installed", INSTALL_AN_ENGINE)
     for broken in plugins.broken:
         text = f"{broken.name} cannot be loaded: {broken.reason}"
-        yield CheckData("plugin", "problem", text, "hasteward engines")
+        yield CheckData("plugin", "problem", text, Suggestion("engines"))
     for clash in plugins.clashes:
-        yield CheckData("plugin", "warning", f"{clash.name}: {clash.reason}", "hasteward plugins")
+        yield CheckData("plugin", "warning", f"{clash.name}: {clash.reason}", Suggestion("plugins"))
     try:
         check_own_observers(run.world, plugins)
     except HastewardError as error:

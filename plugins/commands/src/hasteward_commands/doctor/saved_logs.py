@@ -12,6 +12,7 @@ from hasteward.domain.check import Check, CheckStatus
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.moment import format_moment
 from hasteward.domain.snapshots.log_chains import LogChain, log_chains
+from hasteward.domain.suggestion import Suggestion
 from hasteward.pipelines.logs.exclusions import exclusion_error, unallowed
 from hasteward.ports.log_setup import LogAdvice, LogJob
 from hasteward.ports.logs import LogSource
@@ -110,6 +111,6 @@ def _describe_chain(chain: LogChain, request: ClusterRequest, jobs: Sequence[Log
     """Say up to when the logs are saved. A run that finds nothing new counts, although it saves nothing."""
     if chain.open_break:
         text = f"the saved logs end at {format_moment(chain.until)}: {chain.open_break.record.reason}"
-        return Check("logs", text, CheckStatus.WARNING, f"hasteward get status {request.cluster.flags}")
+        return Check("logs", text, CheckStatus.WARNING, Suggestion("get status", request.cluster.flags))
     until = max([chain.until, *(job.succeeded for job in jobs[:1] if job.succeeded)])
     return Check("logs", f"the logs are saved up to {format_moment(until)}")

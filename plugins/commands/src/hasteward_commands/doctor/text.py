@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.hints import labelled_lines
+from hasteward.domain.suggestion import Hint
 
 if TYPE_CHECKING:
     from hasteward_commands.doctor.request import CheckData, DoctorData
@@ -29,9 +30,8 @@ def doctor(data: DoctorData, paint: Paint, *, quiet: bool = False) -> Iterable[s
             continue
         state = colours[check.state](f"{check.state:<7}")
         yield f"{state}  {check.name:<{name_width}}  {check.text}"
-        for hint in check.next.splitlines():
-            for label, text in hint_lines(hint):
-                yield f"         {'':<{name_width}}  {label}: {text}"
+        for line in labelled_lines(check.next):
+            yield Hint(f"         {'':<{name_width}}  ", line)
     yield _summary(data)
 
 

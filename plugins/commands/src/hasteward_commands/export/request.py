@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, ClassVar
 
@@ -15,6 +14,7 @@ from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, Recipient
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.units import size
 from hasteward.pipelines.export.run import ExportResult, export
 from hasteward.pipelines.extract.run import extract
@@ -180,12 +180,14 @@ class ExportRequest:
 
     def _command_line(self) -> str:
         """Return this export as a command without its snapshot, for a hint."""
-        words = ["-o", self.file]
-        for database in self.options.databases:
-            words += ["--database", database]
-        if self.options.table:
-            words += ["--table", self.options.table]
-        return f"hasteward export {self.cluster.cluster.flags} {shlex.join(words)}"
+        options = self.options
+        return Suggestion(
+            "export",
+            self.cluster.cluster.flags,
+            file=self.file,
+            database=options.databases,
+            table=options.table or None,
+        )
 
     def _show_plan(self, run: Execution, entry: SnapshotEntry) -> None:
         """Show the plan of a dry run: which snapshot would be read, and where it would be written."""

@@ -23,6 +23,7 @@ from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.pins import DEFAULT_DAYS
 from hasteward.domain.snapshots.tags import tag_text
+from hasteward.domain.suggestion import Suggestion
 from hasteward.scheduling.evidence import Damaged, Evidence, Fact, Obstacle, Scheduled
 from hasteward_commands.fleet import rules
 from hasteward_commands.fleet.results import (
@@ -212,14 +213,14 @@ class Fleet:
                     code="repository.unread",
                     summary="repository cannot be read",
                     text=why,
-                    next="hasteward get repositories",
+                    next=Suggestion("get repositories"),
                     unread=True,
                 )
             else:
                 state = BackupState.MISSING
                 why = "no repository has a backup of it"
                 flags = f"-c {shlex.quote(table)}" if table or not ref else ref.flags
-                fact = Scheduled("backup", "", last=None, due=None, next=f"hasteward backup {flags}", why=why)
+                fact = Scheduled("backup", "", last=None, due=None, next=Suggestion("backup", flags), why=why)
             data = FleetClusterData(cluster, repository="", table=table, state=state, reason=why)
             yield FleetClusterRow(data, Evidence(ref or "", (fact,)))
 
@@ -330,7 +331,7 @@ def _describe_repository(contents: RepositoryContents, now: datetime) -> _Reposi
             code="repository.empty",
             summary="repository is empty",
             text=data.reason,
-            next=f"hasteward get backups {contents.flags}".rstrip(),
+            next=Suggestion("get backups", contents.flags).rstrip(),
             repository=name,
         )
         facts.append(empty)

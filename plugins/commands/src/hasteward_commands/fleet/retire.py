@@ -27,6 +27,7 @@ from hasteward.domain.snapshots.listing import (
     entries,
 )
 from hasteward.domain.snapshots.log_chains import RETIRED_LOGS, log_chains
+from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.units import some_of
 from hasteward.ports.repository import Repository
 from hasteward.ports.request import RepositoryRequest
@@ -122,7 +123,7 @@ class RetireRequest:
             name = "/".join(filter(None, (self.wanted.engine, self.wanted.namespace, self.wanted.cluster)))
             raise InvalidInput(
                 f"the repository holds no backup of {name}",
-                hint="hasteward get status --fleet",
+                hint=Suggestion("get status", fleet=True),
                 code="snapshot.none",
             )
         if len(clusters) > 1:

@@ -23,6 +23,7 @@ from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.relation import DataState, Relation, relate
 from hasteward.domain.snapshots.tags import tag_text
 from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.scheduling.attention import DAMAGED, DIFFERS, Reason, attention_reasons
 from hasteward.scheduling.evidence import Damaged, Fact, Gaps, Obstacle, Scheduled
 from hasteward.scheduling.promise import PATIENCE
@@ -128,7 +129,7 @@ def assess_backups(
     cluster's entry in `retirements`. `max_age`, such as ``26h``, applies where no schedule is recorded.
     `copied_every` is how often copies are expected. `naming` has the flags for suggested commands.
     """
-    command = f"hasteward get backups {naming.flags}"
+    command = Suggestion("get backups", naming.flags)
     no_backup = Scheduled("backup", naming.repository, last=None, due=None, next=command)
     dated = [entry for entry in backups if has_plausible_date(entry, now)]
     if not dated:
@@ -141,7 +142,7 @@ def assess_backups(
         unproven = replace(no_backup, why="none of its snapshots is proven")
         return [_conclude(SeriesAssessment(BackupState.UNKNOWN), [unproven], now)]
 
-    hint = f"only if its backups have ended on purpose: hasteward retire {naming.flags} --late"
+    hint = Hint("only if its backups have ended on purpose: ", Suggestion("retire", naming.flags, late=True))
     open_gap_ids = {gap.id for gap in open_gaps(current)}
     assessments: list[SeriesAssessment] = []
     for series in _active_series(all_series, current):

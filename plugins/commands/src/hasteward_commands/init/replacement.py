@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar
 
+from hasteward.domain.suggestion import Hint, kubectl
 from hasteward.ports.kubernetes import ApiForbidden
 from hasteward_commands.init.creation_record import ACCEPTED_ID, KUBERNETES_PREFIX, REPOSITORIES
 from hasteward_commands.init.request import InitData, InitRequest
@@ -37,6 +38,8 @@ class ReplaceRepository:
         try:
             run.kubernetes(repository.access).patch(REPOSITORIES, "", name, change)
         except ApiForbidden:
-            command = f"kubectl annotate --overwrite backuprepository {name} {ACCEPTED_ID}={data.id}"
-            run.warn("repository.unrecorded", f"it is refused until an administrator accepts it: {command}")
+            command = kubectl(f"annotate --overwrite backuprepository {name} {ACCEPTED_ID}={data.id}")
+            run.warn(
+                "repository.unrecorded", Hint("it is refused until an administrator accepts it: ", command)
+            )
         return data

@@ -14,6 +14,7 @@ from hasteward.app.output.results import PlanData
 from hasteward.app.storage.protection import store_protections
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RepositoryMissing
 from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.suggestion import Hint
 from hasteward.domain.text import without_passwords
 from hasteward.ports.optional import provides
 from hasteward.ports.request import RepositoryRequest
@@ -99,8 +100,10 @@ class InitRequest:
                 raise Refused(
                     f"the repository of {self.repository.name} is lost: it has existed, and now there is"
                     f" none at {without_passwords(self.repository.location)}",
-                    hint="bring its volume or bucket back; to abandon its backups and start a new"
-                    f" repository: {force_command}",
+                    hint=Hint(
+                        "bring its volume or bucket back; to abandon its backups and start a new repository: ",
+                        force_command,
+                    ),
                     code="repository.gone",
                 )
             data = self._create_or_accept(run, repository, like)
@@ -158,7 +161,7 @@ class InitRequest:
             # It is unknown whether a repository was deleted. That matters only if none exists now.
             if not (self.if_missing and self._can_accept_existing(repository)):
                 if isinstance(error, HastewardError):
-                    error.add_hint(f"if no repository was ever deleted there: {force_command}")
+                    error.add_hint(Hint("if no repository was ever deleted there: ", force_command))
                 raise
         was_deleted = provides(repository, traits.RecoverableRepository) and repository.way_back()
         if not was_deleted:
@@ -168,7 +171,7 @@ class InitRequest:
         except RepositoryMissing as error:
             raise Refused(
                 f"the repository at {without_passwords(self.repository.location)} was deleted",
-                hint=f"{error.hint}; to abandon it and start a new repository: {force_command}",
+                hint=Hint(error.hint, "; to abandon it and start a new repository: ", force_command),
                 code="repository.gone",
             ) from error
 

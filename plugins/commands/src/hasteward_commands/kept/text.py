@@ -9,6 +9,7 @@ from hasteward.cli.common_text import dry_run
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.units import table
 from hasteward.domain.restore.kept_data import KeptKind
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import short_age, size
 
 if TYPE_CHECKING:
@@ -25,7 +26,7 @@ def listing(
     """
     if not data.kept and not can_undo:
         yield "Restores have left nothing in the server. To list the pre-restore copies in the repository:"
-        yield "next: hasteward get backups --type recovered"
+        yield Hint("next: ", Suggestion("get backups", type="recovered"))
         return
     if not data.kept:
         yield "There are no pre-restore copies."
@@ -37,16 +38,16 @@ def listing(
         # Without the run's id, `undo` might undo a later restore of other data.
         if row.run and can_undo:
             yield "To undo it:"
-            yield f"next: {cluster.command('undo', row.run)}"
+            yield Hint("next: ", cluster.command("undo", row.run))
         yield "Only if you have completed the data by hand:"
-        yield f"next: {cluster.command('discard', '--mark', row.name)}"
+        yield Hint("next: ", cluster.command("discard", "--mark", row.name))
     for row in data.kept:
         if row.way_back:
             yield f"To replace all live data by {row.name}, without keeping it:"
-            yield f"next: {row.way_back}"
+            yield Hint("next: ", row.way_back)
     if len(incomplete) < len(data.kept):
         yield "To free the space:"
-        yield f"next: {cluster.command('discard')}"
+        yield Hint("next: ", cluster.command("discard"))
 
 
 def _cells(row: KeptRow) -> tuple[str, ...]:
@@ -71,4 +72,4 @@ def discarded(data: DiscardData, paint: Paint, *, cluster: ClusterRequest) -> It
         if data.skipped:
             names = [skipped.name for skipped in data.skipped]
             yield "Stop what uses it, and save what was written to it. To remove it anyway:"
-            yield f"next: {cluster.command('discard', *names, '--force')}"
+            yield Hint("next: ", cluster.command("discard", *names, "--force"))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import shlex
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -13,6 +12,7 @@ from hasteward.cli.shared import ENGINE, NAME, NAMESPACE, PART, REPOSITORY, SNAP
 from hasteward.cli.shared.repository import SELECTING
 from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.suggestion import Flags, Suggestion, WholeSuggestion
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -49,8 +49,8 @@ def _snapshot_filter(inputs: Inputs) -> SnapshotFilter:
     return replace(wanted, selected=inputs.selection())
 
 
-def _complete_command(inputs: Inputs, repository_flags: tuple[str, ...], restore: str) -> str:
-    """Append this run's flags to the suggested `restore` command, so that it can be pasted.
+def _restore_command(inputs: Inputs, repository_flags: tuple[str, ...], flags: Flags) -> Suggestion:
+    """Return the restore with these `flags`, to be pasted.
 
     If the cluster was only inferred from the snapshot (`inputs.assumed`), it is left out, so that the restore
     checks its target itself. Only `repository_flags` and ``--config`` are added then.
@@ -58,18 +58,8 @@ def _complete_command(inputs: Inputs, repository_flags: tuple[str, ...], restore
     from hasteward.cli.session import Session
 
     if isinstance(inputs, Session) and inputs.assumed.isdisjoint({NAME.name, NAMESPACE.name, VIA.name}):
-        return inputs.console.complete(restore)
-    words = list(repository_flags)
-    for file in inputs.typed("config"):
-        words += ["--config", file]
-    return " ".join([restore, *map(shlex.quote, words)])
-
-
-def _shorten_command(inputs: Inputs, restore: str) -> str:
-    """Name a configured cluster in the complete `restore` command by its table."""
-    from hasteward.cli.session import Session
-
-    return inputs.console.shorten(restore) if isinstance(inputs, Session) else restore
+        return Suggestion("restore", flags)
+    return WholeSuggestion("restore", flags, Flags.of_words(repository_flags), config=inputs.typed("config"))
 
 
 def _work(inputs: Inputs) -> Work:
@@ -87,9 +77,8 @@ def _work(inputs: Inputs) -> Work:
         offset=settings.integer("offset") or 0,
         limit=settings.integer("limit"),
     )
-    complete = partial(_complete_command, inputs, request.repository.words)
-    shorten = partial(_shorten_command, inputs)
-    return Work(request, partial(listing, asked=request, complete=complete, shorten=shorten))
+    restore = partial(_restore_command, inputs, request.repository.words)
+    return Work(request, partial(listing, asked=request, restore=restore))
 
 
 COMMAND = Command(

@@ -23,6 +23,7 @@ from hasteward.domain.snapshots.listing import (
     newest_proven,
 )
 from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.pipelines.snapshots.catalog import find_snapshot, holdings_of, require_one_cluster
 from hasteward.pipelines.snapshots.dump_choice import is_capture
 from hasteward.pipelines.snapshots.manifests import manifest_of
@@ -102,8 +103,11 @@ class LsRequest:
         if trail[-1].place != contents.place:
             raise InvalidInput(
                 f"snapshot {snapshot.short_id} has no {' '.join(map(repr, self.place))}",
-                hint=f"hasteward ls --snapshot {snapshot.short_id} --recursive   # --match searches the names"
-                "\nan earlier backup may have it: hasteward get backups",
+                hint=Hint(
+                    Suggestion("ls", snapshot=snapshot.short_id, recursive=True),
+                    "   # --match searches the names\nan earlier backup may have it: ",
+                    Suggestion("get backups"),
+                ),
                 code="ls.no_such_entry",
             )
         if self.limit is None and total > self.offset + limit:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from hasteward.cli.render.units import Verbatim, moment, table
+from hasteward.domain.quoting import shell_word
+from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.domain.units import size
-from hasteward.kit.quoting import shell_word
 
 if TYPE_CHECKING:
     from hasteward.cli.paint import Paint
@@ -23,12 +24,11 @@ def listing(
     paint: Paint,
     *,
     asked: LsRequest,
-    complete: Callable[[str], str],
-    shorten: Callable[[str], str],
+    restore: Callable[[Flags], Suggestion],
 ) -> Iterator[str]:
     """Yield the snapshot, its entries, and the command that restores what is listed.
 
-    `complete` adds the flags of this run to a command, and `shorten` removes those that a table implies.
+    `restore` makes that command from the flags that select the data.
     """
     cluster = data.cluster
     entry = data.entry
@@ -50,8 +50,7 @@ def listing(
     if asked.match and entry.opens:
         yield "This restores ALL of it, not only what matches. For one entry, give its name to hasteward ls."
     yield from (_OFFERS[name] for name in entry.offers if name in _OFFERS)
-    restore = _restore_command({"snapshot": data.snapshot[:8], **entry.restore}, complete)
-    yield Verbatim(f"Get it back: {shorten(restore)}")
+    yield Hint("Get it back: ", restore(Flags(snapshot=data.snapshot[:8], **entry.restore)))
 
 
 def _item_table(items: Sequence[Item], *, full: bool) -> Iterator[str]:
@@ -62,22 +61,6 @@ def _item_table(items: Sequence[Item], *, full: bool) -> Iterator[str]:
     header = [titles[column] for column in used_columns]
     cells = [[row[column] for column in used_columns] for row in rows]
     yield from map(Verbatim, table(header, cells, right=("SIZE",)))
-
-
-def _restore_command(settings: Mapping[str, object], complete: Callable[[str], str]) -> str:
-    """Return the restore command for `settings`, followed by the flags that `complete` adds."""
-    arguments = []
-    # `complete` sees dummy values, because it would take a real name such as FILE for a placeholder.
-    dummy_command = "hasteward restore"
-    for name, setting in settings.items():
-        flag = f"--{name.replace('_', '-')}"
-        values = setting if isinstance(setting, tuple) else (setting,)
-        for value in map(str, values):
-            separator = "=" if value.startswith("-") else " "
-            arguments.append(f"{flag}{separator}{shell_word(value)}")
-            dummy_command += f" {flag} x"
-    added_flags = complete(dummy_command).removeprefix(dummy_command)
-    return f"hasteward restore {' '.join(arguments)}{added_flags}"
 
 
 def _row(item: Item, *, full: bool) -> tuple[str, ...]:

@@ -40,6 +40,7 @@ from hasteward.domain.snapshots.listing import (
     entries,
 )
 from hasteward.domain.snapshots.removals import finished_removals
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import counted, some_of
 from hasteward.pipelines.snapshots.catalog import with_selection
 from hasteward.ports.request import RepositoryRequest
@@ -232,7 +233,7 @@ class PruneRequest:
         """
         has_tried_removal = len(remaining) < len(before) or error.message.startswith(restic.FORGETTING)
         removable = [] if has_tried_removal else remaining
-        error.hint = "\n".join((error.hint, *self._space_hints(run, removable)))
+        error.hint = Hint.of_lines((error.hint, *self._space_hints(run, removable)))
 
     def _with_space_warning(
         self, run: Execution, data: PruneData, disk: Disk | None, snapshots: Sequence[Snapshot]
@@ -416,14 +417,14 @@ class PruneRequest:
         if self.cluster and not clusters and left_alone:
             raise InvalidInput(
                 f"no policy applies to {', '.join(left_alone)}",
-                hint="hasteward get policies",
+                hint=Suggestion("get policies"),
                 code="policy.none",
             )
         if self.cluster and not clusters:
             name = f"{self.namespace}/{self.cluster}".removeprefix("/")
             raise InvalidInput(
                 f"the repository holds no snapshot of {name}",
-                hint="hasteward get backups",
+                hint=Suggestion("get backups"),
                 code="snapshot.none",
             )
         confirmed = run.confirmation.agreed or run.confirmation.token

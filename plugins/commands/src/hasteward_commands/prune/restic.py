@@ -14,6 +14,7 @@ from hasteward.adapters.restic.locks import run_locking
 from hasteward.adapters.restic.process import Launcher
 from hasteward.domain.backups.space import shortage
 from hasteward.domain.errors import DependencyError, RunFailed
+from hasteward.domain.suggestion import Hint
 from hasteward.domain.units import counted, size
 
 #: the kernel limits the arguments to 2 MiB
@@ -196,9 +197,11 @@ def _raise_if_full(launcher: Launcher, space_error: RunFailed | None) -> None:
     disk = disk_of(launcher.location)
     space_error.hint = _space_hint(disk)
     if disk and _NO_LOCK not in space_error.message:
-        space_error.hint += (
-            "\nor delete the old index first, which loses no backup, but none can be restored until this has"
-            f" finished: {command_for(launcher.location, launcher.named, 'prune', '--rebuild-index')}"
+        space_error.hint += Hint(
+            "\n"
+            "or delete the old index first, which loses no backup, but none can be restored until this"
+            " has finished: ",
+            command_for(launcher.location, launcher.named, "prune", "--rebuild-index"),
         )
     raise space_error
 

@@ -13,6 +13,7 @@ from hasteward.domain.backups.retention_policy import LOG_DAYS, ConfiguredRetent
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.pins import unexpired_pins
 from hasteward.domain.snapshots.series import series_of
+from hasteward.domain.suggestion import Hint
 from hasteward.domain.units import counted
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.prune.retentions import ClusterKey, cluster_key, key_of
@@ -57,7 +58,7 @@ def ways_to_free_space(
     for engine, namespace, cluster in sorted(logged)[:_MAX_SUGGESTIONS]:
         flags = ("-e", engine, "-n", namespace, "-c", cluster, "--keep-logs=0", "--dry-run")
         command = command_for(repository.location, repository.words, "prune", *flags)
-        yield f"to give up the saved logs of {namespace}/{cluster} before its newest backup: {command}"
+        yield Hint(f"to give up the saved logs of {namespace}/{cluster} before its newest backup: ", command)
     groups: dict[tuple[ClusterKey, str], list[SnapshotEntry]] = {}
     for entry in remaining:
         groups.setdefault((key_of(entry.snapshot), entry.snapshot.tags.type), []).append(entry)
@@ -71,7 +72,7 @@ def ways_to_free_space(
             command = command_for(
                 repository.location, repository.words, "prune", *suggestion.flags, "--dry-run"
             )
-            yield f"{suggestion.text}: {command}"
+            yield Hint(f"{suggestion.text}: ", command)
     yield "or back up to another repository, which starts without history; this one can still be read"
 
 

@@ -10,6 +10,7 @@ from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.backups.retention_policy import LOG_DAYS
 from hasteward.domain.snapshots.pins import DEFAULT_DAYS
+from hasteward.domain.suggestion import Hint, with_flags
 from hasteward.domain.units import counted
 
 if TYPE_CHECKING:
@@ -58,7 +59,7 @@ def _totals(data: PruneData, paint: Paint, command: str) -> Iterable[str]:
             yield "  hint: to remove exactly these, for good"
         else:
             yield "  hint: to delete only data that no snapshot needs"
-        yield f"  next: {command} --confirm {data.token}"
+        yield Hint("  next: ", with_flags(command, confirm=data.token))
 
 
 def _policy_line(policy: RetentionInEffectData) -> str:

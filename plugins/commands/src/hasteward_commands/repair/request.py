@@ -11,6 +11,7 @@ from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.domain import repair as asked
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, InvalidInput, Refused
+from hasteward.domain.suggestion import Flag, Flags, Suggestion
 from hasteward.pipelines.repair.advice import with_advice
 from hasteward.pipelines.repair.branches import SavedBranch, saved_branches
 from hasteward.pipelines.repair.run import repair
@@ -194,21 +195,17 @@ class RepairRequest:
 
     def _branch_data(self, branch: SavedBranch) -> SavedBranchData:
         """Describe a member's diverged data that was given up, with the command that shows its rows."""
-        member = ["-i", str(branch.ordinal)]
+        place = Flags(
+            self.cluster.cluster.flags,
+            Flags.of_words(self.cluster.flags + (self.repository.words if self.repository else ())),
+        )
+        snapshot = branch.snapshot[:8]
         if branch.is_damaged:
-            words = [
-                "export",
-                *member,
-                "--snapshot",
-                branch.snapshot[:8],
-                "--raw",
-                "-o",
-                f"{branch.member}.tar",
-            ]
+            files = Flags(instance=branch.ordinal, snapshot=snapshot, raw=True, file=f"{branch.member}.tar")
+            command = Suggestion("export", files, place)
         else:
-            words = ["diff", "--rows", *([branch.snapshot[:8]] if branch.snapshot else member)]
-        flags = self.cluster.flags + (self.repository.words if self.repository else ())
-        command = self.cluster.command(*words, flags=flags)
+            source = Flag(snapshot) if snapshot else Flags(instance=branch.ordinal)
+            command = Suggestion("diff", Flags(rows=True), source, place)
         return SavedBranchData(branch.member, branch.snapshot, command, branch.is_damaged)
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.common_text import dry_run
 from hasteward.cli.paint import Paint
 from hasteward.domain.report import Remediation
+from hasteward.domain.suggestion import Hint
 from hasteward_commands.repair.wording import NOT_HEALTHY, ONLY_WATCHED
 from hasteward_commands.triage.text import triage
 
@@ -48,7 +49,7 @@ def repair(data: RepairData, paint: Paint) -> Iterable[str]:
             yield f"The files of {branch.member} were given up. No server starts on them to show their rows."
         else:
             yield f"The data of {branch.member} was given up. It may have rows that the cluster lacks."
-        yield f"Look at it: {branch.command}"
+        yield Hint("Look at it: ", branch.command)
 
 
 def unpaused(data: RepairData, paint: Paint, *, repair_command: str) -> Iterable[str]:
@@ -57,4 +58,4 @@ def unpaused(data: RepairData, paint: Paint, *, repair_command: str) -> Iterable
         yield from dry_run(data.plan, paint, token=True)
     yield from data.done
     if data.unpaused:
-        yield f"  next: {repair_command}"
+        yield Hint("  next: ", repair_command)

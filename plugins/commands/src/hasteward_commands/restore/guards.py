@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.suggestion import suggestions_in
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -60,7 +61,7 @@ def guarded_context(owner: str, run: Execution, request: ClusterRequest) -> Iter
         # The token of a deleted object must not confirm a new object with the same name.
         about = plan.about or (plan.title,)
         # An offered command would put the repository's location into the object's status.
-        notes = tuple(note for note in plan.notes if ": hasteward restore " not in note)
+        notes = tuple(note for note in plan.notes if not suggestions_in(note, "restore"))
         return context.approve(replace(plan, about=(owner, *about), notes=notes))
 
     try:

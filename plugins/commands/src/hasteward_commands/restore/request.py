@@ -16,6 +16,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
 from hasteward.domain.restore.skipped_objects import OBJECTS_SKIPPED, ROWS_MISSING
 from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.suggestion import Hint, Suggestion, with_flags
 from hasteward.domain.units import some_of
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, is_capture
@@ -122,10 +123,10 @@ class RestoreData(Result):
         """The errors that explain the status PARTIAL, if any; the more serious one first."""
         errors = []
         if self.missing_rows:
-            hint = "\n".join(self.missing_rows_hints)
+            hint = Hint.of_lines(self.missing_rows_hints)
             error = RunFailed(
                 f"the backup is restored, but without the rows of {some_of(self.missing_rows)}",
-                hint=hint or "look for another backup that has them: hasteward get backups",
+                hint=hint or Hint("look for another backup that has them: ", Suggestion("get backups")),
                 code=ROWS_MISSING,
             )
             errors.append(error_data(error))
@@ -237,7 +238,7 @@ class RestoreRequest:
         )
         is_passive_copy = result.outcome.switched_off and self.options.is_copy and not self.options.only_adds
         command = self.cluster.command("restore", flags=self.flags)
-        take_over = f"{command} --snapshot {result.snapshot[:8]} --original-is-gone"
+        take_over = with_flags(command, snapshot=result.snapshot[:8], original_is_gone=True)
         return RestoreData(
             cluster=ClusterData.of(self.cluster.cluster),
             snapshot=result.snapshot,

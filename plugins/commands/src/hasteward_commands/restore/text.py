@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING
@@ -12,6 +11,7 @@ from hasteward.cli.common_text import dry_run, flags
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.units import moment, seconds
 from hasteward.domain.moment import format_moment
+from hasteward.domain.suggestion import Hint, Suggestion, names_command
 
 if TYPE_CHECKING:
     from hasteward.app.output.results import ClusterData
@@ -46,14 +46,14 @@ def restore(
     yield from (f"  off:      {text}" for text in data.switched_off)
     yield from _left_out(data, paint)
     if data.take_over:
-        yield f"This is a copy. If the original is gone for good, take its place: {data.take_over}"
-    if data.undo.startswith("hasteward restore"):
+        yield Hint("This is a copy. If the original is gone for good, take its place: ", data.take_over)
+    if names_command(data.undo, "restore"):
         yield "To bring back the replaced data:"
-        yield f"next: {data.undo}"
+        yield Hint("next: ", data.undo)
     elif data.undo:
-        yield f"Undo it: {data.undo}"
+        yield Hint("Undo it: ", data.undo)
     if has_triage and not data.untriaged:
-        yield f"Look at it: hasteward triage {flags(data.cluster)}"
+        yield Hint("Look at it: ", Suggestion("triage", flags(data.cluster)))
 
 
 def _left_out(data: RestoreData, paint: Paint) -> Iterable[str]:
@@ -66,7 +66,7 @@ def _left_out(data: RestoreData, paint: Paint) -> Iterable[str]:
         yield from skipped.sql.splitlines()
     if data.missing_rows_hints:
         yield paint.bad("Rows are missing. To bring them back:")
-        yield from (f"  {hint}" for hint in data.missing_rows_hints)
+        yield from (Hint("  ", hint) for hint in data.missing_rows_hints)
 
 
 def _recovery(data: PointInTimeData, cluster: ClusterData, paint: Paint) -> Iterable[str]:
@@ -81,4 +81,4 @@ def _recovery(data: PointInTimeData, cluster: ClusterData, paint: Paint) -> Iter
     if data.server:
         yield f"The recovered server is kept. Log in: {data.connect}"
         yield "To remove it:"
-        yield f"next: hasteward discard {shlex.quote(data.server)} {flags(cluster)}"
+        yield Hint("next: ", Suggestion("discard", flags(cluster), arguments=[data.server]))

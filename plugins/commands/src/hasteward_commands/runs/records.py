@@ -33,6 +33,7 @@ from hasteward.app.state import state_folder, unwritable
 from hasteward.cli.catalog import installed
 from hasteward.cli.session import RECORD_VARIABLE
 from hasteward.domain.errors import DependencyError, ExitCode, InvalidInput, Refused
+from hasteward.domain.suggestion import Suggestion
 
 #: the number of records that are kept
 KEPT = 1000
@@ -215,7 +216,7 @@ class Runs:
 
 
 def _unknown_run(text: str) -> InvalidInput:
-    return InvalidInput(text, hint="hasteward get runs", code="run.unknown")
+    return InvalidInput(text, hint=Suggestion("get runs"), code="run.unknown")
 
 
 def _parse_lines(text: bytes) -> Iterator[dict[str, Any]]:

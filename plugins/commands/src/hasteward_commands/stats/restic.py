@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from hasteward.adapters.restic.messages import StatsDocument, find_message
 from hasteward.adapters.restic.process import Launcher
 from hasteward.domain.errors import RunFailed
+from hasteward.domain.suggestion import Hint, Suggestion
 
 
 def stored_size(launcher: Launcher, tags: Sequence[str] = ()) -> int:
@@ -18,7 +19,7 @@ def stored_size(launcher: Launcher, tags: Sequence[str] = ()) -> int:
     if stats is None:
         raise RunFailed(
             "restic's answer about the size of the snapshots was not understood",
-            hint="install a tested restic: hasteward install-restic",
+            hint=Hint("install a tested restic: ", Suggestion("install-restic")),
             code="restic.answer",
         )
     return stats.total_size

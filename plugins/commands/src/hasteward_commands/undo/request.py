@@ -9,6 +9,7 @@ from hasteward.app import permissions
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.pipelines.undo.run import capabilities, needed_capabilities, undo
 from hasteward.ports.request import ClusterRequest
 from hasteward_commands.restore.guards import guarded_context
@@ -58,7 +59,7 @@ class UndoRequest:
             raise InvalidInput(
                 f"engine {engine.info.name} does not support undo: it cannot put back what a restore has"
                 " replaced, and makes no repairs",
-                hint="hasteward get backups   # restore an earlier one with --snapshot ID",
+                hint=Hint(Suggestion("get backups"), "   # restore an earlier one with --snapshot ID"),
                 code="engine.unsupported",
             )
         context = run.context(self.cluster)

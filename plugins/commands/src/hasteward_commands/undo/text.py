@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.common_text import dry_run, flags
 from hasteward.cli.paint import Paint
+from hasteward.domain.suggestion import Hint, Suggestion
 
 if TYPE_CHECKING:
     from hasteward_commands.undo.request import UndoData
@@ -23,7 +24,7 @@ def undo(data: UndoData, paint: Paint, *, has_triage: bool = True, can_undo: boo
     elif not data.run and not can_undo:
         yield "Nothing was undone: no repair is unfinished, and this engine cannot undo a restore."
         yield "To list what restores have kept, and the way back:"
-        yield f"next: hasteward get kept {flags(data.cluster)}"
+        yield Hint("next: ", Suggestion("get kept", flags(data.cluster)))
         return
     elif not data.run:
         yield "There is nothing to undo: no repair is unfinished, and there is no pre-restore copy."
@@ -32,4 +33,4 @@ def undo(data: UndoData, paint: Paint, *, has_triage: bool = True, can_undo: boo
         yield from (f"  {text}" for text in data.undone)
         yield from (f"  kept: {text}" for text in data.kept)
     if has_triage and not (data.dry_run or data.untriaged):
-        yield f"Look at it: hasteward triage {flags(data.cluster)}"
+        yield Hint("Look at it: ", Suggestion("triage", flags(data.cluster)))

@@ -18,6 +18,7 @@ from hasteward.domain.errors import DependencyError, HastewardError, Refused
 from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward.domain.reading import Known, Unread
 from hasteward.domain.snapshots.gaps import truncate_text
+from hasteward.domain.suggestion import Suggestion
 from hasteward.ports.discovery import ClusterObject, FoundCluster, annotated_time
 from hasteward.scheduling.evidence import FailedRun, ReplayTest
 from hasteward.scheduling.promise import TaskKind
@@ -124,7 +125,7 @@ def _parse_failure(
         repository="",
         code=code,
         cause=message,
-        next=f"hasteward verify {flags} --method native",
+        next=Suggestion("verify", flags, method="native"),
         since=time,
         succeeded=succeeded,
     )

@@ -16,6 +16,7 @@ from hasteward.domain.plan import Step
 from hasteward.domain.snapshots.listing import entries
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.verdict import LOGS_REPLAYED, VerdictResult
+from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.pipelines.verify.verdict import VerdictWriter, VerifyResult
 from hasteward.ports.context import DumpOptions
 from hasteward.ports.drill import DrillOptions
@@ -81,14 +82,14 @@ class NativeVerifyRequest:
         if is_superseded(refusal, options):
             return Unproven(
                 f"the saved logs end before the newest backup, and do not replay: {refusal.message}",
-                hint=f"{TEST_AFTER_BACKUP}: hasteward verify --method native {flags}",
+                hint=Hint(f"{TEST_AFTER_BACKUP}: ", Suggestion("verify", Flags(method="native"), flags)),
                 code=refusal.code,
             )
         if refusal.code == REPLAY_FAILED:
             backup = _selection_of_base(options).backup_command(flags)
             return Unproven(
                 what_is_at_stake(refusal.message),
-                hint=f"the logs replay again from a new backup: {backup}",
+                hint=Hint("the logs replay again from a new backup: ", backup),
                 code=refusal.code,
             )
         if refusal.code == "recovery.plugin":

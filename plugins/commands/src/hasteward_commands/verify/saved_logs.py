@@ -16,6 +16,7 @@ from hasteward.domain.backups.naming import Naming
 from hasteward.domain.errors import ExitCode, HastewardError, Unproven, Untried
 from hasteward.domain.snapshots.listing import entries
 from hasteward.domain.snapshots.log_chains import log_chains
+from hasteward.domain.suggestion import Hint
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward.scheduling.replay_tests import REPLAY_FAILED, failed_replay
@@ -159,7 +160,7 @@ class VerifyWithLogs:
             if logs and not (logs.error and logs.error.message.endswith(error.message)):
                 error.message += f"; {logs}"
                 if logs.verdict == ReplayVerdict.FAILED and logs.error:
-                    error.hint = f"{logs.error.hint}\n{error.hint}".strip()
+                    error.hint = Hint.of_lines([logs.error.hint, error.hint])
             raise
         return replace(data, logs=self._replay(run))
 

@@ -14,7 +14,9 @@ from hasteward.cli.render.console import complete_line, one_line
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import seconds, table
+from hasteward.cli.suggestions import Suggester
 from hasteward.domain.errors import ExitCode
+from hasteward.domain.suggestion import Hint
 
 if TYPE_CHECKING:
     from hasteward.app.output.results import Envelope
@@ -30,9 +32,7 @@ class JobView:
 
     job: Job
     text: Text
-    complete: Callable[[str], str]
-    #: like `complete`, but it names the tables of the configuration file in place of their flags
-    suggest: Callable[[str], str]
+    suggest: Suggester
     keys: Mapping[str, str]
 
 
@@ -107,7 +107,7 @@ def _answer_lines(
     mentions, a further hint names its key in the configuration file, from `keys`.
     """
     lines = _error_lines(answer, paint) if answer.data is None else text(answer.data, paint)
-    indented = [f"  {complete_line(line, complete)}" for line in lines]
+    indented = [Hint("  ", complete_line(line, complete)) for line in lines]
     return indented + [f"    {line}" for line in key_hints(indented, keys)]
 
 

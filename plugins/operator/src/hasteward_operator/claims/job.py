@@ -17,6 +17,7 @@ from hasteward.config.resolve import resolve_job
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, RunFailed
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.option import Kind as OptionKind
+from hasteward.domain.suggestion import kubectl
 from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.ports.kubernetes import (
     PERSISTENT_VOLUME_CLAIMS,
@@ -135,7 +136,7 @@ class WorkerJob:
     def lost(self, why: str) -> HastewardError:
         """Return the error for a connection that broke during an order. The worker may still be running."""
         job = f"Job {self._namespace}/{self._name}"
-        log = f"kubectl logs -n {self._namespace} job/{self._name}"
+        log = kubectl(f"logs -n {self._namespace} job/{self._name}")
         if ended := self._termination_reason():
             return RunFailed(f"{job} has ended without an answer: {ended}", hint=log, code="job.killed")
         return RunFailed(

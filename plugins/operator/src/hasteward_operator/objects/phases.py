@@ -18,9 +18,12 @@ from datetime import datetime
 
 from hasteward.app.output.document import stamp
 from hasteward.app.output.gaps import gaps_of
+from hasteward.cli.render.plain_hints import read_line
 from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.recovery.request import LATEST
 from hasteward.domain.restore.skipped_objects import OBJECT_FAILED, OBJECTS_SKIPPED, ROWS_MISSING
 from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP, SHRUNK
+from hasteward.domain.suggestion import kubectl, suggestions_in
 from hasteward.domain.units import some_of
 from hasteward.ports.kubernetes import Json, Resource
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
@@ -234,7 +237,7 @@ def _confirmation_message(body: Json, spec: DatabaseRestoreSpec, planned: Json) 
     subjects = some_of([text.partition(" (")[0] for text in plan.get("replaces") or ()])
     replaces = f"It replaces {subjects}. " if subjects else ""
     change = f"""'{{"spec":{{"confirm":"{planned["token"]}"}}}}'"""
-    command = f"kubectl patch databaserestore {meta['name']} -n {meta['namespace']} --type merge -p {change}"
+    command = kubectl(f"patch databaserestore {meta['name']} -n {meta['namespace']} --type merge -p {change}")
     return f"{wrong}{replaces}Read status.plan, then confirm it: {command}"
 
 
@@ -318,6 +321,28 @@ def _failure_message(task: Task, outcome: Outcome) -> str:
     return with_hint(failure_of(task, outcome).message, hints).rstrip(".")
 
 
+def _restore_advice(line: str, outcome: Outcome) -> str:
+    """Return what a line that suggests a restore means for a DatabaseRestore; "" for other lines."""
+    restores = suggestions_in(read_line(line), "restore")  # a Job reports its hint as text
+    if not restores:
+        return ""
+    restore = restores[-1]
+    purpose = line.partition(f": {restore}")[0]
+    snapshot = "".join(restore.values("--snapshot"))
+    last_flag = "".join(flag.name for flag in restore.flags.items[-1:])
+    is_recovery = restore.has("--at", "--before")
+    if restore.values("--at") == [LATEST] and last_flag == "--snapshot":
+        return f"{purpose}: a DatabaseRestore with `at: latest` and `snapshot: {snapshot}`"
+    is_alternative = bool(snapshot) and not is_recovery and purpose.startswith("to ")
+    if is_alternative and last_flag == "--snapshot":
+        return f"{purpose}: a DatabaseRestore with `snapshot: {snapshot}`"
+    is_forced = is_alternative and last_flag == "--force"
+    if is_forced and outcome.error == OBJECT_FAILED:
+        return f"{purpose}: a DatabaseRestore with `snapshot: {snapshot}` and `skipBroken: true`"
+    needs_flags = is_forced or (is_recovery and snapshot) or last_flag == "--replace-table"
+    return f"on the command line: {line}" if needs_flags else ""
+
+
 def _hints(outcome: Outcome) -> Iterator[str]:
     """Yield a failed run's hints for the status of a DatabaseBackup or DatabaseRestore, which has no flags.
 
@@ -328,19 +353,8 @@ def _hints(outcome: Outcome) -> Iterator[str]:
     is_veto = outcome.status is ExitCode.REFUSED and not outcome.error.startswith("gate.")
     is_recovery_error = outcome.error.startswith("recovery.")
     for line in outcome.hint.splitlines():
-        if logs := re.fullmatch(r"(.*?): hasteward restore .* --at latest --snapshot (\w+)", line):
-            yield f"{logs[1]}: a DatabaseRestore with `at: latest` and `snapshot: {logs[2]}`"
-        elif re.search(r" --(at|before) .*--snapshot ", line):
-            yield f"on the command line: {line}"
-        elif other := re.fullmatch(r"(to .*?): hasteward restore .* --snapshot (\w+)", line):
-            yield f"{other[1]}: a DatabaseRestore with `snapshot: {other[2]}`"
-        elif forced := re.fullmatch(r"(to .*?): hasteward restore .* --snapshot (\w+) --force", line):
-            if outcome.error == OBJECT_FAILED:
-                yield f"{forced[1]}: a DatabaseRestore with `snapshot: {forced[2]}` and `skipBroken: true`"
-            else:
-                yield f"on the command line: {line}"
-        elif line.endswith(" --replace-table"):
-            yield f"on the command line: {line}"
+        if advice := _restore_advice(line, outcome):
+            yield advice
         elif is_recovery_error and re.search(r"(^| )--\w", line) and "kubectl" not in line:
             yield f"on the command line: {line}"
         elif is_veto or is_recovery_error:

@@ -14,6 +14,7 @@ from hasteward.app.output.promises import BrokenData, Promises
 from hasteward.app.output.results import ClusterData
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Forbidden, Known, Reading, Unread
+from hasteward.domain.suggestion import kubectl
 from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
 from hasteward.scheduling.attention import attention_reasons, breaks_promise, promise_of
@@ -114,7 +115,7 @@ def _unread_policies(why: str) -> Obstacle:
         code="policy.unread",
         summary="what is scheduled cannot be read",
         text=why,
-        next="kubectl get backuppolicies,backuprepositories",
+        next=kubectl("get backuppolicies,backuprepositories"),
         unread=True,
     )
 

@@ -9,6 +9,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.domain.suggestion import Suggestion, kubectl
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import Json
 from hasteward.scheduling.attention import HEALTH
@@ -21,9 +22,9 @@ from hasteward_operator.policies.rules import PREFIX, ClusterPolicy
 from hasteward_operator.policies.scheduled_tasks import policy_breaches
 
 #: shows the operator and the pods of its Jobs
-SHOW_PODS = "kubectl get pods -A -l app.kubernetes.io/name=hasteward"
-SHOW_POLICIES = "hasteward get policies"
-SHOW_RIGHTS = "kubectl describe clusterrole hasteward-operator"
+SHOW_PODS = kubectl("get pods -A -l app.kubernetes.io/name=hasteward")
+SHOW_POLICIES = Suggestion("get policies")
+SHOW_RIGHTS = kubectl("describe clusterrole hasteward-operator")
 
 
 def policy_facts(
@@ -34,7 +35,7 @@ def policy_facts(
     `repositories` are the names of the existing BackupRepositories, or None if they are not known.
     """
     for gap in policy_breaches(policy, repositories, now):
-        command = "kubectl get backuprepositories" if gap.code == "repository.gone" else SHOW_POLICIES
+        command = kubectl("get backuprepositories") if gap.code == "repository.gone" else SHOW_POLICIES
         yield not_carried_out(gap.code, gap.text, command)
 
 
@@ -62,7 +63,7 @@ def cluster_facts(cluster: FoundCluster, policy: ClusterPolicy, records: Records
         yield replace(_promise_fact(promise, record, kubectl_target, flags), missing=missing)
         for gap in open_gaps(record.gaps, policy):
             ids = shlex.quote(",".join(_ids_to_accept(gap, records, policy)))
-            accept = f"kubectl annotate --overwrite {kubectl_target} {PREFIX}accept-gaps={ids}"
+            accept = kubectl(f"annotate --overwrite {kubectl_target} {PREFIX}accept-gaps={ids}")
             yield Gaps(repository, (_with_annotation_hint(gap),), flags, accept)
 
 
@@ -126,7 +127,7 @@ def repository_facts(name: str, status: Json, records: Records) -> Iterator[Fact
             code="repository.unread",
             summary="repository cannot be read",
             text=error,
-            next=f"hasteward doctor {flags}",
+            next=Suggestion("doctor", flags),
             repository=name,
             unread=True,
         )
@@ -138,7 +139,7 @@ def repository_facts(name: str, status: Json, records: Records) -> Iterator[Fact
 def unwritten_status_fact(text: str, repository: str = "", since: datetime | None = None) -> Obstacle:
     """Return the fact that the operator cannot write to the object of a cluster, or of `repository`."""
     # The usual cause is that the pod behind an admission webhook is down.
-    command = "kubectl get deployments -A"
+    command = kubectl("get deployments -A")
     return Obstacle(STATUS, "status.unwritten", "status is outdated", text, command, repository, since)
 
 
@@ -156,11 +157,11 @@ def _promise_fact(promise: Promise, record: PromiseRecord, kubectl_target: str, 
     error_source = record.error.partition(".")[0]
     if error_source in {"", "job", "operator"}:
         # No run has reported an error, so look at the pods of the operator and its Jobs.
-        command = SHOW_PODS
+        command: str = SHOW_PODS
     elif promise.kind in {TaskKind.BACKUP, TaskKind.COPY}:
-        command = f"hasteward doctor {flags}"
+        command = Suggestion("doctor", flags)
     else:
-        command = f"kubectl describe {kubectl_target}"
+        command = kubectl(f"describe {kubectl_target}")
     return Promised(promise, record, command)
 
 

@@ -7,6 +7,7 @@ from typing import TypeVar
 from pydantic import ValidationError
 
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.suggestion import kubectl
 from hasteward.ports.kubernetes import Json
 from hasteward_operator.policies.models import (
     BackupPolicySpec,
@@ -24,7 +25,7 @@ def not_installed(kinds: str) -> InvalidInput:
     """Return the error for a CustomResourceDefinition that is not installed."""
     return InvalidInput(
         f"the API server does not know {kinds}: the CustomResourceDefinition is not installed",
-        hint="kubectl apply --server-side -k deploy/crds",
+        hint=kubectl("apply --server-side -k deploy/crds"),
         code="resource.not_installed",
     )
 
@@ -63,7 +64,7 @@ def read(model: type[P], kind: str, body: Json, part: str) -> P:
             problems.append(f"{path}: {problem['msg']}")
         fields = "; ".join(problems)
         name = (body.get("metadata") or {}).get("name", "")
-        hint = f"kubectl edit {kind.lower()} {name}"
+        hint = kubectl(f"edit {kind.lower()} {name}")
         raise InvalidInput(
             f"{kind} {name} cannot be used: {fields}", hint=hint, code="resource.invalid"
         ) from None

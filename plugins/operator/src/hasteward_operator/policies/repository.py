@@ -14,6 +14,7 @@ from hasteward.app.output.repositories import NamedRepository, RepositoryData
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.restic_options import ResticOptions
 from hasteward.domain.snapshots.gaps import digest
+from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.text import NotText, text_of
 from hasteward.ports.kubernetes import SECRETS, ApiNotFound, Json, Kubernetes
 from hasteward.ports.request import Access, PasswordSecret, RepositoryRequest
@@ -126,7 +127,7 @@ def _read_object(kubernetes: Kubernetes, name: str) -> Json:
     if not _NAME.fullmatch(name):
         raise InvalidInput(
             f"{name!r} cannot be the name of a BackupRepository",
-            hint="hasteward get repositories",
+            hint=Suggestion("get repositories"),
             code="resource.missing",
         )
     try:
@@ -137,7 +138,7 @@ def _read_object(kubernetes: Kubernetes, name: str) -> Json:
         existing = _existing_names(kubernetes)
         raise InvalidInput(
             f"there is no BackupRepository {name}",
-            hint=f"there are: {', '.join(existing)}" if existing else "hasteward get repositories",
+            hint=f"there are: {', '.join(existing)}" if existing else Suggestion("get repositories"),
             code="resource.missing",
         ) from error
 

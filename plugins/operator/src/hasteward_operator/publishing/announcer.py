@@ -18,6 +18,7 @@ from hasteward.app.output.gaps import gaps_of
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.domain.report import Health
+from hasteward.domain.suggestion import Suggestion, with_flags
 from hasteward.ports.context import Reporter
 from hasteward.ports.discovery import ClusterObject, FoundCluster, annotated_time
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
@@ -459,7 +460,7 @@ class Announcer:
         """
         cluster = managed.found.cluster
         if reason and reason != self._not_repaired.get(cluster):
-            command = f"{managed.request.command('repair')} --dry-run"
+            command = with_flags(managed.request.command("repair"), dry_run=True)
             self._cluster_event(managed, EventText("NotRepairedYet", f"{reason}   [{command}]"))
         self._not_repaired[cluster] = reason
 
@@ -631,7 +632,7 @@ class Announcer:
         command = self._requests.command(task, managed.found, policy)
         self._cluster_event(managed, event_of(task, outcome, command))
         if outcome.is_done and self._messenger:
-            show_status = f"hasteward get status {cluster.flags}"
+            show_status = Suggestion("get status", cluster.flags)
             part = notice_part(cluster, code, "the saved logs have a hole", text, show_status)
             self._messenger.notice(part, [policy.policy])
 
@@ -644,7 +645,7 @@ class Announcer:
         self._dropped[cluster] = names, repository
         text = f"dropped since the last backup: {names}; older backups have the data until they are pruned"
         flags = f"{cluster.flags} --backups-path {location_of(repository)}"
-        command = f"hasteward get backups {flags}"
+        command = Suggestion("get backups", flags)
         self._cluster_event(managed, EventText("DatabaseDropped", f"{text}   [{command}]"))
         if self._messenger:
             part = notice_part(cluster, "backup.dropped", "a database was dropped", text, command)

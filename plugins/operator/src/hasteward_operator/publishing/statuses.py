@@ -8,6 +8,7 @@ from contextlib import suppress
 from datetime import datetime
 
 from hasteward.app.output.document import stamp
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes, Resource
 from hasteward.scheduling.attention import Reason, attention_reasons, breaks_promise, rank
 from hasteward.scheduling.promise import STATUS
@@ -61,7 +62,7 @@ def _attention_condition(body: Json, reasons: Sequence[tuple[str, Reason]], now:
         for name, why in ranked[:_MAX_EXPLAINED]
     ]
     if rest := ranked[_MAX_EXPLAINED:]:
-        lines.append(f"and {len(rest)} more: hasteward get status -A")
+        lines.append(Hint(f"and {len(rest)} more: ", Suggestion("get status", all_namespaces=True)))
     reason = "None"
     if ranked:
         _, most_serious = ranked[0]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from hasteward import EngineContext, Refused, RunFailed, Selection, some_of
+from hasteward import EngineContext, Hint, Refused, RunFailed, Selection, Suggestion, some_of
 from hasteward_sql.mysql.collect.catalog import (
     NEW_PREFIX,
     CrossSchemaKey,
@@ -167,6 +167,9 @@ def _refuse_half_swapped(marks: Mapping[str, Mapping[str, bytes]]) -> None:
         return
     raise Refused(
         f"a restore was interrupted: {state}",
-        hint=f"run the same hasteward restore again, which repairs this first; or hasteward undo {run}",
+        hint=Hint(
+            "run the same restore again, which repairs this first; or undo it: ",
+            Suggestion("undo", arguments=[run]),
+        ),
         code="dump.half_restored",
     )

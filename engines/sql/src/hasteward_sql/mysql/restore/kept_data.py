@@ -8,9 +8,11 @@ from collections.abc import Sequence
 from hasteward import (
     DataOperation,
     EngineContext,
+    Hint,
     KeptData,
     KeptKind,
     Refused,
+    Suggestion,
     Warned,
     end_orphans,
     require_listed,
@@ -111,7 +113,9 @@ def check_unneeded(
         if needed := [data.name for data in chosen if data.run in runs]:
             raise Refused(
                 f"an interrupted swap still needs {', '.join(needed)}; nothing was discarded",
-                hint=f"hasteward undo {run}   # with the same options; or restore again",
+                hint=Hint(
+                    Suggestion("undo", arguments=[run]), "   # with the same options; or restore again"
+                ),
                 code="discard.needed",
             )
     dropped = {data.name for data in chosen if data.kind is not KeptKind.INCOMPLETE}

@@ -16,6 +16,7 @@ from hasteward import (
     DataOperation,
     EngineContext,
     HastewardError,
+    Hint,
     PhaseStarted,
     Plan,
     PutBack,
@@ -24,6 +25,7 @@ from hasteward import (
     RunFailed,
     Step,
     StepDone,
+    Suggestion,
     counted,
     end_orphans,
     outdated,
@@ -101,7 +103,7 @@ def undo_restore(
         raise Refused(
             f"run {run} has no pre-restore copy in the server: it replaced nothing,"
             " or the replaced schemas were dropped (--no-keep-old, hasteward discard, or by hand)",
-            hint="hasteward get backups   (restore from a backup instead)",
+            hint=Hint(Suggestion("get backups"), "   (restore from a backup instead)"),
             code="undo.nothing_kept",
         )
     look = admit_unforced(context, server, DataOperation.UNDO, grouped=grouped)
@@ -210,7 +212,9 @@ def _check_order(survey: Survey, chosen: Iterable[KeptSchema]) -> None:
         if later:
             raise Refused(
                 f"run {later[-1]} has replaced schema {kept.live} after run {kept.run}",
-                hint=f"hasteward undo {later[-1]}   (that one first, with the same options)",
+                hint=Hint(
+                    Suggestion("undo", arguments=[later[-1]]), "   (that one first, with the same options)"
+                ),
                 code="undo.replaced",
             )
 
@@ -243,7 +247,11 @@ def _check_complete(survey: Survey, chosen: Collection[KeptSchema], *, named: bo
     )
     if named:
         return [text]
-    raise Refused(text, hint=f"hasteward undo {run}   # with the same options", code="undo.incomplete")
+    raise Refused(
+        text,
+        hint=Hint(Suggestion("undo", arguments=[run]), "   # with the same options"),
+        code="undo.incomplete",
+    )
 
 
 def _check_server(
@@ -360,7 +368,7 @@ def _put_back(
             raise  # This error already describes the state of the table.
         raise RunFailed(
             f"{error.message}; schema {', '.join(kept.live for kept in chosen)} is not restored",
-            hint=f"hasteward undo {run}   (with the same options; does the rest)",
+            hint=Hint(Suggestion("undo", arguments=[run]), "   (with the same options; does the rest)"),
             code="undo.partly",
         ) from error
     finish_swaps(context, server, swaps, pending_views)

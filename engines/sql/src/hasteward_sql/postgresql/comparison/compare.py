@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
@@ -12,11 +11,13 @@ from hasteward import (
     DumpProof,
     DumpSink,
     EngineContext,
+    Hint,
     InvalidInput,
     RestoreSource,
     RowComparison,
     RunFailed,
     ServerLook,
+    Suggestion,
 )
 from hasteward_sql.comparison.compare import compare_rows
 from hasteward_sql.comparison.live_server import compare_admitted
@@ -49,7 +50,7 @@ def compare_with_live(
     if not choice.databases:
         raise InvalidInput(
             f"{server.login} has no database {database} that accepts connections",
-            hint=f"if it was dropped: hasteward restore --database {shlex.quote(database)}",
+            hint=Hint("if it was dropped: ", Suggestion("restore", database=database)),
             code="dump.no_such_database",
         )
 

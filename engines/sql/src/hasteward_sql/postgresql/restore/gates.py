@@ -6,7 +6,7 @@ import re
 import shlex
 from collections.abc import Collection, Iterable
 
-from hasteward import InvalidInput, Manifest, Refused, RestoreOptions
+from hasteward import Hint, InvalidInput, Manifest, Refused, RestoreOptions, Suggestion
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.lock_diagnosis import STANDBY_HINT
 from hasteward_sql.postgresql.facts.capacity import MIB
@@ -61,7 +61,7 @@ def check_source(manifest: Manifest, options: RestoreOptions) -> list[str]:
     if lacking:
         raise Refused(
             f"the manifest has no section for {', '.join(lacking)}",
-            hint="choose another snapshot: hasteward get backups",
+            hint=Hint("choose another snapshot: ", Suggestion("get backups")),
             code="restore.no_section",
         )
     return wanted
@@ -101,7 +101,7 @@ def check_version(manifest: Manifest, server: Release, whole: str) -> None:
     if not source_major(manifest):
         raise Refused(
             f"the manifest does not say which server was dumped ({manifest.server_version!r})",
-            hint="choose another snapshot: hasteward get backups",
+            hint=Hint("choose another snapshot: ", Suggestion("get backups")),
             code="restore.version",
         )
     if server.major < source_major(manifest):

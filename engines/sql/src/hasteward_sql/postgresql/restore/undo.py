@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from hasteward import (
     EngineContext,
+    Hint,
     PhaseStarted,
     Plan,
     PutBack,
@@ -17,6 +18,7 @@ from hasteward import (
     Reversal,
     Step,
     StepDone,
+    Suggestion,
     counted,
     rounded_size,
 )
@@ -83,7 +85,7 @@ def undo_restore(
         raise Refused(
             f"run {run} has no pre-restore copy in {destination.texts.whole}: it replaced nothing,"
             " or the replaced databases were dropped (--no-keep-old, discard, or by hand)",
-            hint="hasteward get backups   (restore from a backup instead)",
+            hint=Hint(Suggestion("get backups"), "   (restore from a backup instead)"),
             code="undo.nothing_kept",
         )
     chosen_run = run or replace(own_restores, undoable=frozenset({*swaps, *tables})).to_undo()

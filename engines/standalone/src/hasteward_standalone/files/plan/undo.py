@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 
-from hasteward import KeptBy, Refused, last_restore
+from hasteward import Hint, KeptBy, Refused, Suggestion, last_restore
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.facts import RestoreFolder, Traces
 from hasteward_standalone.files.plan import SIDECARS, Listing, SwapScope, all_ancestors, parent
@@ -109,7 +109,10 @@ def _require_kept_everywhere(directories: Mapping[str, Traces], run: str) -> Non
         if traces.restores.last == run and not traces.of(run):
             raise Refused(
                 f"the files that run {run} has replaced in {path} were deleted, so it cannot be undone there",
-                hint=f"hasteward undo {run}   # with the same options; undoes it in the other directories",
+                hint=Hint(
+                    Suggestion("undo", arguments=[run]),
+                    "   # with the same options; undoes it in the other directories",
+                ),
                 code="undo.nothing_kept",
             )
 

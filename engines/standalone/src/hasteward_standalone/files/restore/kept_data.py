@@ -6,7 +6,18 @@ import contextlib
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from hasteward import EngineContext, KeptData, KeptKind, Place, Refused, RunFailed, Unproven, require_listed
+from hasteward import (
+    EngineContext,
+    Hint,
+    KeptData,
+    KeptKind,
+    Place,
+    Refused,
+    RunFailed,
+    Suggestion,
+    Unproven,
+    require_listed,
+)
 from hasteward_standalone.files.collect.scripts import changing_argv
 from hasteward_standalone.files.collect.search import search
 from hasteward_standalone.files.collect.shell import (
@@ -94,7 +105,7 @@ def discard(context: EngineContext, where: Place, folders: Sequence[str], chosen
             if traces.half and (name in {traces.half.name, traces.source} or not traces.source):
                 raise Refused(
                     f"{data.name} has files of a swap that was interrupted; nothing was discarded",
-                    hint="hasteward undo   # with the same options",
+                    hint=Hint(Suggestion("undo"), "   # with the same options"),
                     code="discard.needed",
                 )
             if data.kind is KeptKind.REPLACED:

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 
-from hasteward import EngineContext, InvalidInput, Place, capture, rounded_size, upload
+from hasteward import EngineContext, Hint, InvalidInput, Place, Suggestion, capture, rounded_size, upload
 from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.backup import Chunks, DirectoryBackup
@@ -197,8 +197,10 @@ class Stage:
             if not _matches_any(pattern, extracted):
                 raise InvalidInput(
                     f"nothing in the snapshot matches --include-path {pattern}",
-                    hint="a pattern that begins with a slash is a full path; to see the files:"
-                    f" hasteward ls --snapshot {self.saved.source.snapshot_id[:8]} --recursive",
+                    hint=Hint(
+                        "a pattern that begins with a slash is a full path; to see the files: ",
+                        Suggestion("ls", snapshot=self.saved.source.snapshot_id[:8], recursive=True),
+                    ),
                     code="restore.no_such_file",
                 )
             if not _matches_any(pattern, incoming):

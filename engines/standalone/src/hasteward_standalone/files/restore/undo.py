@@ -8,6 +8,7 @@ from dataclasses import replace
 from hasteward import (
     ClusterRef,
     EngineContext,
+    Hint,
     Place,
     Plan,
     PutBack,
@@ -15,6 +16,7 @@ from hasteward import (
     Reversal,
     Step,
     StepDone,
+    Suggestion,
     counted,
     end_orphans,
     outdated,
@@ -89,7 +91,10 @@ def undo_restore(
     if missing and not run:
         raise Refused(
             f"run {run_to_undo} cannot be undone completely: {notes[0]}",
-            hint=f"to put back the rest, and set the live files aside: hasteward undo {run_to_undo}",
+            hint=Hint(
+                "to put back the rest, and set the live files aside: ",
+                Suggestion("undo", arguments=[run_to_undo]),
+            ),
             code="undo.incomplete",
         )
     old = planned.free_name(context.run.job)
@@ -211,7 +216,9 @@ def _require_undoable(site: Site, run: str, chosen: Mapping[str, RestoreFolder])
         raise Refused(
             f"run {run} left nothing in these directories of {site.where} that could be restored: it replaced"
             " nothing, or the files it replaced were deleted (--no-keep-old, discard, or by hand)",
-            hint="hasteward get backups   (if files were replaced, restore one of these snapshots)",
+            hint=Hint(
+                Suggestion("get backups"), "   (if files were replaced, restore one of these snapshots)"
+            ),
             code="undo.nothing_kept",
         )
     for path, folder in chosen.items():
@@ -228,7 +235,10 @@ def _require_undoable(site: Site, run: str, chosen: Mapping[str, RestoreFolder])
         if later := [kept.run for kept in since if not kept.undoes]:
             raise Refused(
                 f"{path} no longer has the files of run {run}: run {later[-1]} has replaced them",
-                hint=f"hasteward undo {later[-1]}   (undo that run first, with the same options)",
+                hint=Hint(
+                    Suggestion("undo", arguments=[later[-1]]),
+                    "   (undo that run first, with the same options)",
+                ),
                 code="undo.replaced",
             )
 

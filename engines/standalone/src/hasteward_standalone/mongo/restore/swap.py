@@ -13,7 +13,7 @@ from typing import Any
 
 from bson import json_util
 
-from hasteward import HastewardError, Refused, RunFailed
+from hasteward import HastewardError, Refused, RunFailed, Suggestion
 from hasteward_standalone.mongo.collect.archive import FUNCTIONS, Collection, CollectionKind, CollectionName
 from hasteward_standalone.mongo.collect.client import command, drop
 from hasteward_standalone.mongo.collect.journal import JOURNAL, OLD, JournalRecord, Phase, ServerState, job_of
@@ -171,7 +171,7 @@ def swap(session: Session, record: JournalRecord) -> JournalRecord:
 def _half_done_error(error: RunFailed) -> RunFailed:
     return RunFailed(
         f"the swap is half done, and nothing is lost: {error.message}",
-        hint="hasteward undo",
+        hint=Suggestion("undo"),
         code="restore.swap",
     )
 

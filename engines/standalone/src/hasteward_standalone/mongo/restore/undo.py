@@ -4,7 +4,18 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward import ClusterRef, EngineContext, Plan, PutBack, Refused, Reversal, Step, outdated
+from hasteward import (
+    ClusterRef,
+    EngineContext,
+    Hint,
+    Plan,
+    PutBack,
+    Refused,
+    Reversal,
+    Step,
+    Suggestion,
+    outdated,
+)
 from hasteward_standalone.mongo.collect.client import Client
 from hasteward_standalone.mongo.collect.journal import (
     OLD,
@@ -124,7 +135,7 @@ def _record_to_undo(state: ServerState, run: str) -> JournalRecord | None:
     if run and run not in done:
         raise Refused(
             f"run {run} has swapped nothing in the server, or was undone before it had finished",
-            hint="hasteward get backups   # restore from a backup instead",
+            hint=Hint(Suggestion("get backups"), "   # restore from a backup instead"),
             code="undo.nothing_kept",
         )
     return done.get(run)
@@ -141,7 +152,7 @@ def _require_undoable(state: ServerState, undone: JournalRecord) -> None:
         raise Refused(
             f"collections that run {undone.run} replaced were dropped (--no-keep-old, discard, or by hand):"
             f" {', '.join(missing)}",
-            hint="hasteward get backups   # restore from a backup instead",
+            hint=Hint(Suggestion("get backups"), "   # restore from a backup instead"),
             code="undo.nothing_kept",
         )
     loaded = [names[uuid] for uuid in undone.incoming if uuid in names]
@@ -150,7 +161,7 @@ def _require_undoable(state: ServerState, undone: JournalRecord) -> None:
     if is_gone or is_set_aside:
         raise Refused(
             f"what run {undone.run} loaded is no longer live: a later restore or undo has replaced it",
-            hint="hasteward get backups   # restore from a backup instead",
+            hint=Hint(Suggestion("get backups"), "   # restore from a backup instead"),
             code="undo.not_live",
         )
 

@@ -7,7 +7,6 @@ the file instead of flags.
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -25,13 +24,13 @@ from hasteward.cli.inputs import Inputs
 from hasteward.cli.paint import Paint
 from hasteward.cli.shared import CLUSTER, CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
 from hasteward.cli.shared.hooks import BACKUP_HOOKS, HOOK_TIMEOUT
-from hasteward.cli.short_commands import shorten_command
-from hasteward.cli.suggestions import complete_command
+from hasteward.cli.suggestions import Suggester
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
 from hasteward.config.setting import Setting, engine_settings, setting_of
 from hasteward.config.tables import Table, tables
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.text import without_passwords
 from hasteward.scheduling.promise import TaskKind
 from hasteward.scheduling.schedule import Schedule
@@ -394,11 +393,7 @@ class Jobs:
             request = error
             text = _no_text
 
-        def complete(command: str) -> str:
-            return complete_command(inputs.settings, complete_command(settings, command))
-
-        def suggest(command: str) -> str:
-            return shorten_command(settings, complete(command))
+        suggest = Suggester(settings, inputs, is_job=True)
 
         hooks = None
         # MARK is set if a hook has started this process. Running hooks again could recurse.
@@ -406,7 +401,7 @@ class Jobs:
             hooks = HookPrograms(
                 job.programs, [job.command], job.hook_seconds, os.environ, run.recorder.detail, job.name
             )
-        retry_command = complete(shlex.join(["hasteward", "run", job.name, "--failed"]))
+        retry_command = suggest(Suggestion("run", arguments=[job.name], failed=True))
         keys = {setting.flag: name for name, setting in self._options(job.command, job.verb).items()}
         runnable = Job(
             job.name,
@@ -424,7 +419,7 @@ class Jobs:
             saves_logs=job.saves_logs,
             reason_to_skip=partial(reason_to_skip, self._deciding_clusters(planned), run),
         )
-        return JobView(runnable, text, complete, suggest, keys)
+        return JobView(runnable, text, suggest, keys)
 
     def _deciding_clusters(self, planned: PlannedJob) -> Sequence[Settings | Table]:
         """Return the clusters to ask whether this machine should skip the job, as a standby does.

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 
 from hasteward.app.observing.run_parts import Assignment, failure_job_key, parts_of
 from hasteward.cli.inference.clusters import uncovered_data
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.notifications.assignment import describe_work, sends_messages
-from hasteward.cli.short_commands import shorten_command
 from hasteward.config.tables import tables
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.run import RunPart
+from hasteward.domain.suggestion import Suggestion
 from hasteward.scheduling.evidence import Uncovered
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.reporting.configuration import fixed_part
@@ -118,11 +116,11 @@ def _assignment(planned: PlannedJob, view: JobView, inputs: Inputs) -> Assignmen
         cluster=job.about,
         name=job.cluster_name if about_cluster else "",
         advice=inputs.execution.recorder.advice,
-        again=view.complete(shlex.join(["hasteward", "run", job.name, "--failed"])),
+        again=view.suggest(Suggestion("run", arguments=[job.name], failed=True)),
         succeeded=last.succeeded if last else None,
         is_job=True,
     )
-    work = describe_work(work, planned.settings, view.complete, partial(shorten_command, planned.settings))
+    work = describe_work(work, planned.settings, view.suggest)
 
     def advice_with_table_keys(hint: str) -> list[str]:
         lines = work.advice(hint)

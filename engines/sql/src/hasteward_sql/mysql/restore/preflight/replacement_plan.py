@@ -4,7 +4,18 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward import EngineContext, InvalidInput, Plan, Reversal, RunFailed, Step, counted, some_of
+from hasteward import (
+    EngineContext,
+    Hint,
+    InvalidInput,
+    Plan,
+    Reversal,
+    RunFailed,
+    Step,
+    Suggestion,
+    counted,
+    some_of,
+)
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.marks import KeptSchema
 from hasteward_sql.mysql.collect.privilege_checks import check_schema_privileges
@@ -35,7 +46,7 @@ def plan_restore(context: EngineContext, server: Server, item: RestoreItem, *, k
     if item.entry.get("without_rows"):
         raise InvalidInput(
             f"the snapshot has no rows of {table} (ignore-table-data), so it would only empty the table",
-            hint="hasteward get backups   # select another one with --snapshot ID",
+            hint=Hint(Suggestion("get backups"), "   # select another one with --snapshot ID"),
             code="restore.no_rows",
         )
     plan = _plan(context, server, table, item.names.old, keep_old=keep_old)

@@ -9,10 +9,12 @@ from difflib import get_close_matches
 
 from hasteward import (
     EngineContext,
+    Hint,
     InvalidInput,
     Manifest,
     Refused,
     RestoreOptions,
+    Suggestion,
     capture,
     counted,
     rounded_size,
@@ -47,14 +49,14 @@ def check_source(manifest: Manifest, databases: Collection[str]) -> list[str]:
     if not wanted:
         raise InvalidInput(
             "the snapshot has no user schema",
-            hint="choose another snapshot: hasteward get backups",
+            hint=Hint("choose another snapshot: ", Suggestion("get backups")),
             code="restore.nothing",
         )
     for name in wanted:
         if any(manifest.section(f"{kind}:{name}") is None for kind in ("tables", "programs", "views")):
             raise Refused(
                 f"the manifest lacks a section of {name}",
-                hint="choose another snapshot: hasteward get backups",
+                hint=Hint("choose another snapshot: ", Suggestion("get backups")),
                 code="restore.no_section",
             )
     return wanted

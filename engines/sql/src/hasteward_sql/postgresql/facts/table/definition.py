@@ -11,7 +11,7 @@ import shlex
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from hasteward import InvalidInput
+from hasteward import InvalidInput, Suggestion
 from hasteward_sql.postgresql.facts.encoding import codec_of, printable
 from hasteward_sql.postgresql.facts.quoting import STRING, identifier, unquote
 from hasteward_sql.postgresql.facts.statements import QUALIFIED, Chunks, Part, parts, unquoted
@@ -257,7 +257,7 @@ def find_table(dump: Chunks, wanted: str, database: str, encoding: str) -> Table
     for member in members:
         if definitions[member].rows is None:
             what = f"the rows of {'.'.join(names[member])} are not in the backup"
-            raise InvalidInput(printable(what), hint="hasteward get backups", code="restore.no_such_table")
+            raise InvalidInput(printable(what), hint=Suggestion("get backups"), code="restore.no_such_table")
     columns = _columns(definitions, key, wanted).values()
     schema, name = names[key]
     return TableDefinition(

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Protocol
 
-from hasteward import Feed, Piece, Section, SectionBytes, Unproven, Workers
+from hasteward import Feed, Hint, Piece, Section, SectionBytes, Suggestion, Unproven, Workers
 from hasteward_sql.load_order import LoadOrder, Locks
 from hasteward_sql.postgresql.facts import spans as cuts
 from hasteward_sql.postgresql.facts.load_steps import LockFinder, Step, load_steps
@@ -123,7 +123,7 @@ class _SectionReader:
                 if chunk is None:
                     raise Unproven(
                         "a section is shorter than its manifest says",
-                        hint="choose another snapshot, and check the repository: hasteward check",
+                        hint=Hint("choose another snapshot, and check the repository: ", Suggestion("check")),
                         code="proof.short",
                     )
                 self._rest = chunk
@@ -142,7 +142,7 @@ class _SectionReader:
         if self._rest or any(self._chunks):
             raise Unproven(
                 "a section is longer than its manifest says",
-                hint="choose another snapshot, and check the repository: hasteward check",
+                hint=Hint("choose another snapshot, and check the repository: ", Suggestion("check")),
                 code="proof.section",
             )
 

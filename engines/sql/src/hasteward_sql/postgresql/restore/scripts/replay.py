@@ -19,7 +19,7 @@ import secrets
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from hasteward import FED_DESCRIPTOR, EngineContext, Section, SectionBytes, Unproven
+from hasteward import FED_DESCRIPTOR, EngineContext, Hint, Section, SectionBytes, Suggestion, Unproven
 from hasteward_sql.postgresql.collect.client import LOAD_SETTINGS, Login, psql
 from hasteward_sql.postgresql.facts.statements import Edit, edited
 from hasteward_sql.postgresql.restore.model import Destination
@@ -143,7 +143,7 @@ class ReplayedSection:
         if opening and opening[1] and not section.closing:
             raise Unproven(
                 "a section starts with \\restrict and does not end with \\unrestrict",
-                hint="choose another snapshot: hasteward get backups",
+                hint=Hint("choose another snapshot: ", Suggestion("get backups")),
                 code="restore.restrict",
             )
         self.opening = opening[0].count(b"\n") if opening else 0

@@ -9,7 +9,18 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from hasteward import EngineContext, Plan, PutBack, Refused, Reversal, RunFailed, Step, counted
+from hasteward import (
+    EngineContext,
+    Hint,
+    Plan,
+    PutBack,
+    Refused,
+    Reversal,
+    RunFailed,
+    Step,
+    Suggestion,
+    counted,
+)
 from hasteward_sql.comparison.replaced_keys import KeyDoubts
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql import sequences
@@ -228,7 +239,7 @@ def check_logged(members: Sequence[str], unlogged: Collection[str]) -> None:
     if empty:
         raise Refused(
             f"no point in time has the rows of an unlogged table: {some(printable(empty))}",
-            hint="restore the table from a backup: hasteward get backups",
+            hint=Hint("restore the table from a backup: ", Suggestion("get backups")),
             code="recovery.unlogged",
         )
 

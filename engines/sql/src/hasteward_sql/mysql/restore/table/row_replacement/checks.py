@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hasteward import EngineContext, InvalidInput, Refused, RunFailed, counted, some_of
+from hasteward import EngineContext, Hint, InvalidInput, Refused, RunFailed, Suggestion, counted, some_of
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.parked_tables import ForeignKeyLink, TableName
 from hasteward_sql.mysql.restore.table.row_replacement.live_table import (
@@ -64,7 +64,7 @@ def _check_columns(context: EngineContext, server: Server, table: ReplacedTable,
     if not stored:
         raise Refused(
             f"the rows for {table} were in {'.'.join(source)}, which is gone",
-            hint="hasteward get backups   # restore from a backup instead",
+            hint=Hint(Suggestion("get backups"), "   # restore from a backup instead"),
             code="undo.nothing_kept",
         )
     changes = [f"{name} was dropped" for name in stored if name not in table.columns]

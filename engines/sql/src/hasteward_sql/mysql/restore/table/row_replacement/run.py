@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from hasteward import EngineContext, HastewardError, Refused, RunFailed, outdated
+from hasteward import EngineContext, HastewardError, Hint, Refused, RunFailed, Suggestion, outdated
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.parked_tables import TableName
 from hasteward_sql.mysql.dump.definitions import trigger_tables
@@ -113,7 +113,7 @@ def _settle(context: EngineContext, server: Server, table: ReplacedTable, old: s
     except HastewardError as error:
         raise RunFailed(
             f"the replacement of {table} is unfinished, and the table may reject writes: {error.message}",
-            hint=f"hasteward undo {run}   # with the same options; or restore again",
+            hint=Hint(Suggestion("undo", arguments=[run]), "   # with the same options; or restore again"),
             code="restore.partly",
         ) from error
 
