@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from command_parts import parts_of
 from source_index import Function, Module, last_name, source_index
 
 PLACEHOLDER = re.compile(r"<[a-z_0-9]+>")
@@ -75,7 +76,8 @@ class Scope:
             case ast.Subscript():
                 return self._entries(node.value)
             case ast.Call():
-                return self._result(node)
+                parts = parts_of(node)
+                return self._joined(parts) if parts else self._result(node)
         return []
 
     def _joined(self, parts: Sequence[ast.expr]) -> list[str]:

@@ -162,6 +162,8 @@ def test_our_commands_are_understood_and_reach_the_same_kubernetes() -> None:
         asked = parser.parse(shlex.split(line, comments=True)[1:], installed)
         if isinstance(asked, parser.Invocation):
             lost = {one.name for one in asked.verb.settings if not asked.given.get(one.name)} & set(GIVEN)
+            if asked.given.get("backups_path") not in {None, GIVEN["backups_path"]}:
+                lost -= {"restic_password_file"}  # it is about another repository
             wrong += [f"{line}: it lacks {lost}"] if lost else []
 
     assert wrong == []

@@ -17,8 +17,8 @@ from hasteward.cli.command import Verbosity
 from hasteward.cli.render.console import Console, OutputMode, complete_line
 from hasteward.cli.render.heartbeat import Heartbeat
 from hasteward.cli.render.progress import LineMeter, LiveMeter, Meter
-from hasteward.domain.suggestion import Hint, commands_in
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone, Warned
+from hasteward.domain.suggestion import Hint, commands_in
 
 #: seconds between two progress lines of a phase
 _JSONL_SECONDS = 1.0

@@ -101,7 +101,8 @@ class InitRequest:
                     f"the repository of {self.repository.name} is lost: it has existed, and now there is"
                     f" none at {without_passwords(self.repository.location)}",
                     hint=Hint(
-                        "bring its volume or bucket back; to abandon its backups and start a new repository: ",
+                        "bring its volume or bucket back; to abandon its backups and start a new"
+                        " repository: ",
                         force_command,
                     ),
                     code="repository.gone",
