@@ -9,7 +9,7 @@ from typing import Any
 from hasteward.testing.streams import Result
 
 
-class Recording:
+class RecordedProgram:
     """A program that notes the answers of `program`, so that `replay` can repeat them."""
 
     def __init__(self, program: Callable[[Any, Sequence[str], bytes], Result]) -> None:

@@ -39,7 +39,7 @@ def hand_over(launcher: Launcher, arguments: Sequence[str]) -> NoReturn:
             # Restic strips spaces from a file, and standard input belongs to the user.
             environment["RESTIC_PASSWORD"] = password
         for descriptor in (pipe, *launcher.files):
-            os.set_inheritable(descriptor, True)  # noqa: FBT003
+            os.set_inheritable(descriptor, True)  # noqa: FBT003 (it takes no keywords)
         # The user's flags come last, so that they override the configured ones.
         _execute([*ssh_files_prefix(launcher.files), launcher.program.path, *flags, *arguments], environment)
 

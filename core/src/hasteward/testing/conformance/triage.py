@@ -22,7 +22,7 @@ from hasteward.testing.conformance.base import (
     lost_streams,
 )
 from hasteward.testing.faults import away
-from hasteward.testing.recording import Recording
+from hasteward.testing.recording import RecordedProgram
 from hasteward.testing.world import World
 
 
@@ -67,7 +67,7 @@ class TriageConformance(Conformance):
         engine = self.addressed(Capability.TRIAGE)
         for state in (HEALTHY, *self.states):
             first = self.world(state)
-            recording = first.streams.program = Recording(first.streams.program)
+            recording = first.streams.program = RecordedProgram(first.streams.program)
             report = first.triage(engine)
             twin = self.world(state)
             twin.options = first.options
