@@ -17,7 +17,7 @@ from office import until
 from playwright.sync_api import expect, sync_playwright
 
 from tests.console.support.running_console import OPERATE, started, tokens
-from tests.engines.sql.mysql.support.binlog_kit import LOGGING, LoggedSite, logged_site
+from tests.engines.sql.mysql.support.binlog_kit import LOGGING, LoggedSite, logged_site, moment
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
@@ -38,6 +38,7 @@ def site() -> Iterator[LoggedSite]:
         """)
         made.said("backup")
         made.sql("INSERT INTO a.t (n) VALUES (2); FLUSH BINARY LOGS")
+        moment()  # The logs cover a moment only from the second after the backup.
         made.save_logs("--schedule", "*/5 * * * *")
         made.purge()
         yield made
@@ -116,6 +117,11 @@ def test_the_console_shows_a_break_and_restores_to_the_end_of_the_saved_logs(sit
         expect(page.locator(".clusters")).to_contain_text(re.compile("logs: .*have a break", re.DOTALL))
         page.get_by_role("link", name="wiki", exact=True).click()
         expect(page.locator("#health")).to_contain_text(re.compile("Logs saved until.*end at", re.DOTALL))
+        page.locator(".time-line a.saved").click()
+        expect(page.locator("main")).to_contain_text("The saved logs that continue backup")
+        page.get_by_role("button", name="Show the plan").click()
+        expect(page.locator("main")).to_contain_text(re.compile("replay .* of the saved binary logs"))
+        page.goto(f"{console.url}/cluster?name=wiki")
         page.get_by_role("link", name="Restore", exact=True).first.click()
         page.get_by_role("link", name="restore to the end of the saved logs").click()
         expect(page.locator("[name=at]")).to_have_value("latest")
