@@ -148,7 +148,7 @@ def _listening_socket(host: str, port: int) -> socket.socket:
     except OSError as error:
         raise hw.DependencyError(
             f"cannot listen on port {port} of {host}: {os.strerror(error.errno or 0)}",
-            hint="hasteward console --listen 127.0.0.1:0   # takes a free port",
+            hint=hw.Hint(hw.Suggestion("console", listen="127.0.0.1:0"), "   # takes a free port"),
             code="console.port",
         ) from None
 

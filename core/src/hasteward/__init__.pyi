@@ -336,6 +336,7 @@ from .domain.suggestion import Syntax as Syntax
 from .domain.suggestion import with_flags as with_flags
 from .domain.suggestion import suggestions_in as suggestions_in
 from .cli.suggestions import pasteable as pasteable
+from .cli.render.plain_hints import read_command as read_command
 
 # Text and small files
 from .cli.paint import Paint as Paint

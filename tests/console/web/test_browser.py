@@ -402,7 +402,7 @@ def test_an_alert_restores_lost_databases_and_tables_and_keeps_newer_rows(
     alert = open_alert(page, "shop")
     sql(fleet, "INSERT INTO events VALUES (0, 'newer')")
     page.screenshot(path=tmp_path / "alert.png")
-    buttons = alert.get_by_role("button").all_inner_texts()[:5]
+    buttons = alert.locator("form button").all_inner_texts()
     assert buttons == [
         "Restore database crm",
         "Restore a copy of database app",

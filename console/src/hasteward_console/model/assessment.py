@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
@@ -26,7 +25,7 @@ def reasons_in(status: hw.Json, common: Sequence[str]) -> list[Reason]:
     return [
         Reason(
             cluster=full_name(row["cluster"]) if row["cluster"] else "",
-            next=_with_common_flags(row["next"], common),
+            next=with_common_flags(row["next"], common),
             last_good=parse_time(row["lastGood"]),
             repository=row["repository"],
             about=row["about"],
@@ -44,7 +43,7 @@ def reasons_in(status: hw.Json, common: Sequence[str]) -> list[Reason]:
 def uncovered_in(status: hw.Json, common: Sequence[str]) -> list[Uncovered]:
     """Return the data that no backup covers. The `common` flags are added to the next commands."""
     rows = status["uncovered"]
-    return [Uncovered(row["name"], row["message"], _with_common_flags(row["next"], common)) for row in rows]
+    return [Uncovered(row["name"], row["message"], with_common_flags(row["next"], common)) for row in rows]
 
 
 def without_archive(status: hw.Json) -> set[str]:
@@ -52,13 +51,15 @@ def without_archive(status: hw.Json) -> set[str]:
     return {full_name(note["cluster"]) for note in status["notes"] if note["code"] == "recovery.off"}
 
 
-def _with_common_flags(command: str, common: Sequence[str]) -> str:
+def with_common_flags(command: str, common: Sequence[str]) -> str:
     """Append `common`, the console's own ``--config FILE``, to a suggested command, so that it can be pasted.
 
     Commands of other programs, and those that already name a configuration file, stay as they are.
     """
-    is_lacking = common and command.startswith("hasteward ") and "--config" not in command
-    return f"{command} {shlex.join(common)}" if is_lacking else command
+    value = hw.read_command(command) if common else None
+    if isinstance(value, hw.Suggestion) and not value.has("--config"):
+        return value.with_flags(hw.Flags.of_words(common))
+    return command
 
 
 def by_cluster(reasons: Iterable[Reason]) -> Mapping[str, Sequence[Reason]]:

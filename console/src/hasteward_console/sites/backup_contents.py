@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import quote, unquote_to_bytes
 
+import hasteward as hw
 from hasteward_console.model.overview import Backup, Cluster, full_name
 from hasteward_console.model.problem import Problem, refused, unknown
 from hasteward_console.sites.base import Site
@@ -117,6 +118,6 @@ class Contents:
                 message = (
                     f"the configuration file has no directory {' or '.join(saved_paths)} for {target.title}"
                 )
-                hint = f"to get the restore command, run:\n{self.site.processes.line(self.words())}"
+                hint = hw.Hint("to get the restore command, run:\n", self.site.processes.line(self.words()))
                 raise refused("console.other_directory", message, hint)
         return values

@@ -231,7 +231,7 @@ class Site(ABC):
     def hint(self, text: str, cluster: Cluster) -> str:
         """Return a hint about a cluster, with each command on a line of its own, ready to be pasted."""
         del cluster
-        return "\n".join(hw.pasteable(self._inputs.settings, text))
+        return hw.Hint.of_lines(hw.pasteable(self._inputs.settings, text))
 
     def peek(self, words: Words) -> Answer | None:
         """Return a recent answer of a read-only command, or start the command and return None."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import shlex
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -389,17 +388,18 @@ class LocalSite(Site):
         A suggested command names the cluster, but not how to reach it, the configuration file, or the
         repository.
         """
+        repository = hw.Flags.of_words(_repository_flag(self._default_repository(cluster)))
         lines = []
         for line in hw.pasteable(self._tables.get(cluster.key, self._inputs).settings, text):
-            padded_words = [*line.split(), "", ""]
-            program, verb, *rest = padded_words
-            missing_flags: Words = ()
-            if program == "hasteward" and "--config" not in rest:
-                missing_flags += self.processes.common
-            if program == "hasteward" and "repository" in ACTS.get(verb, ()) and "--backups-path" not in rest:
-                missing_flags += _repository_flag(self._default_repository(cluster))
-            lines.append(" ".join((line, *map(shlex.quote, missing_flags))))
-        return "\n".join(lines)
+            lines.append(assessment.with_common_flags(line, self.processes.common))
+            lacks_repository = (
+                isinstance(line, hw.Suggestion)
+                and not line.has("--backups-path")
+                and "repository" in ACTS.get(line.verb, ())
+            )
+            if lacks_repository:
+                lines[-1] = hw.with_flags(lines[-1], repository)
+        return hw.Hint.of_lines(lines)
 
     def layout(self, cluster: Cluster) -> hw.DumpLayout | None:
         """Return the layout of the cluster's backups. For a named cluster it includes the directories."""

@@ -9,7 +9,6 @@ import asyncio
 import contextlib
 import json
 import secrets
-import shlex
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, date, datetime
@@ -123,19 +122,23 @@ class PublishedSite(Site):
             await asyncio.to_thread(self._api.try_create, resource, namespace, body)
             steps = [f"create the DatabaseBackup {name}", "the operator backs up what the policy selects"]
             plan = _plan_json({"title": f"back up {namespace}/{order.cluster.name}", "steps": steps})
-            return Draft(plan, f"echo {shlex.quote(json.dumps(body))} | kubectl create -f -", (run, ""))
+            create = hw.ShellCommand("echo", json.dumps(body), hw.Syntax("|"), "kubectl", "create", "-f", "-")
+            return Draft(plan, create, (run, ""))
         created = await asyncio.to_thread(self._api.create, resource, namespace, body)
         try:
             # Kubernetes drops a field that it does not know, and the plan would be for the latest backup
             if dropped := body["spec"].keys() - created["spec"].keys():
                 message = f"the installed DatabaseRestore has no field {min(dropped)}"
-                raise refused("console.old_crd", message, "kubectl apply --server-side -k deploy/crds")
+                apply = hw.ShellCommand("kubectl", "apply", "--server-side", "-k", "deploy/crds")
+                raise refused("console.old_crd", message, apply)
             status = await self._wait_for_plan(run)
         except BaseException:
             await self._withdraw(run)
             raise
-        patch = shlex.quote(json.dumps({"spec": {"confirm": status["token"]}}))
-        line = f"kubectl patch databaserestore {name} -n {namespace} --type merge -p {patch}"
+        patch = json.dumps({"spec": {"confirm": status["token"]}})
+        line = hw.ShellCommand(
+            "kubectl", "patch", "databaserestore", name, "-n", namespace, "--type", "merge", "-p", patch
+        )
         warnings = tuple(Problem("plan.warning", text) for text in status["plan"].get("warnings", ()))
         return Draft(_plan_json(status["plan"]), line, (run, status["token"]), warnings)
 
@@ -198,9 +201,9 @@ class PublishedSite(Site):
         """Return the kubectl command that describes this run, or lists all runs for ""."""
         if run:
             resource, namespace, name = _address(run)
-            return f"kubectl describe {resource.plural} {name} -n {namespace}"
-        where = f"-n {self._namespace}" if self._namespace else "-A"
-        return f"kubectl get databasebackups,databaserestores {where}"
+            return hw.ShellCommand("kubectl", "describe", resource.plural, name, "-n", namespace)
+        where = ("-n", self._namespace) if self._namespace else ("-A",)
+        return hw.ShellCommand("kubectl", "get", "databasebackups,databaserestores", *where)
 
     async def run(self, run: str) -> hw.RunRecord:
         """Return a run's record, read from its Kubernetes object."""
@@ -215,8 +218,8 @@ class PublishedSite(Site):
         if run.command == "backup" and not run.stage:
             return "A running backup continues even if you delete its DatabaseBackup."
         limit = "started" if run.command == "backup" else "begun to change live data"
-        command = f"kubectl delete {resource.plural} {name} -n {namespace}"
-        return f"Deleting the object cancels the run, unless the run has {limit}:\n{command}"
+        command = hw.ShellCommand("kubectl", "delete", resource.plural, name, "-n", namespace)
+        return hw.Hint(f"Deleting the object cancels the run, unless the run has {limit}:\n", command)
 
     async def lines(self, run: str, offset: int) -> tuple[list[hw.Json], int]:
         """Return output lines made from the object's status, and the next offset.

@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
-import shlex
 import sys
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
+import hasteward as hw
 from hasteward_console.model.problem import Problem, busy
 
 AT_ONCE = 4
@@ -61,8 +61,8 @@ class Processes:
         self._cache: dict[Words, asyncio.Task[Answer]] = {}
 
     def line(self, words: Iterable[str]) -> str:
-        """Return the command line that a person would type."""
-        return shlex.join(("hasteward", *_with_flags(words, *self.common)))
+        """Return the command line that a person would type. It is what the console runs, word for word."""
+        return hw.ShellCommand("hasteward", *_with_flags(words, *self.common))
 
     def start(self, words: Words) -> asyncio.Task[Answer]:
         """Queue a command, and return the task with its answer. Raise Denied if too many commands wait."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Iterator
 from datetime import UTC, datetime
 from http import HTTPStatus
 from typing import Any
@@ -25,8 +26,18 @@ _UNPRINTABLE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u206
 
 def _printable(value: Any) -> Any:
     """Replace control and text-direction characters in a string that a template prints."""
-    # keep the type: a macro returns Markup, which would be escaped again as a plain `str`
-    return type(value)(_UNPRINTABLE.sub("\ufffd", value)) if isinstance(value, str) else value
+    if not isinstance(value, str):
+        return value
+    text = _UNPRINTABLE.sub("\ufffd", value)
+    # a macro returns Markup, which would be escaped again as a plain `str`
+    return type(value)(text) if hasattr(value, "__html__") else text
+
+
+def hint_lines(hint: str) -> Iterator[tuple[str, bool]]:
+    """Yield each line of a hint, with whether it is a command that can be pasted."""
+    for line in hw.Hint(hint).splitlines():
+        first, *others = hw.Hint(line).parts or [""]
+        yield line, not others and hw.read_command(first) is not None
 
 
 def legible(name: str) -> str:
@@ -71,6 +82,10 @@ _TEMPLATES = Environment(
 _TEMPLATES.filters |= {"size": hw.size, "span": span, "legible": legible, "relative": relative, "utc": utc}
 _TEMPLATES.globals |= {
     "link": link,
+    "hint_lines": hint_lines,
+    "suggestion": hw.Suggestion,
+    "suggestions_in": hw.suggestions_in,
+    "with_flags": hw.with_flags,
     "copy_name": copy_name,
     "describe": describe,
     "result_by_file": result_by_file,
