@@ -388,30 +388,26 @@ def open_alert(page: Page, cluster: str) -> Locator:
 
 
 @pytest.mark.long
-def test_an_alert_restores_lost_databases_and_tables_and_keeps_newer_rows(
+def test_an_alert_restores_lost_tables_and_keeps_newer_rows(
     page: Page, fleet: demo.Fleet, tmp_path: Path
 ) -> None:
     rows = "AS SELECT n, md5(n::text) FROM generate_series(1, 30000) n"
-    sql(fleet, "CREATE DATABASE crm")
-    sql(fleet, f"CREATE TABLE leads {rows}", "crm")
     sql(fleet, f'CREATE TABLE "Odd, <b>" {rows}; CREATE TABLE events {rows}')
     for _ in range(3):
         back_up(fleet, "shop")
-    sql(fleet, "DROP DATABASE crm")
     sql(fleet, 'DROP TABLE "Odd, <b>"; TRUNCATE events')
     alert = open_alert(page, "shop")
     sql(fleet, "INSERT INTO events VALUES (0, 'newer')")
     page.screenshot(path=tmp_path / "alert.png")
     buttons = alert.locator("form button").all_inner_texts()
     assert buttons == [
-        "Restore database crm",
         "Restore a copy of database app",
         "Restore table public.Odd, <b> in app",
         "Restore a copy of table public.events in app",
         "Accept this gap",
     ]
 
-    for button in (buttons[0], *buttons[2:4]):
+    for button in buttons[1:3]:
         alert.get_by_role("button", name=button).click()
         carry_out(page)
         page.get_by_role("link", name="Show the cluster").click()
@@ -420,9 +416,7 @@ def test_an_alert_restores_lost_databases_and_tables_and_keeps_newer_rows(
     copy = sql(fleet, "SELECT tablename FROM pg_tables WHERE tablename ~ '^events_'")
     counts = [len(sql(fleet, f"TABLE {table}").splitlines()) for table in ('"Odd, <b>"', copy, "events")]
     assert counts == [30000, 30000, 1]
-    assert sql(fleet, "SELECT count(*) FROM leads", "crm") == "30000"
-    alert.get_by_role("button", name=buttons[0]).click()
-    expect(page.locator(".replaces")).to_contain_text("will no longer be live")
+    expect(page.locator(".growth .bad", has_text="public.events")).to_contain_text("\u2212")
 
 
 @pytest.mark.long

@@ -151,6 +151,7 @@ def test_recreated_tables_and_databases_are_restored_as_copies() -> None:
 
             refusal = click(console, alert, "Restore table notes in a")
             replacement = click(console, alert, "Restore database b")
+            assert "will no longer be live" in replacement
             for page, name in (
                 (refusal, "table notes in a"),
                 (replacement, "database b"),
