@@ -39,6 +39,7 @@ BESIDE_CAPABILITIES = {
     "discard",
     "export",
     "contents",
+    "compare_live",
     "compare_rows",
     "recovery_window",
     "changes",

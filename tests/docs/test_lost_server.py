@@ -21,6 +21,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 TESTS = Path(__file__).parents[1]
 PAGE = (TESTS.parent / "docs/recovery/disaster.md").read_text(encoding="utf-8")
+SECTION = PAGE.partition("\n## Bring back a server\n")[2].partition("\n##")[0]
 PASSWORD = "all that is left"
 SERVER = """
 bin=$(ls -d /usr/lib/postgresql/*/bin | tail -n 1)
@@ -46,6 +47,12 @@ def machine_with_disks(folder: Path, name: str) -> Machine:
     for disk in ("srv", "mnt"):
         (folder / disk).mkdir()
     return machine
+
+
+def answers_in(init: Step) -> dict[str, str]:
+    """Return what the page types at each prompt of `config init`."""
+    asked = [line.rpartition(" ") for line in init.shown if line.endswith((": yes", ": web1", ".org"))]
+    return {f"{question} ": answer for question, _, answer in asked} | {f"{init.shown[0]} ": PASSWORD}
 
 
 def lose(folder: Path, **variables: str) -> Path:
@@ -74,14 +81,12 @@ def test_the_data_comes_back_and_the_backups_go_on(release: str, name: str, tmp_
         shutil.move(lose(tmp_path / "old"), new.folder / "mnt")
     else:
         unpack(release, "web1.tar.xz", new.folder / "mnt")
-    init, *restores, timer = steps(PAGE.partition("\n## Bring back a server\n")[2].partition("\n##")[0])
-    asked = [line.rpartition(" ") for line in init.shown if line.endswith((": yes", ": web1"))]
-    answers = {f"{question} ": answer for question, _, answer in asked} | {f"{init.shown[0]} ": PASSWORD}
+    init, *restores, timer = steps(SECTION)
     # no systemd runs there, which the status 20 says
     install = f"{timer.command} --scheduler systemd || test $? = 20"
     typed = "\n".join([init.command, *(restore.command for restore in restores), install])
 
-    said = new.at_a_terminal(SERVER + typed + NEXT_NIGHT, answers)
+    said = new.at_a_terminal(SERVER + typed + NEXT_NIGHT, answers_in(init))
 
     printed = [f"next: {step.command}" for step in (*restores, timer)]
     assert list(unprinted_lines([Step(init.command, shown=init.shown)], [said])) == [], said

@@ -142,6 +142,7 @@ from .kit.processes.workers import Piece as Piece
 from .kit.processes.workers import Feed as Feed
 from .ports.context import ExportOptions as ExportOptions
 from .domain.backups.contents import Contents as Contents
+from .domain.recovery.survival import LiveData as LiveData
 from .domain.backups.contents import Item as Item
 from .ports.tree import TreeNode as TreeNode
 

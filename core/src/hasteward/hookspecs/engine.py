@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from hasteward.domain.hosts.container import Container, ContainerUse
     from hasteward.domain.option import Value
     from hasteward.domain.reading import Reading
+    from hasteward.domain.recovery.survival import LiveData
     from hasteward.domain.repair import RepairPlan, Target
     from hasteward.domain.report import TriageReport
     from hasteward.domain.restore.kept_data import KeptData
@@ -372,6 +373,16 @@ class EngineSpec(PluginSpec):
 
         MUST NOT connect to anything, and MUST NOT give out what a table or a file contains. It need not read
         a section to its end. Optional: without this hook, or after None, the sections are listed.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def compare_live(self, context: EngineContext, cluster: ClusterRef, source: RestoreSource) -> LiveData:
+        """Return which databases, tables or files of a backup the live cluster lacks.
+
+        After a loss, ``config init`` suggests no restore for a server that has its data. MUST only read, with
+        the privileges of `dump`, and MUST raise if the server cannot be read. It need not compare rows.
+        Optional: without this hook, `identify` tells whether the server holds data.
         """
         raise NotImplementedError
 

@@ -44,6 +44,7 @@ OptionalHook = (
         "recovery_window",
         "changes",
         "logs",
+        "compare_live",
         "compare_rows",
     ]
     | Capability

@@ -21,18 +21,21 @@ from hasteward.scheduling.evidence import (
     Damaged,
     Fact,
     FailedRun,
+    FirstStart,
     Gaps,
     InterruptedRepair,
     NearlyFull,
     Obstacle,
     PointInTime,
     Promised,
+    Remark,
     ReplayTest,
     SavedLogs,
     Scheduled,
     Triaged,
     Uncovered,
 )
+from hasteward.scheduling.first_start import awaits_first_run
 from hasteward.scheduling.point_in_time import (
     NO_POSITION,
     is_declined,
@@ -123,7 +126,9 @@ def attention_reasons(facts: Iterable[Fact], now: datetime) -> list[Reason]:
     facts = list(facts)
     candidates: list[tuple[Fact, Reason]] = []
     for fact in facts:
-        if isinstance(fact, PointInTime) and not needs_attention(fact, facts):
+        if awaits_first_run(fact, facts) or (
+            isinstance(fact, PointInTime) and not needs_attention(fact, facts)
+        ):
             continue
         candidates += [(fact, reason) for reason in _reasons(fact, now)]
     unique: dict[tuple[str, ...], Reason] = {}
@@ -273,7 +278,7 @@ def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:  # noqa: C901, PLR0
             yield from _log_reasons(fact, now)
         case ReplayTest() if fact.failure:
             yield _replay_reason(fact)
-        case Triaged() | Uncovered() | ReplayTest():
+        case Triaged() | Uncovered() | ReplayTest() | FirstStart() | Remark():
             pass
 
 

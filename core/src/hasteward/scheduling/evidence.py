@@ -55,6 +55,7 @@ class Scheduled:
 
     `last` is None if it has never succeeded. The next run is `due`, and counts as late `patience` after that.
     `series` names the data if the cluster has several series. `why` replaces the default message.
+    `has_never_run` means that this machine has not yet ended any run of the job.
     """
 
     command: str
@@ -66,6 +67,28 @@ class Scheduled:
     series: str = ""
     why: str = ""
     hint: str = ""
+    has_never_run: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class FirstStart:
+    """The jobs that have never run on this machine are waiting for its timer. This holds for all subjects.
+
+    The timer was set up at the time `since`, and is about to start them. If that is None, it has yet to be
+    installed, which an `Obstacle` reports.
+    """
+
+    since: datetime | None
+
+
+@dataclass(frozen=True, slots=True)
+class Remark:
+    """What is worth knowing about the machine, but needs no attention."""
+
+    code: str
+    summary: str
+    text: str
+    hint: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -220,6 +243,8 @@ Fact = (
     | Promised
     | FailedRun
     | Scheduled
+    | FirstStart
+    | Remark
     | Gaps
     | Damaged
     | NearlyFull

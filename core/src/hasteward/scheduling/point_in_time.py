@@ -15,7 +15,7 @@ from hasteward.scheduling.saved_logs import log_failure
 #: gap code: a backup that was asked for a position in the log has none
 NO_POSITION = "dump.no_recovery"
 #: the errors of a recovery that finds no backup to start from
-_NO_BASE = frozenset({"recovery.no_base", "recovery.no_base_backup"})
+NO_BASE = frozenset({"recovery.no_base", "recovery.no_base_backup"})
 _RECOVERY_TASKS = (TaskKind.NATIVE_VERIFY, TaskKind.LOGS)
 
 
@@ -25,7 +25,7 @@ def needs_attention(fact: PointInTime, facts: Sequence[Fact]) -> bool:
         return False
     if any(map(_has_position_gap, facts)) or any(map(_has_stopped_logs, facts)):
         return False
-    return not (fact.code in _NO_BASE and any(map(is_first_backup_missing, facts)))
+    return not (fact.code in NO_BASE and any(map(is_first_backup_missing, facts)))
 
 
 def recovery_notes(facts: Sequence[Fact]) -> list[PointInTime]:

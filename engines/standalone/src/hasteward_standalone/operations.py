@@ -24,6 +24,7 @@ if TYPE_CHECKING:
         ExportOptions,
         Identity,
         KeptData,
+        LiveData,
         LoggedChange,
         LogSource,
         Place,
@@ -77,6 +78,10 @@ class DatabaseOperations(ABC):
     @abstractmethod
     def restore(self, source: RestoreSource, options: RestoreOptions) -> RestoreOutcome:
         """Log in, restore beside the live data, and swap."""
+
+    @abstractmethod
+    def compare_live(self, source: RestoreSource) -> LiveData:
+        """Log in, and find out what the live data lacks of a backup."""
 
     @abstractmethod
     def kept_data(self) -> KeptDataOperations:

@@ -51,6 +51,7 @@ if TYPE_CHECKING:
         FoundCluster,
         Identity,
         KeptData,
+        LiveData,
         LocalCluster,
         LoggedChange,
         LogSource,
@@ -251,6 +252,13 @@ class StandaloneEngine(EngineSpec):
 
         reader = reader_of(source)
         return reader.contents(source, place, recursive=recursive) if reader else None
+
+    @hookimpl
+    def compare_live(self, context: EngineContext, cluster: ClusterRef, source: RestoreSource) -> LiveData:
+        """Return which databases, tables or files of a backup the live data lacks."""
+        from hasteward_standalone.comparison import compare_live
+
+        return compare_live(context, cluster, source)
 
     @hookimpl
     def compare_rows(

@@ -10,6 +10,7 @@ from hasteward.app.output.document import Result
 from hasteward.cli.command import Command, Work
 from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
 from hasteward.domain.events import StepDone
+from hasteward.domain.suggestion import Hint, Placeholder, Suggestion
 from hasteward_notices import setting
 
 if TYPE_CHECKING:
@@ -65,7 +66,11 @@ def _work(inputs: Inputs) -> Work:
     if not urls:
         raise InvalidInput(
             "no notification URL is configured",
-            hint='write notify = ["..."] at the top of the configuration file, or set HASTEWARD_NOTIFY',
+            hint=Hint(
+                'write notify = ["..."] at the top of the configuration file, or set HASTEWARD_NOTIFY',
+                "\nfor an email: ",
+                Suggestion("config init", mail_to=Placeholder("ADDRESS")),
+            ),
             code="setting.missing",
         )
     return Work(NotifyRequest(urls, inputs.settings.seconds("notice_timeout")), _text)

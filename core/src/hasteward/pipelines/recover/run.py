@@ -20,6 +20,7 @@ from hasteward.domain.plan import Plan, Reversal, Step, outdated
 from hasteward.domain.recovery.named import snapshot_by_id
 from hasteward.domain.recovery.passed_over import OF_OTHER_HISTORY
 from hasteward.domain.recovery.request import LATEST, PassedOver, RecoveryPoint
+from hasteward.domain.recovery.survival import newer_data_note
 from hasteward.domain.restore.skipped_objects import MAY_SKIP
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE
@@ -280,7 +281,10 @@ class _Recovery:
             plan = replace(plan, notes=(*plan.notes, *self._report_choice(planned)))
         if planned.saved_until and asked.target.latest:
             note = f"the saved logs end at {format_moment(planned.saved_until)}; later commits are lost"
-            plan = replace(plan, notes=(note, *plan.notes), about=(*plan.about, planned.base))
+            end = self._route.point.end
+            newer = end and plan.gives_up and newer_data_note(end.state, history.look, planned.saved_until)
+            notes = (note, newer) if newer else (note,)
+            plan = replace(plan, notes=(*notes, *plan.notes), about=(*plan.about, planned.base))
         if asked.restore:
             plan = with_alternatives(
                 plan, with_flags(self._command, target_flags(asked), self._named), asked.restore

@@ -19,6 +19,7 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.recovery.owner import SnapshotOwner
 from hasteward.domain.recovery.point import OTHER_BRANCH
 from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, PassedOver, Recipient, RecoveryPoint
+from hasteward.domain.recovery.survival import newer_data_note
 from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
 from hasteward.domain.server_states import DataOperation, ServerState, reaction_to
 from hasteward.domain.snapshots.gaps import SHRUNK
@@ -26,6 +27,7 @@ from hasteward.domain.snapshots.identity import Identity, describe
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, entries, manifest_path
 from hasteward.domain.snapshots.log_chains import log_chains
 from hasteward.domain.snapshots.manifest import Manifest
+from hasteward.domain.snapshots.relation import DataState
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.suggestion import Flags, Hint, Suggestion, with_flags
 from hasteward.domain.units import duration, size
@@ -460,6 +462,11 @@ class _RestoreRun:
             *destination.plan_notes(entry.snapshot, self.cluster, options),
             *map(gap_note, entry.gaps),
         ]
+        snapshot = entry.snapshot
+        if plan.gives_up and (
+            newer := newer_data_note(DataState.of_backup(snapshot), self.look, snapshot.time)
+        ):
+            notes.insert(0, newer)
         original_may_run = not (options.original_is_gone or options.only_adds)
         if original_may_run and self.owner and self.owner.is_foreign(entry.snapshot):
             notes.append(

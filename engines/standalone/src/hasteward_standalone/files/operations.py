@@ -18,6 +18,7 @@ if TYPE_CHECKING:
         DumpSink,
         EngineContext,
         ExportOptions,
+        LiveData,
         RestoreOptions,
         RestoreOutcome,
         RestoreSource,
@@ -70,6 +71,12 @@ class Operations(DatabaseOperations):
             exclude=self.wanted.exclude_path,
             ownership_by_name=self.wanted.ownership_by_name,
         )
+
+    def compare_live(self, source: RestoreSource) -> LiveData:
+        """Compare the names and times of the live files with those of a backup."""
+        from hasteward_standalone.files.collect.live_data import compare_live
+
+        return compare_live(self.context, self.place(), source, self.wanted.path)
 
     def kept_data(self) -> KeptDataOperations:
         """Return the operations on the files that restores have kept in the destination directories."""

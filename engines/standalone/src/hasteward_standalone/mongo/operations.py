@@ -17,6 +17,7 @@ if TYPE_CHECKING:
         DumpSink,
         EngineContext,
         ExportOptions,
+        LiveData,
         Place,
         RestoreOptions,
         RestoreOutcome,
@@ -57,6 +58,12 @@ class Operations(DatabaseOperations):
         from hasteward_standalone.mongo.restore import restore
 
         return restore(self.context, self.cluster, self._client(self.place()), source, options)
+
+    def compare_live(self, source: RestoreSource) -> LiveData:
+        """Compare the server's collections with those of a backup."""
+        from hasteward_standalone.mongo.collect.live_data import compare_live
+
+        return compare_live(self.context, self._client(self.place()), source)
 
     def kept_data(self) -> KeptDataOperations:
         """Return the operations on kept collections."""

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
         EngineContext,
         ExportOptions,
         Identity,
+        LiveData,
         LoggedChange,
         LogSource,
         Place,
@@ -88,6 +89,14 @@ class Operations(DatabaseOperations):
         from hasteward_sql import mysql
 
         return mysql.restore(self.context, self.cluster, self._server(self.place()), source, options)
+
+    def compare_live(self, source: RestoreSource) -> LiveData:
+        """Compare the server's schemas and tables with those of a backup."""
+        from hasteward_sql.live_data import compare_tables
+        from hasteward_sql.mysql.collect.identity import live_tables
+
+        live = live_tables(self.context, self._server(self.place()))
+        return compare_tables(self.contents(source, (), recursive=True), live)
 
     def kept_data(self) -> KeptDataOperations:
         """Return the operations on kept schemas."""

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
         EngineContext,
         ExportOptions,
         Identity,
+        LiveData,
         LoggedChange,
         Place,
         PlannedRecovery,
@@ -84,6 +85,14 @@ class Operations(DatabaseOperations):
         databases = self.context.databases or tuple(source.manifest.catalog.get("databases", ()))
         server = find_server(replace(self.context, databases=databases), self.cluster, self.wanted)
         return restore(self.context, self.cluster, server, source, options)
+
+    def compare_live(self, source: RestoreSource) -> LiveData:
+        """Compare the server's databases and tables with those of a backup."""
+        from hasteward_sql.live_data import compare_tables
+        from hasteward_sql.postgresql.collect.identity import live_tables
+
+        live = live_tables(self.context, self._server().login)
+        return compare_tables(self.contents(source, (), recursive=True), live)
 
     def kept_data(self) -> KeptDataOperations:
         """Return the operations on kept databases."""

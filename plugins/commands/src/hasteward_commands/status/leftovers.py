@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.suggestion import Suggestion
 from hasteward.kit.repair.interrupted_runs import OpenRepair, abandoned_scratch, open_repair
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, Kubernetes
@@ -97,6 +98,6 @@ def leftover_facts(api: Kubernetes, cluster: FoundCluster, flags: str, now: date
     is_watched = cluster.annotation("managed") == "true"
     if cluster.failover_off and not (dead_runs.repair or is_watched):
         text = f"cannot tell whether an interrupted repair has paused the database's operator: {why_unread}"
-        command = f"hasteward triage {flags}"
+        command = Suggestion("triage", flags)
         facts.append(Obstacle(REPAIR, "repair.unread", "failover is off", text, command, unread=True))
     return facts

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 
@@ -16,6 +15,7 @@ from hasteward.config.tables import Table
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.snapshots.tags import text_tag
+from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.domain.units import counted
 from hasteward.plugins import Plugins
 from hasteward.ports.request import ClusterRequest
@@ -64,7 +64,7 @@ class LocalMachine:
             if plugin.name not in unasked:
                 self._evidence += plugin.call("evidence", inputs=inputs, listings=self._listings) or ()
         for name, request in self.named.items():
-            flags = shlex.join(["-c", name]) if name else request.cluster.flags
+            flags = Flags(cluster=name) if name else request.cluster.flags
             if verdict := verdict_on_machine(request.cluster, flags):
                 self._evidence.append(Evidence(request.cluster, verdict))
         #: the names of the repositories that plugins have read for their evidence
@@ -169,8 +169,8 @@ class LocalMachine:
         error.message, error.hint = no_cluster(self._inputs, pattern)
         error.exit_code = ExitCode.INVALID  # also if it was the Kubernetes client that is missing
         if self._fleet.repositories:
-            error.hint += "\nfor the backups of all machines: hasteward get status --fleet"
-            error.hint = error.hint.lstrip()
+            fleet = Hint("for the backups of all machines: ", Suggestion("get status", fleet=True))
+            error.hint = Hint.of_lines([error.hint, fleet])
 
     def _repositories(self) -> Iterator[RepositoryContents]:
         """Yield the contents of each repository that is configured or that a plugin has read.
@@ -222,7 +222,7 @@ def _configuration_problem(what: str, error: HastewardError) -> Evidence:
         code=error.code,
         summary=f"{what} cannot be used",
         text=error.message,
-        next="hasteward doctor",
+        next=Suggestion("doctor"),
         unread=True,
     )
     return Evidence("", (fact,))
@@ -237,6 +237,6 @@ def _broken_plugins(plugins: Plugins) -> Iterator[Evidence]:
         if not broken.is_engine:
             summary = f"plugin {broken.name} cannot be loaded"
             fact = Obstacle(
-                "plugin", "plugin.broken", summary, broken.reason, "hasteward plugins", unread=True
+                "plugin", "plugin.broken", summary, broken.reason, Suggestion("plugins"), unread=True
             )
             yield Evidence("", (fact,))

@@ -22,6 +22,7 @@ from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.recovery.coverage import ServerWindow
 from hasteward.domain.snapshots.gaps import truncate_text
+from hasteward.domain.suggestion import Flags
 from hasteward.ports.recovery import RecoveryOptions
 from hasteward.ports.request import Confirmation
 from hasteward.scheduling.evidence import Evidence, PointInTime
@@ -216,7 +217,7 @@ def recovery_of_named(
         is_exempt = check == _UNSUPPORTED and setting.origin is not Origin.TABLE
         if is_exempt or (not check.code and wanted is not False):
             return Evidence(request.cluster, ())
-        flags = shlex.join(["-c", name]) if name else request.cluster.flags
+        flags = Flags(cluster=name) if name else request.cluster.flags
         fact = _fact(check, flags, f"{POINT_IN_TIME.name} = false in its config section", wanted=wanted)
         if _options_expect_recovery(run, request):
             fact = replace(fact, configured=True)

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 
 from hasteward.app.execution import Execution
 from hasteward.app.output.promises import BrokenData, ClusterPolicyData, Promises
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.suggestion import Suggestion
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access
 from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
+from hasteward_commands.status.reasons import first_start_time
 
 
 def _as_evidence(broken: BrokenData) -> Evidence:
@@ -23,7 +26,7 @@ def _as_evidence(broken: BrokenData) -> Evidence:
         code=broken.obstacle,
         summary=f"{broken.promise} is not kept",
         text=broken.message,
-        next="hasteward doctor",
+        next=Suggestion("doctor"),
         repository=broken.repository,
     )
     return Evidence(subject, (fact,))
@@ -68,6 +71,9 @@ def timetables(evidence: Sequence[Evidence]) -> Mapping[ClusterRef, ClusterPolic
     for item in evidence:
         if isinstance(item.subject, ClusterRef):
             scheduled[item.subject] += (fact for fact in item.facts if isinstance(fact, Scheduled))
+    if since := first_start_time(evidence):
+        for facts in scheduled.values():
+            facts[:] = (replace(fact, due=since) if fact.has_never_run else fact for fact in facts)
     return {
         cluster: _timetable(facts)
         for cluster, facts in scheduled.items()

@@ -11,8 +11,10 @@ from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.moment import format_moment
+from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.scheduling.attention import GAP, Reason, attention_reasons, rank
-from hasteward.scheduling.evidence import Evidence, Fact, SavedLogs
+from hasteward.scheduling.evidence import Evidence, Fact, FirstStart, Remark, SavedLogs
+from hasteward.scheduling.first_start import first_runs
 from hasteward.scheduling.point_in_time import recovery_notes
 from hasteward.scheduling.promise import utc_minute
 from hasteward.scheduling.replay_tests import (
@@ -71,6 +73,39 @@ class NoteData(Result):
     hint: str
 
 
+@dataclass(frozen=True, slots=True)
+class MachineNoteData(Result):
+    """What is worth knowing about this machine's timer and jobs, but needs no attention."""
+
+    code: str
+    summary: str
+    message: str
+    hint: str
+
+
+def machine_notes_of(evidence: Sequence[Evidence]) -> tuple[MachineNoteData, ...]:
+    """Return a note on the work that the timer is about to do for the first time, and the other remarks."""
+    by_subject = facts_by_subject(evidence)
+    own = by_subject.get("", [])
+    notes = [
+        MachineNoteData(fact.code, fact.summary, fact.text, fact.hint)
+        for fact in own
+        if isinstance(fact, Remark)
+    ]
+    commands = dict.fromkeys(job.command for facts in by_subject.values() for job in first_runs(facts))
+    if commands and first_start_time(evidence):
+        text = f"the timer runs {', '.join(commands)} for the first time on this machine, now or in minutes"
+        notes.insert(0, MachineNoteData("timer.starting", "about to run", text, hint=""))
+    return tuple(notes)
+
+
+def first_start_time(evidence: Iterable[Evidence]) -> datetime | None:
+    """Return since when the jobs that have never run are due, if a new timer is about to start them."""
+    return next(
+        (fact.since for item in evidence for fact in item.facts if isinstance(fact, FirstStart)), None
+    )
+
+
 def notes_of(evidence: Iterable[Evidence]) -> tuple[NoteData, ...]:
     """Return a note for each cluster that has no point-in-time recovery, and is not expected to.
 
@@ -99,26 +134,30 @@ def _hole_notes(cluster: ClusterData, facts: Iterable[Fact]) -> Iterator[NoteDat
 def _replay_notes(subject: ClusterRef, facts: Sequence[Fact]) -> Iterator[NoteData]:
     cluster = ClusterData.of(subject)
     flags = next((fact.flags for fact in facts if isinstance(fact, SavedLogs)), subject.flags)
-    command = f"hasteward verify --method native {flags}"
+    command = Suggestion("verify", Flags(method="native"), flags)
     failed = failed_replay(facts)
     if failed and is_cured(facts, failed.time) and logs_until(facts):
         text = f"a newer backup has followed them, but at {utc_minute(failed.time)} {failed.failure}"
-        hint = f"{TEST_AFTER_BACKUP}: {command}"
+        hint = Hint(f"{TEST_AFTER_BACKUP}: ", command)
         yield NoteData(cluster, REPLAY_FAILED, "earlier logs did not replay", text, hint)
     elif are_logs_untested(facts):
         text = "there is no record that a restore test has replayed them"
-        hint = (
-            f"to test them now: {command}\n"
-            "a verify job tests them with replay_logs = true, and a BackupPolicy with nativeVerifySchedule"
+        hint = Hint(
+            "to test them now: ",
+            command,
+            "\na verify job tests them with replay_logs = true, and a BackupPolicy with nativeVerifySchedule",
         )
         yield NoteData(cluster, "logs.untested", "saved logs never tested", text, hint)
 
 
 def facts_by_subject(evidence: Iterable[Evidence]) -> dict[ClusterRef | str, list[Fact]]:
-    """Gather the facts about each cluster and repository."""
+    """Gather the facts about each cluster and repository. A `FirstStart` of the machine concerns them all."""
     facts: dict[ClusterRef | str, list[Fact]] = defaultdict(list)
     for item in evidence:
         facts[item.subject] += item.facts
+    starts = [fact for fact in facts.get("", ()) if isinstance(fact, FirstStart)]
+    for subject in facts.keys() - {""}:
+        facts[subject] += starts
     return facts
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -18,6 +17,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.reading import Forbidden, Unread
+from hasteward.domain.suggestion import Flags, Suggestion
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.plugins import INSTALL_AN_ENGINE, Engine
 from hasteward.ports.discovery import FoundCluster
@@ -35,7 +35,14 @@ from hasteward_commands.status.point_in_time import (
     wanted_by,
 )
 from hasteward_commands.status.promises import read_promises, timetables
-from hasteward_commands.status.reasons import UNLISTED, UncoveredData, facts_by_subject, notes_of, reasons_of
+from hasteward_commands.status.reasons import (
+    UNLISTED,
+    UncoveredData,
+    facts_by_subject,
+    machine_notes_of,
+    notes_of,
+    reasons_of,
+)
 from hasteward_commands.status.results import ClusterStatusData, StatusData, UnlistedData
 from hasteward_commands.triage.state import TriageState
 from hasteward_commands.verify.archive_failures import verdict_on_object
@@ -273,7 +280,7 @@ def _report_unknown_cluster(run: Execution, name: str, data: StatusData) -> None
     """
     message = f"no cluster {name!r} was found"
     if not any(reason.unread for reason in data.reasons):
-        hint = "hasteward get status --fleet" if data.fleet else "hasteward get status"
+        hint = Suggestion("get status", fleet=data.fleet is not None)
         raise InvalidInput(message, hint=hint, code="cluster.not_found")
     run.warn("cluster.not_found", message)
 
@@ -291,7 +298,7 @@ def _interrupted_repairs_of_named(
         if row.table and row.failover_off:
             request = named[row.table]
             cluster = FoundCluster(request.cluster, failover_off=True)
-            flags = shlex.join(["-c", row.table])
+            flags = Flags(cluster=row.table)
             facts = leftover_facts(run.kubernetes(request.access), cluster, flags, run.clock.now())
             evidence.append(Evidence(request.cluster, tuple(facts)))
     return evidence
@@ -319,7 +326,7 @@ def _coverage_evidence(cluster: FoundCluster, policy: ClusterPolicyData | None) 
     """Report a cluster as not covered if it has no policy and is not excluded. Otherwise report no facts."""
     if policy or cluster.annotation("exclude").lower() == "true":
         return Evidence(cluster.cluster, ())
-    fact = Uncovered(str(cluster.cluster), "it has no BackupPolicy", "hasteward get policies")
+    fact = Uncovered(str(cluster.cluster), "it has no BackupPolicy", Suggestion("get policies"))
     return Evidence(cluster.cluster, (fact,))
 
 
@@ -338,11 +345,11 @@ def _complete_status(
     for row in (*data.clusters, *_rows_known_by_backups(scheduled, data.clusters)):
         cluster = ClusterRef(row.cluster.engine, row.cluster.namespace, row.cluster.name)
         # `row.table` is the cluster's name in the configuration, if it has one.
-        flags = shlex.join(["-c", row.table]) if row.table else cluster.flags
+        flags = Flags(cluster=row.table) if row.table else cluster.flags
         facts: list[Fact] = [Triaged(row.state, row.reason, flags)]
         if row.table and not row.policy:
             # `_uncovered_rows` drops this again if a job or a crontab backs the cluster up.
-            facts.append(Uncovered(str(cluster), "no backup of it is scheduled", "hasteward get jobs"))
+            facts.append(Uncovered(str(cluster), "no backup of it is scheduled", Suggestion("get jobs")))
         evidence.append(Evidence(cluster, tuple(facts)))
         policy = row.policy or scheduled.get(cluster)
         rows.append(replace(row, policy=policy, logs_until=logs_until(known.get(cluster, ()))))
@@ -358,6 +365,7 @@ def _complete_status(
         reasons=reasons_of(evidence, data.time),
         uncovered=_uncovered_rows(evidence, scheduled),
         notes=tuple(notes),
+        machine_notes=machine_notes_of(evidence),
         recoverable=machine.recoverable(row.cluster for row in rows) if machine else (),
     )
 
@@ -381,7 +389,7 @@ def _unlisted_evidence(unlisted: UnlistedData) -> Evidence:
         code=UNLISTED,
         summary=f"clusters of {unlisted.engine} are not listed",
         text=unlisted.reason,
-        next="hasteward doctor",
+        next=Suggestion("doctor"),
         unread=True,
     )
     return Evidence("", (fact,))

@@ -10,7 +10,7 @@ from hasteward.app.output.promises import BrokenData, ClusterPolicyData
 from hasteward.app.output.results import ClusterData
 from hasteward.domain.errors import ExitCode
 from hasteward_commands.fleet.results import FleetData
-from hasteward_commands.status.reasons import NoteData, ReasonData, UncoveredData
+from hasteward_commands.status.reasons import MachineNoteData, NoteData, ReasonData, UncoveredData
 from hasteward_commands.status.recoverable import RecoverableData
 
 
@@ -64,8 +64,8 @@ class UnlistedData(Result):
 class StatusData(Result):
     """All clusters, by namespace and name. `time` is the time of the triage.
 
-    `reasons` are all that needs attention, the worst first. `uncovered` and `notes` do not change the exit
-    status.
+    `reasons` are all that needs attention, the worst first. `uncovered`, `notes` and `machineNotes` do not
+    change the exit status.
 
     `broken` are the promises of policies that are not kept. `unjudged` says why prunes and checks could not
     be judged; it is empty if they could.
@@ -83,6 +83,7 @@ class StatusData(Result):
     reasons: tuple[ReasonData, ...] = ()
     uncovered: tuple[UncoveredData, ...] = ()
     notes: tuple[NoteData, ...] = ()
+    machine_notes: tuple[MachineNoteData, ...] = ()
     recoverable: tuple[RecoverableData, ...] = ()
 
     @property

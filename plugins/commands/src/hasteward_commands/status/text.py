@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import moment, table
+from hasteward.domain.suggestion import Hint
 from hasteward.domain.units import short_age
 from hasteward.scheduling.attention import DAMAGED, GAP, HEALTH
 from hasteward.scheduling.promise import TaskKind
@@ -67,6 +68,9 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
     yield from _policy_warnings(data, paint)
     yield from _uncovered_lines(data, paint)
     yield from _note_lines(data, paint)
+    for note in data.machine_notes:
+        yield f"{paint.dim(note.summary)}: {note.message}"
+        yield from indented_hint(note.hint)
     yield from _unlisted_lines(data, paint)
     yield from recoverable_lines(data.recoverable, paint)
 
@@ -95,7 +99,7 @@ def _unlisted_lines(data: StatusData, paint: Paint) -> Iterable[str]:
         mark = paint.warn if engine.asked else paint.dim
         yield f"{mark('not listed')} {engine.engine}: {engine.reason}"
     for hint in dict.fromkeys(engine.next for engine in data.unlisted if engine.next):
-        yield f"  hint: {hint}"
+        yield Hint("  hint: ", hint)
 
 
 def _table(data: StatusData, paint: Paint, *, wide: bool) -> Iterable[str]:
@@ -178,7 +182,7 @@ def _reason_lines(reasons: Sequence[ReasonData], data: StatusData, paint: Paint)
     for reason in reasons:
         key = (reason.cluster, reason.code)
         if key in in_table:
-            yield f"Look at it: {reason.next}"
+            yield Hint("Look at it: ", reason.next)
             continue
         if reason.cluster and reason.code == "repository.unread":
             continue  # the repository has the same reason
@@ -186,7 +190,7 @@ def _reason_lines(reasons: Sequence[ReasonData], data: StatusData, paint: Paint)
         if reason.last_good:
             what = {GAP: "backup", _LOGS: "log backup"}.get(reason.about, reason.about)
             yield f"  last good {what}: {moment(reason.last_good)}"
-        yield f"  next: {reason.next}"
+        yield Hint("  next: ", reason.next)
         if reason.hint not in shown_hints:
             yield from indented_hint(reason.hint)
             shown_hints.add(reason.hint)

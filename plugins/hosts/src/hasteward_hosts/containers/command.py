@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def _text(data: ContainersData, paint: Paint) -> Iterable[str]:
     """Yield the table of containers, their errors, and a hint about unlabelled databases."""
-    from hasteward.cli.render.hints import hint_lines
+    from hasteward.cli.render.hints import indented_hint
     from hasteward.cli.render.units import table
     from hasteward.domain.hosts.container import LABEL_PREFIX
 
@@ -39,7 +39,7 @@ def _text(data: ContainersData, paint: Paint) -> Iterable[str]:
     for row in data.containers:
         if row.error:
             yield f"{paint.bad(row.name)}: {row.error.message}"
-            yield from (f"  {mark}: {text}" for mark, text in hint_lines(row.error.hint))
+            yield from indented_hint(row.error.hint)
     if any(row.state == "unlabelled" for row in data.containers):
         yield f"An unlabelled database is not backed up; give it the label {LABEL_PREFIX}policy=default"
 

@@ -23,6 +23,7 @@ from hasteward.config.setting import engine_settings
 from hasteward.config.values import parse_boolean
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
 from hasteward.domain.hosts.container import LABEL_PREFIX, Container, ContainerUse
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.discovery import NamedCluster
 from hasteward.ports.host import HostRef
 
@@ -119,7 +120,7 @@ class Containers:
             return clusters
         problem = problem or InvalidInput(
             f"no container has the label {LABEL_PREFIX}policy",
-            hint="hasteward get containers",
+            hint=Suggestion("get containers"),
             code="containers.none",
         )
         # a placeholder cluster that only carries the problem; its command prefix ``false`` runs nothing
@@ -153,8 +154,12 @@ class Containers:
         still_gone = {}
         for old, row in gone.items():
             if new := name_by_slot.get(row["container"].rpartition(".")[0]):
-                command = f"hasteward restore -c {new} --from-cluster {row['values']['namespace']}/{old}"
-                self._run.warn("containers.renamed", f"{old} is now {new}; for an earlier backup: {command}")
+                command = Suggestion(
+                    "restore", cluster=new, from_cluster=f"{row['values']['namespace']}/{old}"
+                )
+                self._run.warn(
+                    "containers.renamed", Hint(f"{old} is now {new}; for an earlier backup: ", command)
+                )
             else:
                 still_gone[old] = row
         return still_gone
@@ -163,7 +168,7 @@ class Containers:
         if not self._engines:
             raise InvalidInput(
                 "`containers` is set, but no installed engine backs up containers, or it is switched off",
-                hint="hasteward plugins",
+                hint=Suggestion("plugins"),
                 code="engine.unsupported",
             )
 
@@ -334,7 +339,9 @@ def _state_row(seen: SeenContainer, table: NamedCluster) -> dict[str, Any]:
 def _gone_error(name: str, container: str) -> HastewardError:
     return DependencyError(
         f"container {container} has gone, or has lost its label",
-        hint="its backups can still be listed and exported; "
-        f"if that is on purpose: hasteward retire -c {name}",
+        hint=Hint(
+            "its backups can still be listed and exported; if that is on purpose: ",
+            Suggestion("retire", cluster=name),
+        ),
         code="containers.gone",
     )

@@ -15,7 +15,10 @@ if TYPE_CHECKING:
 
 DIRECTORY = per_run("directory", Kind.LIST, "Back up this directory too; may be repeated.", metavar="DIR")
 MAIL_TO = per_run(
-    "mail_to", Kind.TEXT, "Send failure notifications to this email address.", metavar="ADDRESS"
+    "mail_to",
+    Kind.TEXT,
+    "Send failure notifications to this email address. Given alone, it changes an existing file.",
+    metavar="ADDRESS",
 )
 MAIL_SERVER = per_run(
     "mail_server",
@@ -27,16 +30,18 @@ MAIL_SERVER = per_run(
 FROM_HOST = per_run(
     "from_host",
     Kind.TEXT,
-    "Recover the configuration of the named host from its backups, and print the restore commands. Without"
-    " --original-is-gone, the jobs are left out.",
+    "Recover the configuration of the named host from its backups, and print the restores of what is lost."
+    " Without --original-is-gone, the jobs are left out.",
     metavar="HOST",
 )
 
 
 def _work(inputs: Inputs) -> Work:
-    from hasteward_hosts.first_config.inputs import request_of
-    from hasteward_hosts.first_config.text import first_config
+    from hasteward_hosts.first_config.inputs import mail_request_of, request_of
+    from hasteward_hosts.first_config.text import first_config, mail_set
 
+    if request := mail_request_of(inputs):
+        return Work(request, mail_set)
     return Work(request_of(inputs), first_config)
 
 
@@ -68,8 +73,8 @@ COMMAND = Command(
     },
     notes={
         "dry_run": "Print the file, and change nothing.",
-        "original_is_gone": "Confirm that this machine permanently replaces the --from-host. It continues"
-        " that host's backups, and restored database events, jobs and subscriptions are enabled.",
+        "original_is_gone": "Confirm that this machine is the --from-host, or replaces it for good. It"
+        " continues that host's backups, and restored database events, jobs and subscriptions are enabled.",
         "yes": "Agree to the hooks and commands in the other host's configuration.",
     },
     data="hasteward_hosts.first_config.request:FirstConfigData",

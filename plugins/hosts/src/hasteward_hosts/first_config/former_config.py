@@ -20,6 +20,7 @@ from hasteward.domain.recovery.point import find_recovery_point
 from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, Wish
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.domain.snapshots.log_chains import cluster_of
+from hasteward.domain.snapshots.relation import DataState
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import EXCLUDED, tag_text
 from hasteward.domain.units import some_of
@@ -45,7 +46,8 @@ class LastBackup:
 
     `fuller` is an older backup that ``latest`` would take for rows or files which this one excludes. `newer`
     is a later backup that it takes instead. With `has_logs`, the repository has saved logs of the cluster.
-    They have newer data up to `logs_until`, or else that is None.
+    They have newer data up to `logs_until`, or else that is None. They continue the backup `logs_base`, and
+    end with the state `logs_end`.
     """
 
     snapshot: Snapshot
@@ -54,6 +56,23 @@ class LastBackup:
     newer: Snapshot | None = None
     has_logs: bool = False
     logs_until: datetime | None = None
+    logs_base: Snapshot | None = None
+    logs_end: DataState | None = None
+
+    @property
+    def taken(self) -> Snapshot:
+        """The backup from which a restore starts."""
+        return self.logs_base or self.newer or self.snapshot
+
+    @property
+    def reach(self) -> datetime:
+        """The time of the data that a restore brings back."""
+        return self.logs_until or self.taken.time
+
+    @property
+    def newest_state(self) -> DataState:
+        """The state that a server must have reached, if it has lost nothing that was saved."""
+        return self.logs_end or DataState.of_backup(self.taken)
 
     def lacks(self, other: Snapshot) -> tuple[str, ...]:
         """Return what this backup leaves out, and the other backup does not."""
@@ -184,8 +203,12 @@ def _with_logs(backup: LastBackup, holdings: Holdings) -> LastBackup:
         point = find_recovery_point(replace(holdings, chains=chains), wish)
     except InvalidInput:  # No logs continue the named backup.
         return backup
-    until = point.end.chain.until if point.chains and point.end and point.end.chain else None
-    return replace(backup, has_logs=point.end is not None, logs_until=until)
+    end = point.end
+    if not (point.chains and end and end.chain):
+        return replace(backup, has_logs=end is not None)
+    return replace(
+        backup, has_logs=True, logs_until=end.chain.until, logs_base=point.entry.snapshot, logs_end=end.state
+    )
 
 
 def _filter_for(backup: Snapshot) -> SnapshotFilter:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -16,6 +15,7 @@ from hasteward.domain.recovery.request import Holdings
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
 from hasteward.domain.snapshots.log_chains import cluster_of, log_chains
 from hasteward.domain.snapshots.tags import tag_text
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import some_of
 from hasteward_commands.fleet.rules import unretired
 
@@ -87,8 +87,8 @@ def takeover_hints(hosts: Sequence[HostData]) -> Iterator[str]:
     """Yield hint lines that say, for each host, how this machine can take its place."""
     for host in hosts:
         yield f"the repository has backups of {host}"
-        command = f"hasteward config init --from-host {shlex.quote(host.name)} --original-is-gone"
-        yield f"if that host is lost, and this machine takes its place: {command}"
+        command = Suggestion("config init", from_host=host.name, original_is_gone=True)
+        yield Hint("if this machine is that host, or takes its place for good: ", command)
 
 
 def named_host(hosts: Sequence[BackedUpHost], name: str) -> BackedUpHost:
@@ -104,6 +104,8 @@ def named_host(hosts: Sequence[BackedUpHost], name: str) -> BackedUpHost:
     names = some_of([host.name for host in matching or hosts])
     raise InvalidInput(
         f"{wrong}; the repository has backups of {names}" if hosts else f"{wrong} in this repository",
-        hint="give one of them after --from-host" if hosts else "hasteward get backups -A",
+        hint="give one of them after --from-host"
+        if hosts
+        else Suggestion("get backups", all_namespaces=True),
         code="config.no_such_host",
     )

@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import re
 import secrets
+from collections.abc import Mapping
 from pathlib import Path
-from urllib.parse import quote
 
 from hasteward.adapters.restic.location import backend_of, local_path
 from hasteward.adapters.restic.password import from_file
@@ -15,15 +15,47 @@ from hasteward.cli.notifications.probe import warn_of_notify_problems
 from hasteward.cli.session import Session
 from hasteward.cli.shared import REPOSITORY
 from hasteward.config import password
-from hasteward.config.file import SYSTEM_FILE, default_path
+from hasteward.config.file import SYSTEM_FILE, ConfigFile, default_path, read
 from hasteward.config.resolve import Origin, Resolved, Settings
 from hasteward.config.setting import Value
 from hasteward.domain.errors import InvalidInput
-from hasteward_hosts.first_config.request import FirstConfigRequest
+from hasteward_hosts.first_config.notifications import HOST, mail_url
+from hasteward_hosts.first_config.recovery import known_settings
+from hasteward_hosts.first_config.request import FirstConfigRequest, SetMailRequest
 
 #: the backends that take their credentials from environment variables
 _NEED_VARIABLES = {"s3", "b2", "azure", "gs", "swift"}
-_HOST = r"[A-Za-z0-9][A-Za-z0-9.-]*"
+
+
+def mail_request_of(inputs: Inputs) -> SetMailRequest | None:
+    """Return the request that sets `notify` in an existing file; None if more than that is asked for."""
+    settings = inputs.settings
+    asks_for_more = (
+        inputs.typed("directory") or inputs.typed("from_host") or settings.flag("original_is_gone")
+    )
+    if not settings.text("mail_to") or asks_for_more:
+        return None
+    has_location = bool(inputs.typed("backups_path"))
+    # Without a repository, the user cannot mean a new file, and so means the one that other commands read.
+    named = str(_config_path(settings)) if has_location else settings.text("config")
+    if named and not os.path.lexists(_absolute(named)):
+        return None
+    file = read(named, os.environ, known_settings(inputs.execution))
+    if file.path is None or (has_location and not _has_repository(file, settings.text("backups_path"))):
+        return None
+    inputs.execution.plugins.require("notices", "--mail-to")
+    mail = _mail_url(settings)
+    warn_of_notify_problems(inputs, [mail])
+    return SetMailRequest(file.path, file.text, mail)
+
+
+def _has_repository(file: ConfigFile, location: str) -> bool:
+    """Return whether the file has the repository at `location`."""
+    folder = local_path(location)
+    tables = file.tables.get("repositories")
+    places = [file.values, *(tables.values() if isinstance(tables, dict) else ())]
+    known = [place.get("backups_path") for place in places if isinstance(place, Mapping)]
+    return location in known or (folder is not None and str(_absolute(folder)) in known)
 
 
 def request_of(inputs: Inputs) -> FirstConfigRequest:
@@ -71,6 +103,7 @@ def request_of(inputs: Inputs) -> FirstConfigRequest:
         original_is_gone=gone,
         generated=bool(new_password) and password.highest_priority(settings, password.WAYS) is None,
         console=console if console and console.interactive and not settings.flag("yes") else None,
+        mail_server=_mail_server(settings),
     )
 
 
@@ -162,18 +195,20 @@ def _directories(inputs: Inputs, repository: Path | None) -> tuple[str, ...]:
 def _mail_url(settings: Settings) -> str:
     """Return the `notify` URL for --mail-to and --mail-server, or "" if neither is given."""
     address = settings.text("mail_to")
-    server = settings.resolved("mail_server")
-    if not address and server.origin is Origin.DEFAULT:
+    if not address and settings.resolved("mail_server").origin is Origin.DEFAULT:
         return ""
-    parts = re.fullmatch(rf"[\w.+=-]+@({_HOST})", address, re.ASCII)
-    if parts is None:
-        raise InvalidInput(f"--mail-to needs one address, not {address!r}", code="setting.invalid")
-    if not re.fullmatch(rf"{_HOST}(:\d{{1,5}})?", str(server.value)):
+    if url := mail_url(address, _mail_server(settings)):
+        return url
+    raise InvalidInput(f"--mail-to needs one address, not {address!r}", code="setting.invalid")
+
+
+def _mail_server(settings: Settings) -> str:
+    server = settings.text("mail_server")
+    if not re.fullmatch(rf"{HOST}(:\d{{1,5}})?", server):
         # not repeated: it may hold a password
         raise InvalidInput(
             "--mail-server takes a host and a port, nothing else",
             hint="a login goes into the file afterwards, as its comment shows",
             code="setting.invalid",
         )
-    # without the slash, the port and what follows would be hidden as a password in our output
-    return f"mailto://{server.value}/?from=hasteward@{parts[1]}&to={quote(address, safe='@')}"
+    return server

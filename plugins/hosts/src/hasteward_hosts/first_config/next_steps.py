@@ -3,39 +3,50 @@
 from __future__ import annotations
 
 import os
-import shlex
 import shutil
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hasteward.adapters.restic.location import command_for, local_path
 from hasteward.app.output.document import Result
 from hasteward.app.own_paths import paths_in_settings
-from hasteward.cli.flags import flags
 from hasteward.cli.inference.clusters import named_clusters
 from hasteward.cli.inputs import Inputs
 from hasteward.config.file import TABLES, read
-from hasteward.config.resolve import HIDDEN, Origin, Resolved, Settings
+from hasteward.config.resolve import HIDDEN, Settings
 from hasteward.config.setting import Kind
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.recovery.survival import Fate, Survival
 from hasteward.domain.snapshots.descriptions import describe_snapshot
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.text import without_passwords
 from hasteward_hosts.first_config.file import sections
 from hasteward_hosts.first_config.former_config import LastBackup
 from hasteward_hosts.first_config.recovery import Recovery, key_in, words_of
+from hasteward_hosts.first_config.survivors import Look, look_at
 
 if TYPE_CHECKING:
     from hasteward.domain.option import Value
     from hasteward.ports.request import ClusterRequest
 
 
+#: a cluster with several restores has the first of these fates that one of them has
+_WORST_FIRST = (Fate.UNREAD, Fate.DOUBTFUL, Fate.EMPTY, Fate.SURVIVED)
+_BESIDE = Look(Survival(Fate.EMPTY, "it is restored beside this machine's files"), {})
+
+
 @dataclass(frozen=True, slots=True)
 class RecoveredCluster(Result):
-    """A cluster of the other host. `restore` is the command for it; "" if its data was on a third machine, or
-    is not in this repository. `problem` is what has to be fixed first. `furtherRestores` are the commands
-    for directories that need other options. `notes` say what the commands do not put into place.
+    """A cluster of the other host. `restore` is the command for it; "" if it has survived, if its data was on
+    a third machine, or is not in this repository. `problem` is what has to be fixed first. `furtherRestores`
+    are the commands for directories that need other options. `notes` say what the commands do not put into
+    place. They bring back the data of the time `reaches`.
+
+    `state` is survived, empty, doubtful or unread, for the `reason`; "" if there is nothing to compare. In
+    the last two, a person has to choose between the restores and the command `backup`.
     """
 
     name: str
@@ -45,18 +56,24 @@ class RecoveredCluster(Result):
     hint: str = ""
     further_restores: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    state: str = ""
+    reason: str = ""
+    reaches: datetime | None = None
+    backup: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class RecoveryData(Result):
     """The `host` whose configuration was taken. Unless it is `gone`, this machine holds a copy and has no
-    jobs. `lacks` is what the backups do not hold, and this machine does not have.
+    jobs. `lacks` is what the backups do not hold, and this machine does not have. With `silent`, nobody is
+    notified if a job fails.
     """
 
     host: str
     gone: bool
     clusters: tuple[RecoveredCluster, ...] = ()
     lacks: tuple[str, ...] = ()
+    silent: bool = False
 
 
 def next_steps(
@@ -79,9 +96,8 @@ def next_steps(
             f' [clusters.{backup.cluster.name}] with namespace = "{backup.cluster.namespace}"'
         )
         clusters.append(RecoveredCluster(backup.cluster.name, backup.about, "", problem, hint))
-    return RecoveryData(
-        recovery.host, recovery.gone, tuple(clusters), tuple(dict.fromkeys(_missing_here(recovery)))
-    )
+    lacks = tuple(dict.fromkeys(_missing_here(recovery)))
+    return RecoveryData(recovery.host, recovery.gone, tuple(clusters), lacks, recovery.is_silent)
 
 
 def _recovered_cluster(
@@ -91,54 +107,105 @@ def _recovered_cluster(
     inputs: Inputs | HastewardError | None,
     check: Callable[[ClusterRequest], tuple[str, str]],
 ) -> RecoveredCluster:
-    """Return the commands that restore one cluster on this machine, and what prevents that so far.
+    """Return what one cluster needs on this machine, and what prevents that so far.
 
     `inputs` are the cluster's settings in the new file, the error in them, or None if its container is
     missing.
     """
     about = backup.about if backup else "in the configuration"
-    restore = _restore_command(recovery, name, backup)
-    restores = _options_of_restores(recovery, name, backup)
     # None marks a value that the backup has withheld
     if recovery.gone and recovery.former.tables.get(name, {}).get("via", "") is None:
-        commands = [restore + _flags(recovery, options) for options in restores]
-        hint = f"write it into [clusters.{name}]; then, if its data is lost: " + "\n".join(commands)
-        return RecoveredCluster(name, about, "", "its via may hold a secret, and was not saved", hint)
-    if not recovery.is_here(name):
+        restore = _restore_command(recovery, name, backup)
+        restores = _options_of_restores(recovery, name, backup)
+        commands = Hint.of_lines(restore.with_flags(**options) for options in restores)
+        advice = Hint(f"write it into [clusters.{name}]; then, if its data is lost: ", commands)
+        return RecoveredCluster(name, about, "", "its via may hold a secret, and was not saved", advice)
+    is_here = recovery.is_here(name)
+    if not is_here and not (backup and recovery.gone):
         return RecoveredCluster(name, "may be on another machine: restore it only if that is lost too")
     if backup is None:
         why = f"its newest backup is not by {recovery.host}, or in another repository"
-        return RecoveredCluster(name, about, "", why, f"hasteward get backups -c {shlex.quote(name)}")
-    target_namespace = recovery.document.get("namespace") or recovery.namespace
-    problem = "its container is not there", "start it, with its labels"
+        return RecoveredCluster(name, about, "", why, Suggestion("get backups", cluster=name))
+    request = None
+    problem, hint = "its container is not there", "start it, with its labels"
     if isinstance(inputs, HastewardError):
-        problem = inputs.message, inputs.hint
+        problem, hint = inputs.message, inputs.hint
     elif inputs is not None:
         request = inputs.cluster()
-        target_namespace = request.cluster.namespace
         # directories need not exist before their restore
         is_directory = bool(recovery.run.engine(request).layout(request.options).selection)
-        problem = ("", "") if is_directory else check(request)
-    if target_namespace != backup.cluster.namespace:
-        restore += f" --from-cluster {backup.snapshot.cluster}"
+        problem, hint = ("", "") if is_directory else check(request)
+    cluster = _with_advice(recovery, RecoveredCluster(name, about), backup, request)
+    # That a server on another machine does not answer from here is only a reason to be careful.
+    return replace(cluster, problem=problem, hint=hint) if is_here and cluster.restore else cluster
+
+
+def _with_advice(
+    recovery: Recovery, cluster: RecoveredCluster, backup: LastBackup, request: ClusterRequest | None
+) -> RecoveredCluster:
+    """Look at the cluster's server, and add its fate and the restores of what has not survived."""
+    restore = _restore_command(recovery, cluster.name, backup)
+    namespace = (
+        request.cluster.namespace if request else recovery.document.get("namespace") or recovery.namespace
+    )
+    if namespace != backup.cluster.namespace:
+        restore = restore.with_flags(from_cluster=backup.snapshot.cluster)
     if recovery.repository and without_passwords(recovery.repository) == recovery.repository:
-        restore += f" --backups-path {shlex.quote(recovery.repository)}"
-    if backup.fuller:
-        # ``latest`` might choose the older backup that has more
-        restore += f" --snapshot {backup.snapshot.short_id}"
-    first, *further = (restore + _flags(recovery, options) for options in restores)
-    notes = tuple(_notes(backup, restores))
-    return RecoveredCluster(name, about, first, *problem, further_restores=tuple(further), notes=notes)
+        restore = restore.with_flags(backups_path=recovery.repository)
+    restores = _options_of_restores(recovery, cluster.name, backup)
+    looks = [_look(recovery, request, backup, options) for options in restores]
+    if any(look.survival.fate is not Fate.SURVIVED for look in looks):
+        # A restore into another place gives up nothing, so there is no choice to make.
+        looks = [
+            _BESIDE if "into" in options else look for options, look in zip(restores, looks, strict=True)
+        ]
+    needed = []
+    commands = []
+    for options, (survival, narrowing) in zip(restores, looks, strict=True):
+        if survival.fate is Fate.SURVIVED:
+            continue
+        # ``latest`` might choose an older backup that has more. A server with other data would refuse it,
+        # and the original would replay its own log, with the loss.
+        is_named = backup.fuller or survival.fate is Fate.DOUBTFUL or survival.is_original
+        named = restore.with_flags(snapshot=backup.taken.short_id if is_named else None)
+        needed.append(options)
+        commands.append(named.with_flags(**{**options, **narrowing}))
+    fate, reason, _ = min(
+        (look.survival for look in looks), key=lambda survival: _WORST_FIRST.index(survival.fate)
+    )
+    cluster = replace(cluster, state=fate.value, reason=reason)
+    if not commands:
+        return cluster
+    return replace(
+        cluster,
+        restore=commands[0],
+        further_restores=tuple(commands[1:]),
+        notes=tuple(_notes(backup, needed)),
+        reaches=backup.reach,
+        backup="" if fate is Fate.EMPTY else Suggestion("backup", cluster=cluster.name),
+    )
 
 
-def _restore_command(recovery: Recovery, name: str, backup: LastBackup | None) -> str:
+def _look(
+    recovery: Recovery, request: ClusterRequest | None, backup: LastBackup, options: Mapping[str, Value]
+) -> Look:
+    """Look at the data that the restore with these `options` is about."""
+    if request is None:
+        return Look(Survival(Fate.UNREAD, "it could not be read"), {})
+    in_place = {name: value for name, value in options.items() if name != "into"}
+    request = replace(request, options={**request.options, **in_place})
+    return look_at(recovery.run, recovery.opened, request, backup)
+
+
+def _restore_command(recovery: Recovery, name: str, backup: LastBackup | None) -> Suggestion:
     """Return how the restore of a cluster begins. A plain restore would leave its saved logs unused."""
-    restore = f"hasteward restore -c {shlex.quote(name)}"
-    if backup and backup.has_logs:
-        restore += " --at latest"
-    if recovery.gone and backup and backup.manifest.server_version:  # in a directory, nothing runs
-        restore += " --original-is-gone"
-    return restore
+    return Suggestion(
+        "restore",
+        cluster=name,
+        at="latest" if backup and backup.has_logs else None,
+        # in a directory, nothing runs
+        original_is_gone=bool(recovery.gone and backup and backup.manifest.server_version),
+    )
 
 
 def _options_of_restores(
@@ -156,14 +223,6 @@ def _options_of_restores(
     if restores is None:
         return [{}]
     return list(restores(former.document | former.tables[name], backup.manifest)) or [{}]
-
-
-def _flags(recovery: Recovery, options: Mapping[str, Value]) -> str:
-    """Return the options as text to append to a command."""
-    words = []
-    for name, value in options.items():
-        words += flags(Resolved(recovery.known[name], value, Origin.FLAG))
-    return f" {shlex.join(words)}" if words else ""
 
 
 def _notes(backup: LastBackup, restores: list[Mapping[str, Value]]) -> Iterator[str]:
@@ -217,4 +276,4 @@ def _missing_repository(recovery: Recovery, location: str, heading: str) -> Iter
     if folder and not os.path.lexists(folder.expanduser() / "config"):
         _kind, _, table = heading.strip('[]"').partition(".")
         create = command_for(table.strip('"') or location, (), "init")
-        yield f"the repository {location} is not here; mount it, or if it is lost: {create}"
+        yield Hint(f"the repository {location} is not here; mount it, or if it is lost: ", create)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import platform
 import re
 import shlex
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -57,25 +57,25 @@ class Recovery:
         host: BackedUpHost,
         values: Mapping[str, Value],
         *,
-        mail: str,
+        notify: Sequence[str],
         gone: bool,
     ) -> None:
         """Read the host's configuration from its backups, and adapt it in memory. Nothing is written.
 
-        `values` are the settings with which this machine has opened the repository. `mail`, unless "",
-        replaces the host's `notify`. If the host is `gone`, this machine takes its place.
+        `values` are the settings with which this machine has opened the repository. `notify`, unless it is
+        empty, replaces the host's. If the host is `gone`, this machine takes its place.
         """
         self.run = run
+        self.opened = repository
         self.host = host.name
         self._values = values
         self.gone = gone
-        options = [option for own in engine_settings(run.plugins.options).values() for option in own]
-        self.known = KnownSettings([*Catalog(lambda: run.plugins).file_settings(), *options])
+        self.known = known_settings(run)
         self.namespace = host_name((), platform.node()) or "localhost"
         self.former = former_config(run, repository, host, self.known)
         self.document = self.former.document
-        if mail:
-            self.document["notify"] = [mail]
+        if notify:
+            self.document["notify"] = list(notify)
         self._drop_unknown()
         self._drop_hidden()
         #: the value of --backups-path for the restores; "" if they find the repository without it
@@ -84,6 +84,11 @@ class Recovery:
             self._take_over()
         else:
             self._make_copy()
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether this machine gets jobs, and nobody would be told of their failures."""
+        return self.gone and "notify" in self.known and not self.document.get("notify")
 
     def _drop_unknown(self) -> None:
         """Remove the settings that no plugin here knows, because they would make the whole file invalid."""
@@ -229,7 +234,7 @@ class Recovery:
         host = self.host
         backups = self.former.backups
         effect = (
-            f"{host} is gone: after the restores its events, jobs and subscriptions run here"
+            f"no other machine is {host} any more: its events, jobs and subscriptions run here"
             if self.gone
             else f"events, jobs and subscriptions stay off; if {host} is lost, add --original-is-gone"
         )
@@ -241,6 +246,12 @@ class Recovery:
             about=(str(file), self.text()),
             verb="adopts",
         )
+
+
+def known_settings(run: Execution) -> KnownSettings:
+    """Return all settings that a configuration file may have in this installation."""
+    options = [option for own in engine_settings(run.plugins.options).values() for option in own]
+    return KnownSettings([*Catalog(lambda: run.plugins).file_settings(), *options])
 
 
 def key_in(key: str, where: str) -> str:

@@ -31,12 +31,14 @@ from hasteward.domain.errors import (
 )
 from hasteward.domain.hosts.prefix import host_name
 from hasteward.domain.option import Value
+from hasteward.domain.suggestion import Hint
 from hasteward.domain.text import without_passwords
 from hasteward.ports.host import HostRef
 from hasteward.ports.protection import AppendOnlyStore
 from hasteward.ports.request import ClusterRequest, PasswordText, RepositoryRequest
 from hasteward_commands.doctor.readiness import check_cluster
 from hasteward_hosts.containers.discovery import find_program
+from hasteward_hosts.first_config import notifications
 from hasteward_hosts.first_config.file import table_name, text_of
 from hasteward_hosts.first_config.hosts import (
     BackedUpHost,
@@ -49,6 +51,7 @@ from hasteward_hosts.first_config.log_job import LogOffer, offer_for, offer_for_
 from hasteward_hosts.first_config.next_steps import RecoveryData, next_steps
 from hasteward_hosts.first_config.recovery import Recovery
 from hasteward_hosts.first_config.survey import survey
+from hasteward_hosts.jobs.state.takeover import record_takeover
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -71,7 +74,7 @@ class ConfiguredCluster(Result):
 class FirstConfigData(Result):
     """The new file and its `text`. `created` is False if the repository was there before. `password_file` is
     "" if the password is not in a file. `hosts` have backups in the repository; `recovery` is null unless
-    the file is that of one of them.
+    the file is that of one of them. If --mail-to has only changed an existing file, `text` is empty.
     """
 
     file: str
@@ -107,7 +110,7 @@ class FirstConfigRequest:
 
     With `from_host` or `original_is_gone`, the file is that of a host with backups in the repository.
     `generated` means that nobody gave the password. What is missing is asked on the `console`, if there is
-    one.
+    one. An address that is typed there gets its mail through `mail_server`.
     """
 
     command: ClassVar[str] = "config init"
@@ -121,6 +124,7 @@ class FirstConfigRequest:
     original_is_gone: bool = False
     generated: bool = False
     console: Console | None = None
+    mail_server: str = "localhost:25"
 
     def perform(self, run: Execution) -> FirstConfigData:
         """Write a new configuration, or adopt that of a host which has backups in the repository.
@@ -129,11 +133,10 @@ class FirstConfigRequest:
         """
         recovers = bool(self.from_host or self.original_is_gone)
         if not (run.dry_run or recovers) and os.path.lexists(self.file):
-            raise InvalidInput(
-                f"{self.file} exists, and is not replaced",
-                hint="add --dry-run to see what it would contain now, or --from-host for that of a lost host",
-                code="config.exists",
-            )
+            hint = "add --dry-run to see what it would contain now, or --from-host for that of a lost host"
+            if self.mail:
+                hint += "\nto change only whom it notifies, give nothing but --mail-to"
+            raise InvalidInput(f"{self.file} exists, and is not replaced", hint=hint, code="config.exists")
         repository = run.repository(self.repository)
         try:
             repository.open()
@@ -201,18 +204,27 @@ class FirstConfigRequest:
         """
         gone = self.original_is_gone
         if self.console and not gone:
-            question = f'Is {host.name} gone for good? "yes" takes its place, Enter prepares a copy: '
+            choices = '"yes" takes its place, Enter prepares a copy'
+            question = f"Is {host.name} this machine, or gone for good? {choices}: "
             gone = self.console.ask(self.console.clean(question)).lower() in {"y", "yes"}
-        recovery = Recovery(run, repository, host, self.values, mail=self.mail, gone=gone)
-        text = recovery.text()
-        outcome = RecoveryData(host.name, gone)
         present = self.file.read_bytes() if os.access(self.file, os.R_OK) and self.file.is_file() else None
-        aside = None if present in {None, text.encode()} else Path(f"{self.file}.before-{run.run.job}")
+        # The backups rarely have `notify`, so a repeated run must not lose what was set since.
+        notify = [self.mail] if self.mail else notifications.urls_in(present or b"")
+        recovery = Recovery(run, repository, host, self.values, notify=notify, gone=gone)
+        outcome = RecoveryData(host.name, gone)
+        is_same = present in {None, recovery.text().encode()}
+        aside = None if is_same else Path(f"{self.file}.before-{run.run.job}")
+        url = self.mail
         if self._approve(run, recovery.plan(self.file, aside)):
+            if self.console and recovery.is_silent:
+                url = notifications.ask_for_url(self.console, self.mail_server)
+            if url:
+                recovery.document["notify"] = [url]
             self._prepare(run, force=present is not None)
             if aside:
                 _write(run, aside, present or b"")
-            _write(run, self.file, text.encode(), force=present is not None)
+            _write(run, self.file, recovery.text().encode(), force=present is not None)
+            record_takeover(self.file, run.clock.now())
             outcome = next_steps(recovery, self.file, partial(_first_problem, run))
         return FirstConfigData(
             str(self.file),
@@ -221,7 +233,7 @@ class FirstConfigRequest:
             created=False,
             password_file=self._password_file,
             clusters=(),
-            mail=bool(self.mail),
+            mail=bool(url),
             dry_run=run.dry_run,
             hosts=(host.data,),
             recovery=outcome,
@@ -258,7 +270,9 @@ class FirstConfigRequest:
         if not (discovered or containers):
             raise InvalidInput(
                 "no installed engine finds anything to back up on this machine",
-                hint="\n".join(["start the database server, or give --directory", *takeover_hints(hosts)]),
+                hint=Hint.of_lines(
+                    ["start the database server, or give --directory", *takeover_hints(hosts)]
+                ),
                 code="config.nothing_found",
             )
         append_only = self._is_append_only(run)
@@ -342,6 +356,32 @@ class FirstConfigRequest:
         output_file.check(str(self.file), force=force)
         if self.new_password:
             _write(run, Path(self._password_file), f"{self.new_password}\n".encode())
+
+
+@dataclass(frozen=True, slots=True)
+class SetMailRequest:
+    """Put the URL `mail` into `notify` of the existing `file`, which has this `text`."""
+
+    command: ClassVar[str] = "config init"
+    file: Path
+    text: str = field(repr=False)
+    mail: str
+
+    def perform(self, run: Execution) -> FirstConfigData:
+        """Change that one setting. The result has no `text`, because the file may hold secrets."""
+        text = notifications.with_mail(self.text, self.mail)
+        if not run.dry_run:
+            notifications.rewrite(self.file, text)
+        return FirstConfigData(
+            str(self.file),
+            "",
+            "",
+            created=False,
+            password_file="",
+            clusters=(),
+            mail=True,
+            dry_run=run.dry_run,
+        )
 
 
 def _first_problem(run: Execution, request: ClusterRequest) -> tuple[str, str]:

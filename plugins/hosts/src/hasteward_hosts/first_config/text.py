@@ -8,10 +8,14 @@ from typing import TYPE_CHECKING
 from hasteward.cli.common_text import dry_run, facts
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import indented_hint
+from hasteward.domain.moment import format_moment
+from hasteward.domain.recovery.survival import Fate
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward_hosts.first_config.hosts import takeover_hints
+from hasteward_hosts.first_config.notifications import HOW_TO_NOTIFY
 
 if TYPE_CHECKING:
-    from hasteward_hosts.first_config.next_steps import RecoveryData
+    from hasteward_hosts.first_config.next_steps import RecoveredCluster, RecoveryData
     from hasteward_hosts.first_config.request import FirstConfigData
 
 
@@ -26,31 +30,76 @@ def first_config(data: FirstConfigData, paint: Paint) -> Iterable[str]:
     elif data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
     else:
-        yield from _recovery_lines(data.recovery, paint)
+        yield from _recovery_lines(data.recovery, paint, mail=data.mail)
 
 
-def _recovery_lines(data: RecoveryData, paint: Paint) -> Iterable[str]:
-    """Yield the output for an adopted configuration: obstacles, what is missing, and the restore commands."""
-    for cluster in data.clusters:
-        if cluster.problem:
-            head = paint.bad(f"{cluster.name} cannot be restored yet")
-            yield f"{head} ({cluster.about}): {cluster.problem}"
-            yield from indented_hint(cluster.hint)
-        elif not cluster.restore:
-            yield f"{cluster.name} {cluster.about}"
-    if any(cluster.problem and cluster.restore for cluster in data.clusters):
-        yield "Each server has to be installed and running before its restore."
+def mail_set(data: FirstConfigData, paint: Paint) -> Iterable[str]:
+    """Yield the output of `config init --mail-to` for a file that was there already."""
+    if data.dry_run:
+        yield f"Would set notify in {data.file}"
+        yield from dry_run(None, paint)
+    else:
+        yield f"{paint.good('Set notify')} in {data.file}"
+        yield _next(Suggestion("notify test"))
+
+
+def _next(command: str) -> str:
+    return Hint("next: ", command)
+
+
+def _recovery_lines(data: RecoveryData, paint: Paint, *, mail: bool) -> Iterable[str]:
+    """Yield the output for an adopted configuration: what is missing, and what each cluster needs."""
     if data.lacks:
         yield paint.warn("Not in the backups; put these back yourself:")
-        yield from indented_hint("\n".join(data.lacks))
-    if restorable := [cluster for cluster in data.clusters if cluster.restore]:
-        yield paint.bold("No data is back yet. Restore it, with the applications stopped:")
-    for cluster in restorable:
-        yield from (f"next: {command}" for command in (cluster.restore, *cluster.further_restores))
-        yield from (f"  hint: {note}" for note in cluster.notes)
-    if data.gone:
+        yield from indented_hint(Hint.of_lines(data.lacks))
+    for cluster in sorted(data.clusters, key=lambda cluster: bool(cluster.restore)):
+        yield from _cluster_lines(cluster, paint)
+    has_survivor = any(cluster.state == Fate.SURVIVED for cluster in data.clusters)
+    if not data.gone:
+        if has_survivor:
+            yield f"This configuration has no jobs. If this machine is {data.host} itself, bring them back:"
+            yield _next(Suggestion("config init", from_host=data.host, original_is_gone=True))
+        return
+    if has_survivor and not any(cluster.restore or cluster.problem for cluster in data.clusters):
+        yield paint.bold("Only the configuration was lost, and it is back. Resume the backups:")
+    else:
         yield "Only when all data is back, resume the backups:"
-        yield "next: hasteward timer install"
+    yield _next(Suggestion("timer install"))
+    if mail:
+        yield _next(Suggestion("notify test"))
+    elif data.silent:
+        yield paint.warn("Nobody is notified if a backup fails.")
+        yield from indented_hint(HOW_TO_NOTIFY)
+
+
+def _cluster_lines(cluster: RecoveredCluster, paint: Paint) -> Iterable[str]:
+    """Yield what has become of a cluster, and its commands with what each of them gives up."""
+    name = cluster.name
+    if cluster.problem:
+        yield f"{paint.bad(f'{name} cannot be restored yet')} ({cluster.about}): {cluster.problem}"
+        yield from indented_hint(cluster.hint)
+    elif cluster.state == Fate.SURVIVED:
+        yield f"{paint.good(f'{name} has survived')}, and needs no restore."
+    elif not cluster.restore:
+        yield f"{name} {cluster.about}"
+    if not (cluster.restore and cluster.reaches):
+        return
+    saved = f"the data of {format_moment(cluster.reaches)}"
+    if cluster.state == Fate.EMPTY:
+        yield f"{paint.bold(f'{name} needs its restore')}. With the applications stopped, bring back {saved}:"
+    else:
+        if cluster.state == Fate.UNREAD:
+            why = "" if cluster.problem else f" ({cluster.reason})"
+            head = paint.warn(f"{name} may have survived")
+            yield f"{head}{why}. Repeat this command once it answers, or choose."
+        else:
+            yield f"{paint.warn(f'{name} needs your choice')}: {cluster.reason}."
+        yield f"Either go back to {saved}, and give up all later changes to what the restore replaces:"
+    yield from map(_next, (cluster.restore, *cluster.further_restores))
+    yield from (f"  hint: {note}" for note in cluster.notes)
+    if cluster.backup:
+        yield "Or keep it as it is, and give up what only the backups have, once they expire:"
+        yield _next(cluster.backup)
 
 
 def _new_config_lines(data: FirstConfigData, paint: Paint) -> Iterable[str]:
@@ -68,7 +117,7 @@ def _new_config_lines(data: FirstConfigData, paint: Paint) -> Iterable[str]:
     yield from _log_lines(data, paint)
     if data.unlabelled:
         yield f"{paint.warn('Not backed up')}, in containers without a label: {', '.join(data.unlabelled)}"
-    yield from indented_hint("\n".join(takeover_hints(data.hosts)))
+    yield from indented_hint(Hint.of_lines(takeover_hints(data.hosts)))
     if data.dry_run:
         yield from dry_run(None, paint)
         return
@@ -84,7 +133,7 @@ def _log_lines(data: FirstConfigData, paint: Paint) -> Iterable[str]:
         if not offer.problem:
             yield f"The logs of {offer.name} are saved every five minutes"
             yield from (f"  {option} is on: {cost}" for option, cost in offer.options)
-            yield from indented_hint("\n".join(offer.notes))
+            yield from indented_hint(Hint.of_lines(offer.notes))
         elif offer.name not in unusable:
             yield f"{paint.warn(f'The logs of {offer.name} are not saved')}: {offer.problem}"
             yield from indented_hint(offer.hint)
@@ -98,12 +147,12 @@ def _next_steps(data: FirstConfigData, paint: Paint) -> Iterable[str]:
         if any(not offer.problem for offer in data.logs):
             yield "  hint: with saved logs, prune every day instead, because each run can add a snapshot"
     if data.status:
-        yield "next: hasteward doctor"
+        yield _next(Suggestion("doctor"))
     if data.containers or data.unlabelled:
-        yield "next: hasteward get containers"
+        yield _next(Suggestion("get containers"))
     if data.mail:
-        yield "next: hasteward notify test"
+        yield _next(Suggestion("notify test"))
     if data.hosts:
         yield "If nothing has to be restored here first, the command `timer install` starts the backups."
     else:
-        yield "next: hasteward timer install"
+        yield _next(Suggestion("timer install"))

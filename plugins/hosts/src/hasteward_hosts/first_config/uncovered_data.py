@@ -18,6 +18,7 @@ from hasteward.config.tables import Table
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.hosts.container import LABEL_PREFIX, Container
 from hasteward.domain.hosts.prefix import container_name, stays_here
+from hasteward.domain.suggestion import Flag, Flags, ShellCommand, Suggestion
 from hasteward.scheduling.evidence import Uncovered
 from hasteward_hosts.containers.discovery import Containers
 from hasteward_hosts.first_config.file import assignments, table_name
@@ -131,12 +132,11 @@ def _describe_server(engine: str, server: LocalCluster, name: str) -> Uncovered:
     if server.namespace:
         table["namespace"] = server.namespace
     text = f"no backup covers {server.about}; add [clusters.{name}] with {', '.join(assignments(table))}"
-    flags = []
-    for key, value in table.items():
-        flags.append(f"--{key.replace('_', '-')}")
-        if value is not True:
-            flags.append(str(value))
-    return Uncovered(server.name, text, shlex.join(("hasteward", "doctor", "-c", name, *flags)))
+    flags = [
+        Flag(f"--{key.replace('_', '-')}", None if value is True else str(value))
+        for key, value in table.items()
+    ]
+    return Uncovered(server.name, text, Suggestion("doctor", Flags(cluster=name), *flags))
 
 
 def _real_parent(path: str) -> PurePosixPath:
@@ -165,8 +165,8 @@ def _uncovered_containers(containers: Containers, clusters: Sequence[_HostCluste
             if not (path in handled or _is_within(source, saved_on_host))
         ]
         # a command to suggest, which shows how much data is not saved
-        sizes = shlex.join(
-            (*containers.program, "exec", "--user", "0", container.name, "du", "-sh", *unsaved)
+        sizes = ShellCommand(
+            *containers.program, "exec", "--user", "0", container.name, "du", "-sh", *unsaved
         )
         own_clusters = [cluster for cluster in clusters if cluster.enters(container) or cluster.name == name]
         has_unsaved_data = unsaved or (database and not container.mounts)
@@ -182,7 +182,7 @@ def _uncovered_containers(containers: Containers, clusters: Sequence[_HostCluste
             text = (
                 f"no backup covers {what} in container {container.name}; label it {labels}, or exclude=true"
             )
-            yield Uncovered(name, text, "hasteward get containers" if database else sizes)
+            yield Uncovered(name, text, Suggestion("get containers") if database else sizes)
 
 
 def _saved_host_paths(running: Sequence[Container], clusters: Sequence[_HostCluster]) -> list[str]:

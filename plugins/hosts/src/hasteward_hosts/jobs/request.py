@@ -24,6 +24,7 @@ from hasteward_hosts.jobs.results import (
     SkippedJob,
     code_of,
     errors_of,
+    has_mended_break,
     why_skipped,
 )
 from hasteward_hosts.jobs.state.history import KILLED, JobHistory
@@ -380,7 +381,8 @@ class _JobRunner:
         elif remember and job.key and not outer.dry_run:
             cause = next(errors_of(answer), None)
             # The logs are saved up to the start of their job, however long it has taken.
-            ended = answer.timestamp if job.saves_logs and answer.success else outer.clock.now()
+            status = ExitCode.OK if has_mended_break(answer) else status
+            ended = answer.timestamp if job.saves_logs and status is ExitCode.OK else outer.clock.now()
             try:
                 JobHistory(job.key).add(
                     job.task,

@@ -17,6 +17,7 @@ from hasteward.domain.run import RunPart
 from hasteward.ports.optional import provides
 from hasteward.ports.request import Confirmation
 from hasteward.scheduling.promise import TaskKind
+from hasteward_commands.backup.request import BackupData
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -193,6 +194,15 @@ def errors_of(answer: Envelope) -> Iterator[ErrorData]:
     if not answer.success:
         unnamed = RunFailed(f"it exited with status {answer.exit_code}", code="job.failed")
         yield from answer.errors or (error_data(unnamed),)
+
+
+def has_mended_break(answer: Envelope) -> bool:
+    """Return whether a log job only reports a break after which it saves logs again, with no data lost.
+
+    Nothing is left to do or to repeat, so the job's history counts that as done.
+    """
+    logs = answer.data.logs if isinstance(answer.data, BackupData) else None
+    return bool(logs and logs.until and logs.broken and logs.broken.has_data) and len(answer.errors) == 1
 
 
 def code_of(answer: Envelope) -> str:

@@ -15,6 +15,7 @@ from hasteward.app.storage.contents import Listings
 from hasteward.cli.inference.clusters import named_clusters
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.suggestion import Suggestion
 from hasteward.ports.optional import provides
 from hasteward.ports.request import ClusterRequest
 from hasteward.scheduling.attention import attention_reasons, breaks_promise
@@ -137,7 +138,7 @@ class Gauges:
             if due and last.failing_since:
                 due = last.failing_since  # a failing job is overdue since its first failure
             record = PromiseRecord(due, queued=due if entry.key in busy else None, error=last.error)
-            facts[subject].append(Promised(Promise(kind, entry.repository), record, "hasteward get jobs"))
+            facts[subject].append(Promised(Promise(kind, entry.repository), record, Suggestion("get jobs")))
             if last.skipped:
                 continue  # only the repository tells whether another machine has done it
             if kind is TaskKind.BACKUP and due and (due <= now or (last.succeeded or now) >= read_at):

@@ -13,6 +13,7 @@ from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import DRY_RUN, FORCE
 from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.suggestion import Hint, Suggestion
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -91,7 +92,7 @@ def _install_work(inputs: Inputs) -> Work:
     if settings.file.path is None:
         raise InvalidInput(
             "there is no configuration file, and so no job",
-            hint="write one: hasteward config init --help",
+            hint=Hint("write one: ", Suggestion("config init", help=True)),
             code="config.missing",
         )
     jobs = Jobs(inputs)

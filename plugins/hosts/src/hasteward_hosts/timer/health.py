@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hasteward.domain.errors import ExitCode, HastewardError
-from hasteward.scheduling.evidence import Evidence, Obstacle
+from hasteward.domain.suggestion import Hint, Placeholder, Suggestion
+from hasteward.scheduling.evidence import Evidence, Obstacle, Remark
 from hasteward_hosts.alarm.folder import DEATHS, Alarm
 from hasteward_hosts.jobs.state.locks import JobLocks
 from hasteward_hosts.timer.schedulers import Systemd, SystemScheduler, schedulers
@@ -22,11 +22,12 @@ if TYPE_CHECKING:
 
 #: after these the timer is alive: a job has failed, a hook has refused, or somebody has stopped the run
 _ALIVE = frozenset({ExitCode.OK, ExitCode.PARTIAL, ExitCode.REFUSED, ExitCode.INTERRUPTED})
+_WAYS_TO_NOTIFY = ("notify", "ping_url", "backup_ping_url", "notice_url", "error_hook")
 #: what the alarm has found, and the next command
 _PROBLEMS = {
-    "broken": ("the timer's last run has failed before any job", "run --due --dry-run"),
-    "stuck": ("a job has been running for a day, so no other starts", "get runs"),
-    "killed": ("a run of the timer was killed", "run --failed"),
+    "broken": ("the timer's last run has failed before any job", Suggestion("run", due=True, dry_run=True)),
+    "stuck": ("a job has been running for a day, so no other starts", Suggestion("get runs")),
+    "killed": ("a run of the timer was killed", Suggestion("run", failed=True)),
 }
 
 
@@ -45,7 +46,7 @@ def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) 
                 continue
             if _is_gone(call.config):
                 text = f"the timer's configuration file {call.config} does not exist"
-                yield _unusable_file("config.missing", text, "hasteward timer status")
+                yield _unusable_file("config.missing", text, Suggestion("timer status"))
                 continue
             if file.path is None:
                 continue
@@ -56,9 +57,11 @@ def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) 
             problem = problem_of(scheduler, call, with_jobs=False)
             if problem and file.tables.get("jobs"):
                 text = problem[0]
-                command = "hasteward timer status"
+                command = Suggestion("timer status")
                 summary = DEATHS.get(_recorded_failure(call), "timer does not work")
                 yield Evidence("", (Obstacle("timer", "timer.dead", summary, text, command),))
+            elif file.tables.get("jobs"):
+                yield from _working_timer_evidence(inputs, scheduler, call)
             yield from _log_timer_evidence(inputs, scheduler, call)
     if file.tables.get("jobs") and not has_timer:
         from hasteward_hosts.timer.unstarted_jobs import unstarted_evidence
@@ -67,7 +70,28 @@ def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) 
     if file.path and not file.tables.get("jobs") and (has_timer or _is_served(inputs, file.path)):
         scheduler_name = "the timer" if has_timer else "serve --local"
         text = f"{file.path} has no jobs, but {scheduler_name} runs it"
-        yield _unusable_file("config.no_jobs", text, "hasteward config show")
+        yield _unusable_file("config.no_jobs", text, Suggestion("config show"))
+
+
+def _working_timer_evidence(
+    inputs: Inputs, scheduler: SystemScheduler, call: TimerCall
+) -> Iterator[Evidence]:
+    """Report that the timer is about to start new jobs, and that it can notify nobody."""
+    from hasteward_hosts.timer.unstarted_jobs import first_start_evidence
+
+    yield from first_start_evidence(inputs, [*scheduler.installed(), call.alarm, call.config])
+    # The timer gets no variables of this shell, so only the file counts.
+    if not any(map(inputs.settings.file.values.get, _WAYS_TO_NOTIFY)) and not _has_own_alerts(inputs):
+        text = "nobody is told if one of the timer's jobs fails"
+        hint = Hint("to get an email: ", Suggestion("config init", mail_to=Placeholder("ADDRESS")))
+        yield Evidence("", (Remark("timer.silent", "no notifications", text, hint),))
+
+
+def _has_own_alerts(inputs: Inputs) -> bool:
+    """Return whether a table of the file, such as a job's, has a way to notify somebody."""
+    groups = (tables for tables in inputs.settings.file.tables.values() if isinstance(tables, dict))
+    tables = (table for group in groups for table in group.values() if isinstance(table, dict))
+    return any(table.get(key) for table in tables for key in _WAYS_TO_NOTIFY)
 
 
 def _log_timer_evidence(inputs: Inputs, scheduler: SystemScheduler, call: TimerCall) -> Iterator[Evidence]:
@@ -81,7 +105,7 @@ def _log_timer_evidence(inputs: Inputs, scheduler: SystemScheduler, call: TimerC
 
     if any(planned.job.saves_logs and planned.job.schedule for planned in Jobs(inputs).planned()):
         text = "the timer was installed without a log job, so no logs are saved while another job runs"
-        command = command_for("timer install", call)
+        command = command_for(Suggestion("timer install"), call)
         yield Evidence("", (Obstacle("timer", "timer.outdated", "logs have no timer", text, command),))
 
 
@@ -114,7 +138,10 @@ def _warn_of_other_file(inputs: Inputs, call: TimerCall) -> None:
     file = inputs.settings.file
     # `file.hidden` is the machine's file if the user's own file hides it; that has its own warning
     if not inputs.settings.text("config") and call.config != str(file.hidden):
-        text = f"{file.path} is used, but the timer runs another file: {command_for('get status', call)}"
+        text = Hint(
+            f"{file.path} is used, but the timer runs another file: ",
+            command_for(Suggestion("get status"), call),
+        )
         inputs.execution.warn("config.hidden", text)
 
 
@@ -127,16 +154,16 @@ def problem_of(
     because a job did counts too.
     """
     if call and not os.access(call.argv[0], os.X_OK):
-        return f"the timer's program {call.argv[0]} is gone", command_for("timer install", call)
+        return f"the timer's program {call.argv[0]} is gone", command_for(Suggestion("timer install"), call)
     if call and _is_gone(call.config):
-        remedy = "put it back; or, if the jobs have ended on purpose: hasteward timer remove"
+        remedy = Hint("put it back; or, if the jobs have ended on purpose: ", Suggestion("timer remove"))
         return f"the timer's configuration file {call.config} does not exist", remedy
     if obstacle := scheduler.obstacle():
         return obstacle
     death = _recorded_failure(call)
     if call and death:
-        text, words = _PROBLEMS[death]
-        return text, command_for(words, call)
+        text, command = _PROBLEMS[death]
+        return text, command_for(command, call)
     failure = scheduler.failure()
     if failure and (with_jobs or failure.status not in _ALIVE):
         return failure.text, failure.log
@@ -148,6 +175,6 @@ def _recorded_failure(call: TimerCall | None) -> str:
     return Alarm(Path(call.alarm).parent).recorded_failure() if call and call.alarm else ""
 
 
-def command_for(words: str, call: TimerCall) -> str:
-    """Return ``hasteward WORDS --config FILE`` with the timer's configuration file, for a hint."""
-    return f"hasteward {words} --config {shlex.quote(call.config)}"
+def command_for(command: Suggestion, call: TimerCall) -> Suggestion:
+    """Return the command with the timer's configuration file, for a hint."""
+    return command.with_flags(config=call.config)

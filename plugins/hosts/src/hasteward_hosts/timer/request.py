@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.output.document import Result
 from hasteward.domain.errors import DependencyError, ExitCode, Refused
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward_hosts.alarm.folder import Alarm
 from hasteward_hosts.timer.health import command_for, problem_of
 from hasteward_hosts.timer.schedulers import SystemScheduler
@@ -119,7 +120,7 @@ class InstallTimerRequest:
                 return scheduler
         raise DependencyError(
             "neither systemd nor cron is running here",
-            hint="install and start cron; or keep a process running: hasteward serve --local",
+            hint=Hint("install and start cron; or keep a process running: ", Suggestion("serve", local=True)),
             code="timer.scheduler",
         )
 
@@ -139,7 +140,7 @@ class TimerStatusRequest:
         ]
         if not used:
             return TimerData(
-                (), problem="no timer is installed for this user", hint="hasteward timer install"
+                (), problem="no timer is installed for this user", hint=Suggestion("timer install")
             )
         call = installed_call(file.text for file in files)
         problems = (problem_of(scheduler, call, with_jobs=True) for scheduler in used)
@@ -147,9 +148,9 @@ class TimerStatusRequest:
         if call and os.access(call.alarm, os.R_OK):
             _warn_silent(run, Alarm(Path(call.alarm).parent).why_silent())
         elif call:
-            text = (
-                "this timer sends no notification if hasteward crashes; install it again:"
-                f" {command_for('timer install', call)}"
+            text = Hint(
+                "this timer sends no notification if hasteward crashes; install it again: ",
+                command_for(Suggestion("timer install"), call),
             )
             run.warn("timer.outdated", text)
         # a file that somebody else wrote may hold a password

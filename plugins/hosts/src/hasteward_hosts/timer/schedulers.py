@@ -18,6 +18,7 @@ from typing import Protocol
 from hasteward.adapters.programs import ProgramExit, run_program
 from hasteward.app import output_file
 from hasteward.domain.errors import DependencyError, ExitCode, RunFailed
+from hasteward.domain.suggestion import ShellCommand
 from hasteward_hosts.timer import units
 
 _TIMEOUT = 120
@@ -149,9 +150,11 @@ class Systemd:
         timers = (_TIMER, _LOG_TIMER) if self._log_timer.exists() else (_TIMER,)
         for timer, state in product(timers, ("enabled", "active")):
             if self._run_unchecked(f"is-{state}", timer).status != 0:
-                return f"{timer} is not {state}", shlex.join([*self._systemctl, "enable", "--now", timer])
+                return f"{timer} is not {state}", ShellCommand(*self._systemctl, "enable", "--now", timer)
         if not self._is_root and not Path("/var/lib/systemd/linger", getpass.getuser()).exists():
-            return "the timer runs only while this user is logged in", "loginctl enable-linger"
+            return "the timer runs only while this user is logged in", ShellCommand(
+                "loginctl", "enable-linger"
+            )
         return None
 
     def failure(self) -> UnitFailure | None:
@@ -169,7 +172,7 @@ class Systemd:
         status = int(unit["ExecMainStatus"])
         result = unit["Result"]
         text = f"the last run of {_SERVICE} has failed ({result}, {status})"
-        log = shlex.join(["journalctl", *self._systemctl[1:], "--unit", _SERVICE, "--lines", "20"])
+        log = ShellCommand("journalctl", *self._systemctl[1:], "--unit", _SERVICE, "--lines", "20")
         is_stopped = result == "timeout" or (result, status) == ("signal", signal.SIGTERM)
         return UnitFailure(ExitCode.INTERRUPTED if is_stopped else status, text, log)
 

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.common_text import dry_run
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.hints import labelled_lines
+from hasteward.domain.suggestion import Suggestion
 
 if TYPE_CHECKING:
     from hasteward_hosts.timer.request import TimerData
@@ -32,7 +33,7 @@ def status(data: TimerData, paint: Paint) -> Iterable[str]:
         yield f"{paint.good('The timer is on')}: {data.files[0].scheduler} starts the jobs when they are due"
     for file in data.files:
         yield f"  {file.place}" + ("" if file.text else "  (not written by hasteward)")
-    yield from (f"{mark}: {text}" for mark, text in hint_lines(data.hint or "hasteward get jobs"))
+    yield from labelled_lines(data.hint or Suggestion("get jobs"))
 
 
 def removed(data: TimerData, paint: Paint) -> Iterable[str]:

@@ -1,4 +1,4 @@
-"""Notice jobs that nothing has ever started. No run would report them, so only ``get status`` can."""
+"""Notice jobs that nothing has started yet. No run would report them, so only ``get status`` can."""
 
 from __future__ import annotations
 
@@ -6,15 +6,19 @@ import os
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from hasteward.app.storage.contents import RepositoryContents
 from hasteward.cli.inputs import Inputs
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshots.tags import SnapshotTags, text_tag
-from hasteward.scheduling.evidence import Evidence, Obstacle
+from hasteward.domain.suggestion import Suggestion
+from hasteward.scheduling.evidence import Evidence, FirstStart, Obstacle
+from hasteward.scheduling.promise import GRACE
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.state.history import JobHistory
+from hasteward_hosts.jobs.state.takeover import takeover_time
 from hasteward_hosts.timer.schedulers import Crontab
 from hasteward_hosts.timer.units import MARK
 
@@ -22,6 +26,30 @@ from hasteward_hosts.timer.units import MARK
 _OWN_CALL = re.compile(r"[^#]*\bhasteward[\"']?\s([^#]*\s)?(run|serve|backup)\b")
 #: below /etc
 _SCHEDULER_FILES = ("crontab", "cron.*/*", "systemd/system/*.service")
+#: how long new jobs may wait behind a running job; a first backup can take many hours
+_LONGEST_FIRST_RUN = timedelta(days=1)
+
+
+def first_start_evidence(inputs: Inputs, places: Iterable[str]) -> Iterator[Evidence]:
+    """Yield that a working timer is about to start the new jobs, unless it has had time enough for that.
+
+    That time begins with the last change to the `places`: the timer's files and the configuration.
+    """
+    changes = []
+    for place in map(Path, places):
+        if place.is_absolute():
+            with suppress(OSError):
+                changes.append(datetime.fromtimestamp(place.stat().st_mtime, UTC))
+    now = inputs.execution.clock.now()
+    since = max((time for time in changes if time <= now), default=None)
+    if since and (now - since < GRACE or (now - since < _LONGEST_FIRST_RUN and _is_job_running(inputs))):
+        yield Evidence("", (FirstStart(since),))
+
+
+def _is_job_running(inputs: Inputs) -> bool:
+    """Whether a job runs for which others have to wait. None waits for a log job."""
+    jobs = (planned for planned in Jobs(inputs).planned() if not planned.job.saves_logs)
+    return any(JobHistory(planned.key).is_running() for planned in jobs)
 
 
 def unstarted_evidence(inputs: Inputs, listings: Iterable[RepositoryContents]) -> Iterator[Evidence]:
@@ -37,11 +65,17 @@ def unstarted_evidence(inputs: Inputs, listings: Iterable[RepositoryContents]) -
         return  # the evidence of the jobs has this error
     if not any(planned.job.schedule for planned in jobs):
         return
-    if _has_history(jobs) or _has_backup_of_job(file, jobs, listings) or _has_own_scheduler(inputs):
+    taken_over = takeover_time(file.path)
+    if (
+        _has_history(jobs)
+        or _has_backup_of_job(file, jobs, listings, taken_over)
+        or _has_own_scheduler(inputs)
+    ):
         return
     text = f"no timer or cron line starts the jobs of {file.path}"
-    fact = Obstacle("timer", "timer.missing", "jobs were never started", text, "hasteward timer install")
-    yield Evidence("", (fact,))
+    fact = Obstacle("timer", "timer.missing", "jobs were never started", text, Suggestion("timer install"))
+    # After a recovery, the timer is the one step that is left.
+    yield Evidence("", (fact, FirstStart(None)) if taken_over else (fact,))
 
 
 def _has_history(jobs: Sequence[PlannedJob]) -> bool:
@@ -51,17 +85,18 @@ def _has_history(jobs: Sequence[PlannedJob]) -> bool:
 
 
 def _has_backup_of_job(
-    file: Jobs, jobs: Sequence[PlannedJob], listings: Iterable[RepositoryContents]
+    file: Jobs, jobs: Sequence[PlannedJob], listings: Iterable[RepositoryContents], since: datetime | None
 ) -> bool:
-    """Whether a repository has a scheduled backup of one of the jobs' clusters.
+    """Whether a repository has a scheduled backup of one of the jobs' clusters, made after `since`.
 
     That shows jobs which run as another user or in a container, and so have their history elsewhere.
     """
     for contents in listings:
         for planned in jobs:
             for cluster in file.full_names(planned):
-                backups = contents.backups.get(cluster, ())
-                if any(_is_by_scheduler(backup.snapshot.tags, planned) for backup in backups):
+                backups = (entry.snapshot for entry in contents.backups.get(cluster, ()))
+                recent = (backup for backup in backups if since is None or backup.time > since)
+                if any(_is_by_scheduler(backup.tags, planned) for backup in recent):
                     return True
     return False
 

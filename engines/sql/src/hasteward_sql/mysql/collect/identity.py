@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from hasteward import EngineContext, Identity, Known, attempt, capture
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, SWAPPED, WAITING, Schema, is_ours, read_schemas
@@ -69,11 +69,30 @@ def holds_data(context: EngineContext, server: Server) -> bool:
     return _has_rows(context, server, read_schemas(context, server))
 
 
+def live_tables(context: EngineContext, server: Server) -> dict[str, dict[str, bool]]:
+    """Return the tables of each schema that is not a restore's, and whether they have rows."""
+    schemas = _live_schemas(read_schemas(context, server))
+    tables = [(schema.name, table) for schema in schemas for table in schema.tables]
+    queries = [f"SELECT {number} FROM {qualified(*table)} LIMIT 1" for number, table in enumerate(tables)]
+    filled = {tables[int(number)] for answer in _ask(context, server, queries) for number in answer.split()}
+    return {
+        schema.name: {table: (schema.name, table) in filled for table in schema.tables} for schema in schemas
+    }
+
+
 def _has_rows(context: EngineContext, server: Server, schemas: Mapping[str, Schema]) -> bool:
-    queries = []
-    for name, schema in schemas.items():
-        markers = {MARKER_TABLE, WAITING, SWAPPED} & schema.tables.keys()
-        if not is_ours(name) and not markers:
-            queries += [f"SELECT 1 FROM {qualified(name, table)} LIMIT 1" for table in schema.tables]
+    tables = (qualified(schema.name, table) for schema in _live_schemas(schemas) for table in schema.tables)
+    return any(_ask(context, server, [f"SELECT 1 FROM {table} LIMIT 1" for table in tables]))
+
+
+def _live_schemas(schemas: Mapping[str, Schema]) -> list[Schema]:
+    markers = {MARKER_TABLE, WAITING, SWAPPED}
+    return [
+        schema for name, schema in schemas.items() if not is_ours(name) and markers.isdisjoint(schema.tables)
+    ]
+
+
+def _ask(context: EngineContext, server: Server, queries: list[str]) -> Iterator[str]:
+    """Yield the output of each batch of queries. None of them waits long for a lock."""
     set_timeout = f"SET SESSION lock_wait_timeout = {max(1, round(context.tuning.lock_seconds))}"
-    return any(server.plain(context, "; ".join([set_timeout, *batch])).strip() for batch in batches(queries))
+    return (server.plain(context, "; ".join([set_timeout, *batch])).strip() for batch in batches(queries))

@@ -72,7 +72,8 @@ def _newest_base(options: RecoveryOptions) -> RestoreSource:
             break
         base = base or backup
     if base is None:
-        raise Refused("there is no backup", hint="back up the whole server", code="recovery.no_base")
+        text = "there is no backup of this very server, onto which its logs could be replayed"
+        raise Refused(text, hint="back up the whole server", code="recovery.no_base")
     if reason := why_unfit(base.manifest, options.target):
         raise _unusable(base, reason)
     return base

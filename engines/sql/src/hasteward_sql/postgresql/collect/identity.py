@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from hasteward import EngineContext, Identity, Restores, attempt
 from hasteward_sql.postgresql.collect.client import Login, query_each
 from hasteward_sql.postgresql.collect.look import parse_look, read_facts
 from hasteward_sql.postgresql.facts.marks import OWN_RECORD, RestoreRecord, read_mark
+from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX, OLD_PREFIX
 
 _DATABASES_FIELD = """'databases', (SELECT coalesce(json_agg(json_build_object('name', datname,
@@ -23,6 +26,17 @@ SELECT to_json(EXISTS (SELECT FROM pg_largeobject_metadata) OR EXISTS (SELECT FR
  AND NOT EXISTS (SELECT FROM pg_depend e
    WHERE e.classid = 'pg_class'::regclass AND e.objid = c.oid AND e.deptype = 'e')))
 """
+#: each table's schema and name, and whether its file may hold rows
+_TABLES_SQL = """
+SELECT coalesce(json_agg(json_build_array(n.nspname, c.relname,
+  CASE WHEN c.oid IN (SELECT relation FROM pg_locks WHERE mode = 'AccessExclusiveLock'
+   AND database = (SELECT oid FROM pg_database WHERE datname = current_database()))
+  THEN true ELSE pg_relation_size(c.oid) > 0 END)), '[]')
+ FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+ WHERE c.relkind IN ('r', 'p', 'm') AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
+ AND NOT EXISTS (SELECT FROM pg_depend e
+   WHERE e.classid = 'pg_class'::regclass AND e.objid = c.oid AND e.deptype = 'e')
+"""
 
 
 def read_identity(context: EngineContext, login: Login) -> Identity:
@@ -31,15 +45,26 @@ def read_identity(context: EngineContext, login: Login) -> Identity:
     Raises RunFailed or Unproven if the server does not answer.
     """
     facts = read_facts(context, login, _DATABASES_FIELD, f"'record', {OWN_RECORD}")
-    names = [
-        str(row["name"])
-        for row in facts["databases"]
-        if not _is_left_by_restore(str(row["name"]), row["comment"])
-    ]
-    names.sort(key=lambda name: name in BUILTIN_DATABASES)  # the likeliest to have data come first
+    names = _live_databases(facts["databases"])
     has_data = attempt(f"the tables in {login}", lambda: _has_user_data(context, login, names))
     look = parse_look(login, facts)
     return Identity(look.identifiers, has_data, look.branch, look.boot, _origins(context, facts["record"]))
+
+
+def live_tables(context: EngineContext, login: Login) -> dict[str, dict[str, bool]]:
+    """Return each database's tables, under both names that a listing may use, and whether they have rows."""
+    names = _live_databases(read_facts(context, login, _DATABASES_FIELD)["databases"])
+    live: dict[str, dict[str, bool]] = {name: {} for name in names}
+    for database, tables in zip(names, query_each(context, login, _TABLES_SQL, names), strict=True):
+        for schema, table, has_rows in tables:
+            live[database] |= dict.fromkeys((f"{schema}.{table}", QualifiedName(schema, table).sql), has_rows)
+    return live
+
+
+def _live_databases(rows: list[dict[str, Any]]) -> list[str]:
+    """Return the names of the databases that are not a restore's. The likeliest to have data come first."""
+    names = (str(row["name"]) for row in rows if not _is_left_by_restore(str(row["name"]), row["comment"]))
+    return sorted(names, key=lambda name: name in BUILTIN_DATABASES)
 
 
 def _origins(context: EngineContext, setting: str | None) -> tuple[str, ...]:

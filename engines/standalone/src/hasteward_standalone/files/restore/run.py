@@ -39,6 +39,7 @@ from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.backup import EMPTY, DirectoryBackup
 from hasteward_standalone.files.collect.listing import Finder
+from hasteward_standalone.files.collect.live_data import with_newer_files
 from hasteward_standalone.files.collect.mounts import DirectoryPart
 from hasteward_standalone.files.collect.owners import OWNERS
 from hasteward_standalone.files.collect.search import repository_above
@@ -165,7 +166,11 @@ class _Restore:
         steps += [f"move the restored files into {path}" for path in self.states]
         has_kept_files = any(traces.kept for traces in site.traces.values())
         were_empty = set(self.states.values()) <= {"absent", "empty"} and not has_kept_files
-        notes = list(site.notes)
+        # A restore of single files is not worth a walk through the whole directory.
+        replaced = [] if self.include else [target.path for target in existing]
+        newer = with_newer_files(stage.context, site.where, stage.saved.source, replaced)
+        notes = [f"{path} has files that are newer than the backup" for path in newer]
+        notes += site.notes
         for target in self.targets:
             if target.path == target.folder and target.path in self.absent:
                 notes.append(

@@ -125,6 +125,10 @@ class _Listed(Exception):
         self.prelude = prelude
 
 
+class _FoundDocument(Exception):
+    """Ends a dump at its first document."""
+
+
 @dataclass(frozen=True, slots=True)
 class Client:
     """MongoDB's tools in `place`, and their login.
@@ -192,6 +196,19 @@ class Client:
     ) -> None:
         """Dump a single collection, and pass each piece of the archive to `take`."""
         self.dump(context, take, f"--db={name.database}", f"--collection={name.collection}", *options)
+
+    def has_documents(self, context: EngineContext, name: CollectionName) -> bool:
+        """Return whether a collection has a document: start its dump, and stop that at the first."""
+
+        def stop(piece: Piece) -> None:
+            if isinstance(piece, Documents) and piece.documents:
+                raise _FoundDocument
+
+        try:
+            self.dump_collection(context, stop, name)
+        except _FoundDocument:
+            return True
+        return False
 
     def can_export(self, context: EngineContext) -> bool:
         """Return whether mongoexport is installed. Some hosts have only the tools to dump and restore."""

@@ -11,6 +11,17 @@ from hasteward_standalone.mongo.collect.journal import is_live
 from hasteward_standalone.mongo.collect.selection import saved_databases
 
 
+def stored_prelude(source: RestoreSource) -> Prelude:
+    """Read a backup's list of collections, and nothing after it."""
+    reader = ArchiveReader()
+    pieces = (
+        piece for _, chunks in source.read(["archive"]) for chunk in chunks for piece in reader.feed(chunk)
+    )
+    prelude = next(piece for piece in pieces if isinstance(piece, Prelude))
+    pieces.close()
+    return prelude
+
+
 def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents:
     """List the databases and collections of a MongoDB backup.
 
@@ -19,13 +30,8 @@ def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) 
 
     `place` narrows the list: (), (database,) or (database, collection).
     """
-    reader = ArchiveReader()
     catalog = source.manifest.catalog
-    pieces = (
-        piece for _, chunks in source.read(["archive"]) for chunk in chunks for piece in reader.feed(chunk)
-    )
-    prelude = next(piece for piece in pieces if isinstance(piece, Prelude))
-    pieces.close()
+    prelude = stored_prelude(source)
     names = saved_databases(source.manifest, prelude, ())
     entries = {name: catalog.get("databases", {}).get(name, {}) for name in names}
 

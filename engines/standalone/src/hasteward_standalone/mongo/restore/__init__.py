@@ -47,6 +47,7 @@ from hasteward_standalone.mongo.collect.journal import (
     require_no_foreign_restore,
     unfinished_run_error,
 )
+from hasteward_standalone.mongo.collect.live_data import is_original
 from hasteward_standalone.mongo.collect.oplog import Renamer
 from hasteward_standalone.mongo.collect.privileges import MongoPrivileges
 from hasteward_standalone.mongo.collect.selection import saved_databases
@@ -84,6 +85,7 @@ def restore(
         raise unfinished_run_error(state.half_swapped, client)
     pieces = _read_archive(context, source)
     stored = _take_prelude(pieces)
+    is_saved_server = is_original(stored, state.listing)
     saved = saved_databases(source.manifest, stored, options.databases)
     by_default = saved if with_admin else saved - {"admin"}
     wanted = sorted(set(options.databases) or by_default)
@@ -116,6 +118,9 @@ def restore(
     dropped = _time_series_to_drop(state, stored, record, force=options.force)
     plan = _plan(state, scope, record, options, dropped)
     notes = [*_notes_on_limits(state, stored, record), *_notes(source, scope, record, saved - set(wanted))]
+    if plan.gives_up and is_saved_server:
+        since = source.manifest.started
+        notes.insert(0, f"the target is the original server: any data newer than {since} is replaced too")
     if options.keep_old and not record.copies and _count_replaced(state, record):
         notes.append(_DAMAGE_NOTE)
     title = (

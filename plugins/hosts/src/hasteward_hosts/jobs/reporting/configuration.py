@@ -9,6 +9,7 @@ from hasteward.app.observing.run_parts import Assignment
 from hasteward.app.output.results import Envelope
 from hasteward.cli.inputs import Inputs
 from hasteward.domain.run import RunPart
+from hasteward.domain.suggestion import Suggestion
 from hasteward.scheduling.evidence import Evidence, Obstacle
 from hasteward_hosts.jobs.state.watch_state import watch_key
 
@@ -38,7 +39,7 @@ def fixed_part(file: str) -> RunPart:
 def reload_evidence(error: str) -> Evidence:
     """Return the evidence that ``serve --local`` runs the jobs of an earlier version of its file."""
     summary = "changes of the file are not applied"
-    return Evidence("", (Obstacle(_TOPIC, "config.broken", summary, error, "hasteward run --dry-run"),))
+    return Evidence("", (Obstacle(_TOPIC, "config.broken", summary, error, Suggestion("run", dry_run=True)),))
 
 
 def _alarm_key(file: str) -> str:

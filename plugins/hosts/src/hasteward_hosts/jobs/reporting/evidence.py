@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -19,6 +18,7 @@ from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.tags import selection_of
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.request import RepositoryRequest
 from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Obstacle, Scheduled
 from hasteward.scheduling.promise import PATIENCE
@@ -64,7 +64,7 @@ class JobRecord:
         last = self.last
         if last and last.failures:
             cause = last.message or f"it exited with status {last.status}"
-            retry_command = shlex.join(["hasteward", "run", job.name, "--failed"])
+            retry_command = Suggestion("run", arguments=[job.name], failed=True)
             since = last.failing_since or last.begun
             yield FailedRun(
                 job.promise,
@@ -91,7 +91,7 @@ class JobRecord:
         if last and last.succeeded:
             took = max(took, last.succeeded - last.begun)  # includes the earlier jobs of that run
         patience = PATIENCE + took * rules.SLOWER
-        hint = "to see whether jobs start by themselves: hasteward timer status"
+        hint: str = Hint("to see whether jobs start by themselves: ", Suggestion("timer status"))
         if last and last.skipped:
             hint = f"this machine has skipped it, because {last.skipped}; run it on the primary's machine"
             if job.promise != "backup":
@@ -101,9 +101,10 @@ class JobRecord:
             self.repository,
             last=done,
             due=job.schedule.next(done) if done else None,
-            next=shlex.join(["hasteward", "run", job.name]),
+            next=Suggestion("run", arguments=[job.name]),
             patience=patience,
             hint=hint,
+            has_never_run=last is None,
         )
 
 
@@ -154,7 +155,7 @@ def _cannot_run(what: str, error: HastewardError) -> Evidence:
         code=error.code,
         summary=f"{what} cannot run",
         text=error.message,
-        next="hasteward run --dry-run",
+        next=Suggestion("run", dry_run=True),
     )
     return Evidence("", (obstacle,))
 

@@ -19,6 +19,7 @@ from hasteward.cli.shared import BASIC
 from hasteward.config.resolve import Settings, resolve_job
 from hasteward.domain.run import RunPart
 from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP
+from hasteward.domain.suggestion import Suggestion
 from hasteward.ports.request import Confirmation
 from hasteward.scheduling.attention import RECOVERY, RECOVERY_UNREAD
 from hasteward.scheduling.evidence import Evidence, Obstacle
@@ -191,7 +192,7 @@ def _read_status(run: Execution, of_run: Settings) -> StatusData:
         return StatusRequest(inputs.access).of_machine(run, machine)
     except Exception as error:  # noqa: BLE001  the messages of the run must still be sent
         cause = as_hasteward_error(error).message
-        fact = Obstacle("status", _FAILED, "status is unknown", cause, "hasteward get status", unread=True)
+        fact = Obstacle("status", _FAILED, "status is unknown", cause, Suggestion("get status"), unread=True)
         return StatusData((), (), run.begun, reasons=reasons_of([Evidence("", (fact,))], run.begun))
     finally:
         run.release()

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.scheduling.evidence import Scheduled
 from hasteward.scheduling.promise import GRACE, PATIENCE, Deadline, TaskKind
 from hasteward_hosts.jobs.config.tables import PlannedJob
@@ -40,10 +40,11 @@ def scheduled_logs(
         repository,
         last=succeeded,
         due=schedule.next(since) if since else now,
-        next=shlex.join(["hasteward", "run", planned.job.name]),
+        next=Suggestion("run", arguments=[planned.job.name]),
         patience=GRACE,
         why=last.skipped if last else "",
-        hint="to see whether jobs start by themselves: hasteward timer status",
+        hint=Hint("to see whether jobs start by themselves: ", Suggestion("timer status")),
+        has_never_run=last is None,
     )
 
 

@@ -158,4 +158,4 @@ def _clusters_without_job(inputs: Inputs, file: Jobs) -> Iterator[Uncovered]:
     for name in tables(inputs.settings.file, "clusters"):
         if name not in covered:
             text = f"no backup job has [clusters.{name}] among its clusters"
-            yield Uncovered(name, text, "hasteward get jobs")
+            yield Uncovered(name, text, Suggestion("get jobs"))

@@ -1,0 +1,112 @@
+"""Judge whether a server has survived a loss, so that it must not be restored.
+
+That takes evidence of two things: it is the server that was saved, and it has the saved data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from enum import StrEnum
+from typing import NamedTuple
+
+from hasteward.domain.moment import format_moment
+from hasteward.domain.option import Value
+from hasteward.domain.reading import Known, Reading, why_not
+from hasteward.domain.snapshots.identity import Identity, IdentityMatch, match_identity
+from hasteward.domain.snapshots.relation import DataState, is_ahead, relate
+from hasteward.domain.units import some_of
+
+
+@dataclass(frozen=True, slots=True)
+class LiveData:
+    """The result of the hook `compare_live`.
+
+    `is_empty` means that there is no user data at all. `missing` names what only the backup has, such as
+    ``database shop``. If other databases or directories lack nothing, `restore` has the settings with
+    which ``hasteward restore`` leaves those alone. An engine without identifiers must know that they are
+    the original's.
+
+    `is_original` is for data that `identify` has no identifier for. It means that the data itself is proven
+    to be what was saved, or to descend from it.
+    """
+
+    is_empty: bool
+    missing: tuple[str, ...] = ()
+    restore: Mapping[str, Value] = field(default_factory=dict)
+    is_original: bool = False
+
+
+class Fate(StrEnum):
+    """What a loss has done to a server."""
+
+    SURVIVED = "survived"
+    EMPTY = "empty"
+    #: it has data, but may lack saved data
+    DOUBTFUL = "doubtful"
+    #: it could not be looked at
+    UNREAD = "unread"
+
+
+class Survival(NamedTuple):
+    """A server's fate, with the reason as a clause. `is_original` means that it is the saved server."""
+
+    fate: Fate
+    reason: str
+    is_original: bool = False
+
+
+def judge_survival(saved: DataState, live: Identity, data: Reading[LiveData]) -> Survival:
+    """Compare a `live` server with the newest state that was `saved`. `data` compares it with the backup."""
+    if not isinstance(data, Known):
+        return Survival(Fate.UNREAD, why_not(data))
+    found = data.value
+    is_original = found.is_original or is_saved_server(saved, live)
+    if found.is_empty and (found.missing or not is_original):
+        return Survival(Fate.EMPTY, "it is empty", is_original)
+    lacks = f"lacks {some_of(found.missing)}" if found.missing else ""
+    if not is_original:
+        is_other = match_identity(live.identifiers, saved.identifiers) is IdentityMatch.OTHER
+        whose = "is another server" if is_other else "is not known to be the original"
+        return Survival(Fate.DOUBTFUL, f"it has data, but {' and '.join(filter(None, (whose, lacks)))}")
+    if not lacks and _has_gone_back(saved, live):
+        lacks = "may lack saved changes"
+    if lacks:
+        return Survival(Fate.DOUBTFUL, f"it is the original, but {lacks}", is_original=True)
+    return Survival(Fate.SURVIVED, "it has its data", is_original=True)
+
+
+def narrowing_of(saved: DataState, live: Identity | None, data: Reading[LiveData]) -> Mapping[str, Value]:
+    """Return the settings with which a restore leaves alone the part of a server that has survived.
+
+    Equal names are no evidence of that: an installer may have made them, or they may have older data.
+    """
+    is_trusted = live is None or (is_saved_server(saved, live) and not _has_gone_back(saved, live))
+    return data.value.restore if is_trusted and isinstance(data, Known) else {}
+
+
+def _has_gone_back(saved: DataState, live: Identity) -> bool:
+    state = DataState.of_server(live)
+    return is_ahead(saved, state) or not relate(saved, state).is_unbroken
+
+
+def is_saved_server(saved: DataState, live: Identity) -> bool:
+    """Return whether an identifier, or a server that has not restarted, shows whose state was `saved`."""
+    match = match_identity(live.identifiers, saved.identifiers)
+    return match is IdentityMatch.SAME or (bool(saved.boot) and saved.boot == live.boot)
+
+
+def newer_data_note(saved: DataState, live: Identity | None, time: datetime) -> str:
+    """Return the line for a plan that takes the original server back to the data of `time`; else "".
+
+    `saved` is the state that is restored.
+    """
+    if live is None or live.empty or not is_saved_server(saved, live):
+        return ""
+    if saved.position and live.branch and saved.position.contains(live.branch):
+        return ""
+    has_moved_on = saved.position and live.branch and live.branch.has_reached(saved.position)
+    has = "has been written to" if has_moved_on else "may have changed"
+    since = format_moment(time)
+    return f"the target is the original server, and {has} since {since}: any newer data is replaced too"

@@ -1,0 +1,139 @@
+"""What `config init` says about servers and directories that have lost a part of their data."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+from own_machine import NOBODY, Machine
+
+from hasteward_lab.repository import write_repository
+
+from tests.engines.standalone.support.mongo_kit import PROGRAMS, connected, mongod, needs_mongo
+
+#: `look NAME` saves the answer of `config init`, and `paste` runs the restores of the last answer
+LOOK = """
+look() {
+  hasteward config init --backups-path "$PWD/backups" --original-is-gone --yes --output json >"$1.json" || :
+  cp "$1.json" last
+}
+paste() { python -c "
+import json
+for cluster in json.load(open('last'))['data']['recovery']['clusters']:
+    print(cluster['restore'] and cluster['restore'] + ' --yes')" | sh -e; }
+"""
+FILES = """
+mkdir -p /srv/a /srv/b home/.config/hasteward
+echo saved | tee /srv/a/fixed /srv/a/edited "/srv/a/line
+break" /srv/b/gone >/srv/b/stays
+printf '%s\\n' "backups_path = '$PWD/backups'" '[clusters.site]' 'engine = "standalone"' 'via = ""' \\
+  'db_type = "files"' 'path = ["/srv/a", "/srv/b"]' '[jobs.backup]' >home/.config/hasteward/config.toml
+hasteward run
+echo newer | tee /srv/a/new >/srv/a/edited; touch -d '1 minute' /srv/a/edited
+look edited
+hasteward restore -c site --dry-run >plan
+rm /srv/b/gone; look deleted; paste
+cat /srv/a/edited /srv/b/gone >data
+rm /srv/b/*; echo installed | tee /srv/b/gone >/srv/b/stays; look installed
+"""
+POSTGRES = """
+bin=$(ls -d /usr/lib/postgresql/*/bin | tail -n 1)
+pg() { $bin/psql -h /run -d "$1" -Atqc "$2"; }
+$bin/initdb --no-sync --auth-local peer --auth-host scram-sha-256 pg >log
+$bin/pg_ctl -D pg -l log -o "-F -k /run -h 127.0.0.1" start >log
+for name in shop wiki; do $bin/createdb -h /run $name; pg $name 'CREATE TABLE "a.b" AS SELECT 1 AS n'; done
+hasteward config init --backups-path "$PWD/backups"
+hasteward run backup
+pg shop 'INSERT INTO "a.b" VALUES (20)'
+$bin/dropdb -h /run wiki; look dropped; paste
+for name in shop wiki; do pg $name 'SELECT sum(n) FROM "a.b"'; pg $name 'TRUNCATE "a.b"'; done >data
+look emptied
+$bin/pg_ctl -D pg stop >log; look stopped
+"""
+
+
+def play(script: str, folder: Path) -> None:
+    machine = Machine(folder, NOBODY, "web1")
+    (folder / "srv").mkdir()
+    write_repository(folder / "backups", "of the test")
+    done = machine.run("sh", "-ec", LOOK + script, RESTIC_PASSWORD="of the test")
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def answer(folder: Path, name: str) -> dict[str, Any]:
+    (cluster,) = json.loads((folder / f"{name}.json").read_text())["data"]["recovery"]["clusters"]
+    return dict(cluster)
+
+
+def test_a_directory_has_survived_if_it_has_all_its_files(tmp_path: Path) -> None:
+    play(FILES, tmp_path)
+
+    edited, deleted, installed = (answer(tmp_path, name) for name in ("edited", "deleted", "installed"))
+    assert (edited["state"], edited["restore"]) == ("survived", "")
+    assert "/srv/a has files that are newer than the backup" in (tmp_path / "plan").read_text()
+    assert (deleted["state"], deleted["backup"]) == ("doubtful", "hasteward backup -c site")
+    assert "lacks /srv/b/gone" in deleted["reason"]
+    assert (tmp_path / "data").read_text().split() == ["newer", "saved"]
+    assert installed["state"] == "doubtful"
+
+
+@pytest.mark.servers
+@pytest.mark.timeout(200)
+def test_a_server_that_has_kept_its_identifier_may_still_have_lost_data(tmp_path: Path) -> None:
+    play(POSTGRES, tmp_path)
+
+    dropped, emptied, stopped = (answer(tmp_path, name) for name in ("dropped", "emptied", "stopped"))
+    assert (dropped["state"], dropped["reason"]) == (
+        "doubtful",
+        "it is the original, but lacks database wiki",
+    )
+    assert (tmp_path / "data").read_text().split() == ["21", "1"]
+    assert (emptied["state"], emptied["backup"]) == ("empty", "")
+    assert emptied["restore"]
+    assert emptied["reaches"]
+    assert stopped["state"] == "unread"
+    assert stopped["restore"]
+    assert stopped["backup"] == "hasteward backup -c postgresql"
+
+
+@needs_mongo
+@pytest.mark.servers
+@pytest.mark.timeout(200)
+def test_mongodb_is_known_by_its_collections(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("RESTIC_PASSWORD", "of the test")
+    monkeypatch.setenv("PATH", str(PROGRAMS), prepend=":")
+    repository = str(write_repository(tmp_path / "backups", "of the test"))
+    config = ("--config", str(tmp_path / "config.toml"))
+
+    def hasteward(*words: str) -> str:
+        argv = [sys.executable, "-m", "hasteward", *words, *config]
+        done = subprocess.run(argv, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def look() -> tuple[str, str]:
+        init = ("config", "init", "--backups-path", repository, "--original-is-gone", "--yes")
+        (cluster,) = json.loads(hasteward(*init, "--output", "json"))["data"]["recovery"]["clusters"]
+        return cluster["state"], cluster["reason"]
+
+    with mongod(tmp_path) as port, connected(port) as client:
+        table = f'engine = "standalone"\nvia = ""\ndb_type = "mongo"\ndb_port = {port}\n'
+        (tmp_path / "config.toml").write_text(f'backups_path = "{repository}"\n[clusters.shop]\n{table}')
+        for collection in (client.shop.orders, client.shop.items):
+            collection.insert_one({"n": 1})
+        hasteward("backup", "-c", "shop")
+
+        assert look()[0] == "survived"
+        assert "the target is the original server" in hasteward("restore", "-c", "shop", "--dry-run")
+        client.shop.items.drop()
+        assert look() == ("doubtful", "it is the original, but lacks collection shop.items")
+        client.shop.orders.delete_many({})
+        assert look()[0] == "empty"
+        for collection in (client.shop.items, client.shop.fresh):
+            collection.insert_one({"n": 2})
+        client.shop.fresh.rename("orders", dropTarget=True)
+        assert look() == ("doubtful", "it has data, but is not known to be the original")
