@@ -62,7 +62,9 @@ def outcomes(output: str) -> str:
 
 
 def test_after_the_backup_of_the_readme_a_bare_restore_leads_to_the_data(machine: Machine) -> None:
-    (backup,) = (step.command.removeprefix("sudo ") for step in steps(README) if " backup " in step.command)
+    (backup,) = (
+        step.command.removeprefix("sudo ") for step in steps(README) if "hasteward backup" in step.command
+    )
     sudo = machine.folder / "bin/sudo"
     sudo.parent.mkdir()
     sudo.write_text(SUDO)
