@@ -120,7 +120,9 @@ def test_the_job_makes_the_backup_that_a_break_needs(host: LoggingHost) -> None:
     host.logs.rotate()
     host.logs.purge()
 
-    assert [host.tick(*LOG_TIMER).code for _ in range(2)] == [5, 0]
+    assert host.tick(*LOG_TIMER).code == 5
+    assert host.reasons() == [], "the job has mended the break, so there is no run to repeat"
+    assert host.tick(*LOG_TIMER).code == 0
     assert [snapshot.tags.reason for snapshot in host.snapshots("backup")] == ["", "logs"]
 
 

@@ -24,7 +24,7 @@ Document = dict[str, Any]
 _LOCATION_KEYS = ("via", "backups_path")
 _LONGEST_NAME = 58  # of the 63 characters, the rest is for a number
 _CONTAINERS = f"""
-# Containers with the label {LABEL_PREFIX}policy are backed up too: hasteward get containers"""
+# Containers with the label {LABEL_PREFIX}policy are backed up too; `hasteward get containers` lists them."""
 _MAIL = """
 # Where to send failure notifications; test them with `hasteward notify test`. With a login and TLS:
 # notify = ["mailtos://USER:PASSWORD@smtp.example.org?from=hasteward@example.org&to=admin@example.org"]"""
