@@ -802,7 +802,11 @@ MOVED_NAMES = {
     "cli.run": {"failed": "report_early_error"},
     "cli.shared": {"OBSERVING": "cli.legacy.OBSERVING"},
     "cli.signals": {"Stopped": "ports.interruption.Stopped", "handled": "handling_signals"},
-    "cli.suggestions": {"completed": "complete_command", "repeated": "repeat_command"},
+    "cli.suggestions": {
+        "completed": "complete_command",
+        "repeated": "cli.repeated_command.repeat_command",
+        "repeat_command": "cli.repeated_command.repeat_command",
+    },
     "cli.termination_message": {"AGAIN": "RETRY_STATUS", "summarized": "write_summary"},
     "cli.watch": {"watched": "watch_request"},
     "config.password": {"chosen": "password_source", "strongest": "highest_priority"},

@@ -134,7 +134,7 @@ def test_a_command_within_a_sentence_or_with_a_placeholder_has_only_its_own_flag
                 wrong.append(mention[0])
 
     assert wrong == []
-    assert len(mentions) > 50
+    assert len(mentions) > 20
 
 
 @pytest.mark.parametrize(

@@ -71,6 +71,4 @@ def _words(setting: Setting, value: object) -> list[str]:
         return [setting.flag if value else setting.flag.replace("--", "--no-", 1)]
     if isinstance(value, tuple):
         return [setting.flag, shlex.join(value)]
-    if isinstance(value, str):
-        return [setting.flag, value]  # a placeholder stays one
     return [setting.flag, f"{value:.15g}" if isinstance(value, float) else str(value)]

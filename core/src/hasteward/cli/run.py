@@ -54,6 +54,7 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
     """
     settings = typed_settings(asked, environ)
     session = Session(asked.command, settings, arguments=asked.arguments, world=world)
+    session.console.suggest = Suggester(settings, session)  # until the cluster is known
     command = TypedCommand(asked, session, environ)
     # The heartbeat runs in real time, which the clock of a given `world` need not follow.
     if world is None and _shows_waits(asked, settings):
@@ -142,7 +143,7 @@ def _complete_settings(command: TypedCommand) -> None:
     has_cluster = "cluster" in session.settings and session.settings.text("cluster")
     lists_clusters = not has_cluster or command.asked.verb.cluster_is_filter
     # suggested commands repeat the repository's name, not the values of its table
-    session.suggest_from(Suggester(session.settings, session, lists_clusters))
+    session.console.suggest = Suggester(session.settings, session, lists_clusters)
     if "backups_path" in session.settings:
         session.use(with_repository(with_default_repository(command)))
         location = session.settings.resolved("backups_path")

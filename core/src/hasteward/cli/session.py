@@ -16,7 +16,6 @@ from hasteward.cli.render.console import Console, Log, OutputMode
 from hasteward.cli.render.event_printer import EventPrinter
 from hasteward.cli.shared import SHARED, secret_variables
 from hasteward.cli.shared.output import QUIET, is_quiet, is_verbose
-from hasteward.cli.suggestions import Suggester
 from hasteward.config.resolve import Origin, Settings
 from hasteward.plugins import built_in
 from hasteward.ports.request import (
@@ -82,7 +81,6 @@ class Session(Inputs):
         execution.describe = self._describe_work
         super().__init__(settings, execution, arguments)
         self.use(settings)
-        self.suggest_from(Suggester(settings, self))
         self.journal.detail(f"run {self.execution.run.id}: hasteward {command}")
         if settings.file.exposed:
             self.execution.warn(
@@ -180,16 +178,11 @@ class Session(Inputs):
         namespace = self.namespace if cluster else text("namespace")
         return text("engine"), namespace, cluster
 
-    def suggest_from(self, suggester: Suggester) -> None:
-        """Let the commands that this run prints or sends get what `suggester` knows."""
-        self.suggester = suggester
-        self.console.suggest = suggester
-
     def _describe_work(self, work: Assignment, answer: Envelope) -> Assignment:
         """Add what notifications need to `work`: names, repository, selection and the last success."""
         from hasteward.cli.notifications.assignment import describe_work, identify_command
 
-        described = describe_work(work, self.settings, self.suggester)
+        described = describe_work(work, self.settings, self.console.suggest)
         return identify_command(described, self.settings, answer)
 
     def _traced(self, world: World) -> World:

@@ -3,24 +3,22 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from hasteward.cli.flags import flags, paired, shown_flags
+from hasteward.cli.flags import flags
 from hasteward.cli.inherited_flags import inherited_flags
 from hasteward.cli.render.hints import hint_lines
-from hasteward.cli.render.plain_hints import read_command, verb_of
+from hasteward.cli.render.plain_hints import read_command
 from hasteward.cli.short_commands import (
     naming_listed_table,
     naming_tables,
     with_absolute_paths,
     without_cluster,
 )
-from hasteward.config.resolve import Origin, Settings
+from hasteward.config.resolve import Settings
 from hasteward.domain.suggestion import (
     CommandHint,
-    Flags,
     ShellCommand,
     Suggestion,
     Syntax,
@@ -112,17 +110,3 @@ def _with_kubernetes_flags(settings: Settings, command: ShellCommand) -> ShellCo
             is_in_kubectl = True
         words.append(word)
     return ShellCommand(*words, *(added if is_in_kubectl else ()))
-
-
-def repeat_command(command: Sequence[str], settings: Settings, *more: str) -> str:
-    """Return the command line of this run plus the flags `more`; "" if it contained a secret.
-
-    `command` is the name of the command with its positional arguments. No flags are added when it is printed:
-    with ``--engine``, a table's name would be taken for a cluster's.
-    """
-    given = [value for value in settings.all() if value.origin is Origin.FLAG]
-    if any(value.setting.secret for value in given):
-        return ""
-    verb, arguments = verb_of(["hasteward", *command])
-    typed = [paired(shown_flags(value)) for value in given]
-    return WholeSuggestion(verb, *typed, Flags.of_words(more), arguments=arguments)

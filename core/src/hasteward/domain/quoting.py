@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shlex
 
@@ -23,4 +22,4 @@ def _escaped(character: str) -> str:
     """Escape a character for bash's ``$'...'``: as hex bytes if it is unprintable, a quote or a backslash."""
     if character.isprintable() and character not in "'\\":
         return character
-    return "".join(f"\\x{byte:02x}" for byte in os.fsencode(character))
+    return "".join(f"\\x{byte:02x}" for byte in character.encode("utf-8", "surrogateescape"))

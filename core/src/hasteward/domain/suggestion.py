@@ -151,7 +151,7 @@ def _flags_for(setting: str, value: object) -> list[Flag]:
     return [Flag(name, _word(item)) for item in (value if isinstance(value, list | tuple) else [value])]
 
 
-class Hint(str):  # noqa: SLOT000
+class Hint(str):  # noqa: SLOT000 (as for `Flags`)
     """Sentences with commands in them. Its text is the `parts`, joined as they are."""
 
     #: each is a `CommandHint`, or plain text
@@ -325,7 +325,7 @@ def with_flags(command: str, /, *groups: Flag | str, **settings: object) -> str:
     """Return a command with more flags, as for `Flags`. Plain text, as a plugin may give it, stays text."""
     added = Flags(*groups, **settings)
     if isinstance(command, Suggestion):
-        return command.replacing_flags(command.flags, added)
+        return command.with_flags(added)
     if isinstance(command, ShellCommand):
         return ShellCommand(*command.words, *added.words)
     return f"{command} {added}".strip()

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from hasteward.cli.repeated_command import repeat_command
 from hasteward.cli.session import Session
 from hasteward.cli.shared import CONFIRM
-from hasteward.cli.suggestions import repeat_command
 from hasteward.config.resolve import Settings
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.suggestion import Hint
+from hasteward.domain.suggestion import Flags, Hint
 
 
 def suggest_confirmation(
@@ -27,7 +27,7 @@ def suggest_confirmation(
         # A time such as "10 minutes ago" would mean another moment then, and so another plan.
         fixed = [replace(typed.resolved(name), value=str(moment)) for name, moment in session.moments.items()]
         same_plan = Settings([*typed.all(), *fixed], typed.file)
-        if confirming := repeat_command(command, same_plan, CONFIRM.flag, plan.token):
+        if confirming := repeat_command(command, same_plan, Flags(confirm=plan.token)):
             error.hint += Hint(", or confirm only this plan: ", confirming)
-    elif dry_run := repeat_command(command, typed, "--dry-run"):
+    elif dry_run := repeat_command(command, typed, Flags(dry_run=True)):
         error.add_hint(dry_run)

@@ -6,9 +6,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+from hasteward.cli.repeated_command import repeat_command
 from hasteward.cli.shared import YES
-from hasteward.cli.suggestions import repeat_command
 from hasteward.config.resolve import Origin, Settings, resolve_job
+from hasteward.domain.suggestion import Flags, Placeholder
 
 if TYPE_CHECKING:
     from hasteward.cli.parsing.parser import Invocation
@@ -89,4 +90,7 @@ class TypedCommand:
         table = current.resolved("backups_path").table if "backups_path" in current else ""
         if table:
             flags.setdefault("backups_path", table)
-        return repeat_command(self.asked.command_words(), self.settings(flags))
+        # A placeholder is no value that a setting could have.
+        placeholders = {name: value for name, value in flags.items() if isinstance(value, Placeholder)}
+        settings = self.settings(flags | dict.fromkeys(placeholders))
+        return repeat_command(self.asked.command_words(), settings, Flags(**placeholders))

@@ -10,9 +10,9 @@ from functools import partial
 from hasteward.app.observing.run_parts import Assignment
 from hasteward.app.output.results import Envelope
 from hasteward.app.state import StateFile
+from hasteward.cli.render.console import Suggest
 from hasteward.cli.render.hints import labelled_lines
 from hasteward.cli.shared import SELECTION
-from hasteward.cli.suggestions import Suggester
 from hasteward.config.resolve import Origin, Settings
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.suggestion import with_commands
@@ -27,7 +27,7 @@ def sends_messages(settings: Settings) -> bool:
     return "notify" in settings and bool(settings.items("notify"))
 
 
-def describe_work(work: Assignment, settings: Settings, suggest: Suggester) -> Assignment:
+def describe_work(work: Assignment, settings: Settings, suggest: Suggest) -> Assignment:
     """Return `work` with the names, repository and selection from `settings`, for notifications."""
 
     def advice(hint: str) -> list[str]:

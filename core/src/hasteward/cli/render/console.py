@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 from itertools import chain
-from typing import TextIO
+from typing import Protocol, TextIO
 
 from hasteward.adapters.secrets import Secrets
 from hasteward.app.output.document import dumps
@@ -71,6 +71,13 @@ class Log:
     now: Callable[[], datetime]
 
 
+class Suggest(Protocol):
+    """The function that gives a suggested command what its run knows."""
+
+    def __call__(self, command: str, *, about_repository: bool = False) -> str:
+        """Return the command as it is shown: with the flags that it needs, and no others."""
+
+
 class Console:
     """Standard output and standard error of a run. Safe to use from several threads."""
 
@@ -82,8 +89,7 @@ class Console:
         self._log = log
         self._lock = threading.RLock()
         self.secrets = Secrets()
-        #: returns a suggested command as it is printed: with the flags that it needs, and no others
-        self.suggest: Callable[[str], str] = lambda command: command
+        self.suggest: Suggest = lambda command, **_scope: command
         #: the time to print before each message; None to print none
         self.clock: Callable[[], datetime] | None = None
         #: how many messages were printed as text on standard error

@@ -523,7 +523,7 @@ def _save_escrow(run: RepairRun, report: TriageReport, targets: tuple[Target, ..
             target.capture for target in targets if target.remediation.overwrites
         )
         if not all_overwritten_are_captured:
-            error.hint = Hint(error.hint, "\n--no-escrow repairs without a backup of the cluster").lstrip()
+            error.hint = Hint.of_lines([error.hint, "--no-escrow repairs without a backup of the cluster"])
         if not all_overwritten_are_captured or error.code != "dump.empty":
             raise
         run.context.reporter.emit(Warned("escrow.none", f"no backup is made first: {error.message}"))

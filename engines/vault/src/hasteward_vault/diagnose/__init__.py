@@ -241,10 +241,12 @@ def _bootstrap_remedy(cluster: ClusterRef, evidence: Evidence, remaining: Surviv
     survivor = min((members[candidate.name] for candidate in remaining.fit), key=is_full)
     if is_full(survivor):
         first = enlarge(cluster, evidence, survivor)
-        return f"{survivor.name} can continue alone, but its volume is full\n{first}"
+        return Hint(f"{survivor.name} can continue alone, but its volume is full\n", first)
     if remaining.fit[0].is_prepared:
         unseal = cli_command(cluster, evidence, survivor.name, "operator unseal")
-        return f"{survivor.name} has a raft/peers.json, and continues with it once it is unsealed: {unseal}"
+        return Hint(
+            f"{survivor.name} has a raft/peers.json, and continues with it once it is unsealed: ", unseal
+        )
     saved = " (damaged files are captured first)" if remaining.illegible else ""
     return Hint(
         f"continue with {survivor.name}{saved}, which gives up what only the lost members had: ",

@@ -112,7 +112,7 @@ def _deleted_remedy(
             START_ANEW,
         )
     step_down = cli_command(cluster, evidence, member.name, "operator step-down")
-    return f"let another member lead, so that this one can be rebuilt (log in first): {step_down}"
+    return Hint("let another member lead, so that this one can be rebuilt (log in first): ", step_down)
 
 
 def crash_remedy(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence, analysis: Analysis) -> str:

@@ -331,7 +331,7 @@ def _describe_repository(contents: RepositoryContents, now: datetime) -> _Reposi
             code="repository.empty",
             summary="repository is empty",
             text=data.reason,
-            next=Suggestion("get backups", contents.flags).rstrip(),
+            next=Suggestion("get backups", contents.flags),
             repository=name,
         )
         facts.append(empty)
