@@ -64,7 +64,8 @@ def test_the_plan_says_how_long_it_takes_where_a_drill_has_told(damaged: Any, cl
 
     assert run_restore(damaged, cluster, snapshot="latest-verified").dry_run
 
-    (said,) = damaged.approval.plans[-1].notes
+    original, said = damaged.approval.plans[-1].notes
+    assert original.startswith("the target is the original server, and may have changed since")
     assert said == "expected duration: 4 min 10 s for the whole backup, estimated from hasteward verify"
 
 
