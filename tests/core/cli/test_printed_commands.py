@@ -33,6 +33,7 @@ GIVEN = {"context": "two words", "kubeconfig": "/k", "backups_path": "/r", "rest
 MENTION = re.compile(
     r"hasteward (?P<words>[a-z-]+(?: [a-z]+)?)(?P<flags>(?: <open>| --?[a-z][a-z-]*(?: [^-\s`;,]+)?)+)"
 )
+TITLE_OF_A_SCHEMA = "hasteward run report"
 installed = functools.cache(lambda: plugins.load(plugins.installed_entry_points()))
 
 
@@ -69,10 +70,11 @@ def texts_with_commands() -> set[str]:
     """The texts of the source that mention a command, except the examples of the help."""
     parts = {id(part) for node in source() if isinstance(node, ast.JoinedStr) for part in node.values}
     left_out = parts | {id(node.value) for node in source() if isinstance(node, ast.Expr)}
+    examples = (node for node in source() if isinstance(node, ast.keyword) and node.arg == "examples")
+    left_out |= {id(node) for keyword in examples for node in ast.walk(keyword)}
     literals = [node for node in source() if isinstance(node, ast.JoinedStr | ast.Constant)]
     texts = {text_of(node) for node in literals if id(node) not in left_out}
-    found = {text for text in texts if re.search("hasteward |kubectl ", text)}
-    return found - {example for command in CATALOG.commands().values() for example in command.examples}
+    return {text for text in texts if re.search("hasteward |kubectl ", text)} - {TITLE_OF_A_SCHEMA}
 
 
 def calls(*names: str) -> list[ast.Call]:

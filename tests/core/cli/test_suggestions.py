@@ -84,6 +84,7 @@ def test_a_command_that_starts_a_scratch_server_gets_its_namespace(
         ('  next: hasteward restore --table "$T"', f'  next: hasteward restore --table "$T" {KNOWN}'),
         ("next: hasteward get kept | less", "next: hasteward get kept | less"),
         ("next: hasteward restore --help", "next: hasteward restore --help"),
+        ("next: hasteward diff --rows finds lost rows", "next: hasteward diff --rows finds lost rows"),
         ("their note: hasteward restore", "their note: hasteward restore"),
     ],
 )

@@ -90,7 +90,10 @@ def _hasteward_command(words: list[str]) -> CommandHint | None:
     arguments, flag_words = (rest[:1], rest[1:]) if has_argument else ([], rest)
     if flag_words and (not flag_words[0].startswith("-") or _lacks_value(verb, flag_words[-1])):
         return None
-    return Suggestion(verb, Flags.of_words(flag_words), arguments=arguments, passed=passed)
+    flags = Flags.of_words(flag_words)
+    # Two words in a row that belong to no flag, as in "diff --rows finds lost rows", are a sentence.
+    is_sentence = any(flag.value is not None and not flag.name.startswith("-") for flag in flags.items)
+    return None if is_sentence else Suggestion(verb, flags, arguments=arguments, passed=passed)
 
 
 def _lacks_value(verb: str, last: str) -> bool:

@@ -12,6 +12,7 @@ import pytest
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import Held, Refused
 from hasteward.domain.repair import RepairRequest
+from hasteward.domain.suggestion import Suggestion
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.testing.conformance.base import Conformance, everything, kills
@@ -138,7 +139,7 @@ class HealConformance(Conformance):
                     world.undo(engine)
                 except Refused as refusal:
                     must_be_finished = isinstance(refusal, Held) or refusal.code == "undo.forward_only"
-                    if not must_be_finished or "hasteward repair" not in refusal.hint:
+                    if not must_be_finished or Suggestion("repair") not in refusal.hint:
                         problems.append(f"{case}: undo refused with {refusal.code}")
                     continue
                 if world.essence() != before and not _is_repaired(engine, world):

@@ -264,7 +264,7 @@ def plan_replacement(
     if not options.may_replace_table:
         raise Refused(
             f"database {database} has {name} already, and only --replace-table replaces its rows",
-            hint="hasteward diff --rows finds lost rows; --as NAME restores a copy;"
+            hint="`diff --rows` finds lost rows; --as NAME restores a copy;"
             " --replace-table replaces the rows",
             code="restore.name_taken",
         ).of_existing_table()

@@ -52,7 +52,7 @@ def check_fit(context: EngineContext, server: Server, table: ReplacedTable, sour
     if breaches:
         raise Refused(
             f"replacing the rows of {table} would leave {some_of(breaches)}; nothing was changed",
-            hint="restore the parents or remove the children first; hasteward diff --rows gets lost rows"
+            hint="restore the parents or remove the children first; `diff --rows` gets lost rows"
             " back and keeps later ones",
             code="restore.orphans",
         )
