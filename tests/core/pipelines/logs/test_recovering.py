@@ -42,6 +42,20 @@ def test_the_plan_and_the_result_say_where_the_saved_logs_end() -> None:
     assert site.stored(SnapshotType.RECOVERED)[0].identifiers == {"toy-id": "t1"}
 
 
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_the_plan_for_a_time_says_if_it_takes_the_original_server_back(is_replaced: bool) -> None:
+    site = started()
+    moment = site.chains[0].until
+    if is_replaced:
+        site.logs.replace()
+    site.logs.write()
+
+    site.recover(moment, options=RestoreOptions(force=is_replaced))
+
+    note = f"the target is the original server, and may have changed since {format_moment(moment)}"
+    assert any(text.startswith(note) for text in site.world.approval.plans[-1].notes) is not is_replaced
+
+
 def test_a_server_that_continues_the_chain_is_recovered_up_to_now() -> None:
     site = started()
     site.logs.write()
@@ -566,7 +580,7 @@ def test_the_log_job_does_not_go_on_after_the_restore_of_an_earlier_moment() -> 
     site.save()
     site.logs.replace()
 
-    site.recover(moment)
+    site.recover(moment, options=RestoreOptions(force=is_replaced))
 
     assert not log_job_goes_on(site)
 

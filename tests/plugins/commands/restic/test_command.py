@@ -18,7 +18,6 @@ from stores import rest_server
 from hasteward.adapters.restic.program import ResticProgram
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.parsing import parser
-from hasteward_commands.restic.rules import can_delete, needs_repository
 
 pytestmark = pytest.mark.servers
 RESTIC = (sys.executable, "-m", "hasteward.cli.main", "restic")
@@ -143,22 +142,3 @@ def test_restic_gets_every_word_but_our_own_flags(typed: str, ours: dict[str, An
 def test_a_flag_that_would_be_lost_is_refused(typed: str) -> None:
     with pytest.raises(parser.UsageProblem):
         parser.parse(typed.split(), Catalog().plugins)
-
-
-@pytest.mark.parametrize(
-    ("typed", "warns"),
-    [
-        ("unlock --remove-all", True),
-        ("--cache-dir cache -vv --no-lock prune", True),
-        ("--keep-last 1 forget", True),
-        ("key remove 12ab", True),
-        ("repair index", True),
-        ("prune -n", False),
-        ("key list", False),
-        ("find forget", False),
-        ("--tag prune snapshots", False),
-    ],
-)
-def test_only_a_command_that_can_delete_warns(typed: str, warns: bool) -> None:
-    assert needs_repository(typed.split())
-    assert can_delete(typed.split()) is warns

@@ -26,6 +26,7 @@ from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotType, data_path, entries
 from hasteward.domain.snapshots.origins import DataOrigin
+from hasteward.domain.snapshots.relation import DataState
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import SnapshotTags
 from hasteward.domain.suggestion import Flags, Hint, with_flags
@@ -264,6 +265,20 @@ class _Recovery:
             has_all = all(dumped.holds(name) for name in planned.databases if point.selection.holds(name))
         return frozenset([end.state.name] if has_all else [])
 
+    def _newer_data_note(self, planned: PlannedRecovery) -> str:
+        """Return the line which says that the recovery takes the original server back; else ""."""
+        history = self._history
+        target = self._asked.target
+        if target.latest:
+            if planned.saved_until and (end := self._route.point.end):
+                return newer_data_note(end.state, history.look, planned.saved_until)
+            return ""
+        if not (target.time and planned.base):
+            return ""
+        # Where the logs are at that time is known only after their replay.
+        base = DataState.of_backup(snapshot_by_id(history.listing, planned.base).snapshot)
+        return newer_data_note(replace(base, position=None), history.look, target.time)
+
     def replay(
         self, planned: PlannedRecovery, spare: Callable[[], Repository] | None = None
     ) -> _ReplayResult | None:
@@ -279,12 +294,11 @@ class _Recovery:
         plan = _complete_plan(history, planned.plan, asked, expires)
         if asked.restore:
             plan = replace(plan, notes=(*plan.notes, *self._report_choice(planned)))
+        if plan.gives_up and (newer := self._newer_data_note(planned)):
+            plan = replace(plan, notes=(newer, *plan.notes))
         if planned.saved_until and asked.target.latest:
             note = f"the saved logs end at {format_moment(planned.saved_until)}; later commits are lost"
-            end = self._route.point.end
-            newer = end and plan.gives_up and newer_data_note(end.state, history.look, planned.saved_until)
-            notes = (note, newer) if newer else (note,)
-            plan = replace(plan, notes=(*notes, *plan.notes), about=(*plan.about, planned.base))
+            plan = replace(plan, notes=(note, *plan.notes), about=(*plan.about, planned.base))
         if asked.restore:
             plan = with_alternatives(
                 plan, with_flags(self._command, target_flags(asked), self._named), asked.restore
