@@ -580,7 +580,7 @@ def test_the_log_job_does_not_go_on_after_the_restore_of_an_earlier_moment() -> 
     site.save()
     site.logs.replace()
 
-    site.recover(moment, options=RestoreOptions(force=is_replaced))
+    site.recover(moment)
 
     assert not log_job_goes_on(site)
 
