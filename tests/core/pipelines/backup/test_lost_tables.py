@@ -19,7 +19,7 @@ from hasteward.domain.backups.losses import Backup, Comparison
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, Sizes
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.listing import SnapshotType
-from hasteward.domain.snapshots.lost_data import MovedTable
+from hasteward.domain.snapshots.lost_data import LostData, MovedTable, describe_losses
 from hasteward.domain.snapshots.manifest import MAX_BYTES
 from hasteward.pipelines.backup.run import BackupResult
 from hasteward.pipelines.snapshots.manifests import encode_within_limit, read_manifest
@@ -662,3 +662,9 @@ def test_a_table_that_is_whole_after_its_damage_is_no_gap(site: Site, tables: di
     site.server.unread = ()
 
     assert not site.night().gaps
+
+
+def test_losses_that_are_only_counted_follow_no_empty_list() -> None:
+    emptied = LostData("table", "main", "orders", before=100, after=0)
+
+    assert describe_losses([emptied], more=1).endswith(" is empty; also 1 more")

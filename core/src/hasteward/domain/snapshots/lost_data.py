@@ -89,7 +89,7 @@ def describe_losses(losses: Sequence[LostData], more: int = 0) -> str:
         loss.name.removeprefix(f"{loss.container}/") or loss.container for loss in losses[_DESCRIBED_LOSSES:]
     ]
     if more:
-        others.append(f"and {more} more")
+        others.append(f"and {more} more" if others else f"{more} more")
     return f"{text}; also {', '.join(others)}" if others else text
 
 
