@@ -146,3 +146,18 @@ def test_a_command_that_was_typed_with_relative_paths_can_be_pasted_in_another_d
     assert restore == ["restore", "-c", "shop", "--backups-path", location, "--config", str(config)]
     monkeypatch.chdir("/")
     assert cli(*restore, "--yes").code == 0
+
+
+def test_a_relative_path_in_a_variable_is_repeated_as_an_absolute_one(
+    cli: Cli, config: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    config.write_text(SHOP)
+    monkeypatch.chdir(config.parent)
+    monkeypatch.setenv("HASTEWARD_CONFIG", config.name)
+    monkeypatch.setenv("HASTEWARD_BACKUPS_PATH", "usb")
+
+    restore = first_suggestion(cli, "backup", "-c", "shop")
+
+    monkeypatch.chdir("/")
+    assert cli(*restore, "--yes").code == 0
+    assert cli.asked[-1].location == str(config.parent / "usb")

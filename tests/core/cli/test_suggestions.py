@@ -117,3 +117,9 @@ def test_a_remedy_is_completed_on_the_terminal_and_keeps_its_text_in_json(
     assert f'"{remedy}"' in cli("triage", *there, "--output", "json").out
     document = yaml.safe_load(cli("triage", *there, "--output", "yaml").out)
     assert document["data"]["diagnoses"][0]["remedy"] == remedy
+
+
+def test_plain_text_with_an_open_moment_is_not_offered_to_paste() -> None:
+    lines = hint_lines("hasteward restore --at TIME\nhasteward restore --table TIME")
+
+    assert [label for label, _text in lines] == ["hint", "next"]

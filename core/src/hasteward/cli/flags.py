@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from dataclasses import replace
 
-from hasteward.config.resolve import Resolved, Settings
+from hasteward.cli.shared import ACCESS, REPOSITORY
+from hasteward.config import password
+from hasteward.config.resolve import Origin, Resolved, Settings
 from hasteward.config.setting import Setting
 from hasteward.config.tables import tables
+from hasteward.domain.errors import InvalidInput
 from hasteward.domain.option import Kind
 from hasteward.domain.suggestion import Flag, Flags
+
+#: ``***`` as a word of a command, as the value of a variable or option, or as the password of a URL
+_MASKED = re.compile(r"""(?:[\s='":]|-p)\*\*\*(?:$|[\s'"@])""")
 
 
 def flags(given: Resolved) -> list[str]:
@@ -48,6 +55,42 @@ def _is_found_by_name(table: str, settings: Settings) -> bool:
     clusters = tables(settings.file, "clusters")
     namesakes = [name for name, other in clusters.items() if other.values.get("cluster", name) == table]
     return namesakes == [table]
+
+
+def with_secrets_in_table(settings: Settings) -> list[Resolved]:
+    """Return the settings to repeat in a command, with the name of ``[repositories.NAME]`` for its values.
+
+    That is only done if one of them has a password, which no command may repeat.
+    """
+    location = settings.resolved("backups_path") if "backups_path" in settings else None
+    if location is None or location.table not in tables(settings.file, "repositories"):
+        return list(settings.all())
+    own = [setting for setting in REPOSITORY if setting not in ACCESS]
+    of_table = [given for given in settings.all() if given.table == location.table and given.setting in own]
+    if all(given.shown == given.value for given in of_table):
+        return list(settings.all())
+    named = replace(location, value=location.table)
+    kept = (given for given in settings.all() if given is location or given not in of_table)
+    return [named if given is location else given for given in kept]
+
+
+def refuse_masked(settings: Settings) -> None:
+    """Raise InvalidInput if a flag for the repository still has the ``***`` of a printed command.
+
+    ``init`` would otherwise create a repository whose password is ``***``.
+    """
+    for given in settings.all():
+        if given.setting.name in {"backups_path", *password.SOURCES} and is_masked(given):
+            raise InvalidInput(
+                f"{given.setting.flag} contains ***, which a printed command has in place of a secret",
+                hint="replace *** by the secret",
+                code="setting.invalid",
+            )
+
+
+def is_masked(given: Resolved) -> bool:
+    """Return whether a flag was typed with ``***`` where a printed command hides a secret."""
+    return given.origin is Origin.FLAG and any(map(_MASKED.search, flags(given)))
 
 
 def paired(words: list[str]) -> Flags:

@@ -7,11 +7,13 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.catalog import installed
 from hasteward.cli.flags import paired, suggested_flags
+from hasteward.cli.local_paths import is_relative_variable
 from hasteward.cli.shared import BASIC
 from hasteward.cli.shared.selection import SHARE
 from hasteward.config import password
 from hasteward.config.resolve import Origin, Resolved, Settings
 from hasteward.config.setting import Setting
+from hasteward.config.tables import tables
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.suggestion import Flags, Suggestion
 
@@ -71,7 +73,7 @@ def missing_settings(settings: Settings, suggestion: Suggestion) -> list[Resolve
     for given in settings.all():
         setting = given.setting
         can_be_repeated = setting.has_flag and not setting.secret
-        if not can_be_repeated or not given.origin.is_particular or suggestion.has(*spellings(setting)):
+        if not can_be_repeated or _is_found_again(given, settings) or suggestion.has(*spellings(setting)):
             continue
         if setting.engine:
             is_needed = command.about_cluster and (not setting.verbs or suggestion.verb in setting.verbs)
@@ -80,6 +82,17 @@ def missing_settings(settings: Settings, suggestion: Suggestion) -> list[Resolve
         if is_needed and suggested_flags(given, settings):
             missing.append(given)
     return missing
+
+
+def _is_found_again(given: Resolved, settings: Settings) -> bool:
+    """Return whether a command that is pasted in another directory gets this value without a flag."""
+    if given.origin.is_particular:
+        return False
+    # As a flag, a variable would override what the table of a repository says.
+    may_be_overridden = given.setting.name in {*password.SOURCES, "kubeconfig"}
+    if may_be_overridden and tables(settings.file, "repositories"):
+        return True
+    return not is_relative_variable(given, settings)
 
 
 def spellings(setting: Setting) -> tuple[str, ...]:

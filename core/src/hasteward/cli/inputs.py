@@ -15,7 +15,7 @@ from typing import cast
 
 from hasteward.app.execution import Execution
 from hasteward.app.own_paths import paths_in_settings
-from hasteward.cli.flags import shown_flags, suggested_flags
+from hasteward.cli.flags import refuse_masked, shown_flags, suggested_flags, with_secrets_in_table
 from hasteward.cli.shared import secret_variables
 from hasteward.config import password, variables
 from hasteward.config.resolve import Origin, Settings, without_flags
@@ -275,7 +275,7 @@ class Inputs:
         `also` names further settings. `for_any_command` leaves out options that only one command accepts.
         """
         words = []
-        for given in self.settings.all():
+        for given in with_secrets_in_table(self.settings):
             setting = given.setting
             if for_any_command and len(setting.verbs) == 1:
                 continue  # other commands would reject it
@@ -345,6 +345,7 @@ class Inputs:
         """Build the request for the repository that the settings select. Raises InvalidInput."""
         settings = self.settings.of_repository
         location = settings.required("backups_path")
+        refuse_masked(settings)
         access = _access(settings)
         lookup = self.lookup(location)
         if lookup is None:

@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 from hasteward.adapters.restic.location import local_path
-from hasteward.config.resolve import Resolved, Settings
+from hasteward.config.resolve import Origin, Resolved, Settings
 
 #: the files that hasteward itself reads, besides those with `is_path`; others are where the database is
 _OWN_PATHS = {"config", "kubeconfig", "directory", "tokens_file", "secret_file", "unseal_keys"}
@@ -30,3 +30,9 @@ def local_paths(given: Resolved, settings: Settings) -> list[Path]:
     if setting.is_path or setting.name in _OWN_PATHS or (is_local and setting.metavar in {"FILE", "DIR"}):
         return list(map(Path, settings.items(setting.name) or [text]))
     return []
+
+
+def is_relative_variable(given: Resolved, settings: Settings) -> bool:
+    """Return whether a variable gives a relative path, which names something else in another directory."""
+    paths = local_paths(given, settings) if given.origin is Origin.ENVIRONMENT and given.value else []
+    return len(paths) == 1 and not str(paths[0]).startswith(("/", "~"))

@@ -20,6 +20,7 @@ from hasteward.app.world import World
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.command import Answer, Command, Work, import_target
 from hasteward.cli.diagnostics.missing_settings import require_all
+from hasteward.cli.flags import is_masked
 from hasteward.cli.inference.clusters import apply_cluster_table, assume_only_cluster
 from hasteward.cli.inference.command_line import TypedCommand
 from hasteward.cli.inference.discovery import (
@@ -94,6 +95,9 @@ def _prepare(command: TypedCommand) -> None:
         session.execution.report_to(report)
     for flag in asked.ignored:
         session.execution.warn("option.unused", f"{flag} has no effect on {asked.command}")
+    if "via" in session.settings and is_masked(session.settings.resolved("via")):
+        text = "--via contains ***, which a printed command has in place of a secret"
+        session.execution.warn("option.masked", f"{text}; replace it by the secret")
     _complete_settings(command)
     _require_metrics(asked, session)
     require_all(asked.verb, session)

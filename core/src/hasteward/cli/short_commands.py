@@ -14,7 +14,7 @@ from hasteward.cli.flags import shown_flags
 from hasteward.cli.inference.clusters import LOCATION_SETTINGS, cluster_inputs, default_repository
 from hasteward.cli.inherited_flags import command_of, missing_settings, spellings
 from hasteward.cli.inputs import Inputs
-from hasteward.cli.local_paths import local_paths
+from hasteward.cli.local_paths import is_relative_variable, local_paths
 from hasteward.cli.shared import ACCESS, REPOSITORY
 from hasteward.cli.shared.selection import SHARE
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
@@ -70,6 +70,13 @@ def naming_tables(settings: Settings, suggestion: Suggestion) -> Suggestion:
         if _has_default_repository(line, settings):
             line.remove("backups_path")
         line.replace("cluster", Flag("-c", table))
+    return line.suggestion
+
+
+def naming_repository(settings: Settings, suggestion: Suggestion) -> Suggestion:
+    """Return a command with the name of the run's ``[repositories.NAME]`` in place of that table's values."""
+    line = _CommandLine(suggestion, settings)
+    _name_repository(line, settings)
     return line.suggestion
 
 
@@ -220,8 +227,9 @@ def _has_default_repository(line: _CommandLine, settings: Settings) -> bool:
 
 def _default_repository(settings: Settings, table: str) -> str | None:
     """Return the repository that ``-c TABLE`` uses without ``--backups-path``; None if that is unknown."""
-    if location := _without_flag(settings.resolved("backups_path"), settings).value:
-        return str(location)
+    default = _without_flag(settings.resolved("backups_path"), settings)
+    if default.value:
+        return None if is_relative_variable(default, settings) else str(default.value)
     repositories = list(tables(settings.file, "repositories"))
     if len(repositories) == 1:
         return repositories[0]

@@ -12,6 +12,7 @@ from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.render.plain_hints import read_command
 from hasteward.cli.short_commands import (
     naming_listed_table,
+    naming_repository,
     naming_tables,
     with_absolute_paths,
     without_cluster,
@@ -54,6 +55,7 @@ class Suggester:
             completed = complete_command(self.inputs.settings, completed)
         if not isinstance(completed, Suggestion):
             return completed
+        completed = naming_repository(self.inputs.settings, completed)
         if about_repository:
             completed = without_cluster(self.settings, completed)
         if self.lists_clusters:

@@ -28,6 +28,7 @@ echo "${COMPREPLY[@]}"
         ("backup --config broken.toml -c ", ""),
         ("copy --to ", "offsite"),
         ("run ", "nightly"),
+        ("--hel", "--help"),
     ],
 )
 def test_configured_names_are_offered(

@@ -344,7 +344,8 @@ class Group(TyperGroup):
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Show the help text if there are no arguments, or ``--help-all`` precedes the command."""
         self._wants_full_help = help_text.ALL in args[: command_index(args)]
-        return super().parse_args(ctx, ["--help"] if self._wants_full_help or not args else args)
+        is_bare = not args and not ctx.resilient_parsing  # Tab does not offer a flag that is there already
+        return super().parse_args(ctx, ["--help"] if self._wants_full_help or is_bare else args)
 
     def _specs(self) -> list[CommandSpec]:
         """Return the commands to list, complete and suggest."""

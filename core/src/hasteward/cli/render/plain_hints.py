@@ -42,6 +42,8 @@ _WORD = rf"""(?:[^\s'"\\;(),]|,(?! )|\\.|{_QUOTED})+"""
 _CLAUSE_START = re.compile(r"^|[:;] |, then ")
 #: words up to the end of their clause, or up to a remark
 _CLAUSE = re.compile(rf"{_WORD}(?: {{1,2}}{_WORD})+(?= *$|; |, then[: ]| {{3}}[(#])")
+#: ``TIME`` can be the name of a table, but never a moment
+_OPEN_MOMENT = re.compile(r"--at[ =]TIME\b")
 _OPERATOR = re.compile(r"[|&<>#]")
 
 
@@ -66,7 +68,8 @@ def read_command(text: str) -> CommandHint | None:
 
 def _command_of(clause: str) -> CommandHint | None:
     """Return a clause as a command, if it is a complete one of a known program."""
-    if PLACEHOLDER.search(re.sub(_QUOTED, "''", clause)):
+    unquoted = re.sub(_QUOTED, "''", clause)
+    if PLACEHOLDER.search(unquoted) or _OPEN_MOMENT.search(unquoted):
         return None
     words = shell_words(clause)
     if words[0] == "hasteward":
