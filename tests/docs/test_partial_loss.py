@@ -64,9 +64,11 @@ grep '^next: hasteward restore' said | cut -c 7- >restores || true
 status restored
 $(grep '^next: hasteward timer' said | cut -c 7-)
 status installed
-tick 'log-jobs only' || true
+tick 'log-jobs only'
 status logged
 tick 'log-jobs skip'
+# the log timer is not due again for five minutes
+hasteward run logs
 status done
 {{ pg 'SELECT sum(n) FROM orders'; my 'SELECT sum(n) FROM wiki.pages'; cat /srv/www/*; }} >data
 hasteward restore -c postgresql --snapshot {snapshot} --dry-run --output json >plan.json

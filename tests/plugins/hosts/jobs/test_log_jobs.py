@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +11,9 @@ from job_machine import HOST, Machine
 from receivers import Inbox, Mailbox
 
 from hasteward import ClusterRef, FoundCluster, Known
+from hasteward.app.state import StateFile
 from hasteward.domain.errors import RepositoryLocked
+from hasteward_hosts.jobs.state.history import JobHistory
 from hasteward_hosts.jobs.state.locks import JobLocks
 
 pytestmark = pytest.mark.no_cover
@@ -124,6 +127,46 @@ def test_the_job_makes_the_backup_that_a_break_needs(host: LoggingHost) -> None:
     assert host.reasons() == [], "the job has mended the break, so there is no run to repeat"
     assert host.tick(*LOG_TIMER).code == 0
     assert [snapshot.tags.reason for snapshot in host.snapshots("backup")] == ["", "logs"]
+
+
+def recover(host: LoggingHost) -> None:
+    """Leave a machine without a history of jobs, whose server has the saved data but not the saved log."""
+    host("run")
+    host.logs.write()
+    host.logs.rotate()
+    host.logs.purge()
+    shutil.rmtree(StateFile("jobs", "any").path().parent)
+    host.clock.sleep(86400)
+
+
+@pytest.mark.parametrize("timers", [(LOG_TIMER, MAIN_TIMER, LOG_TIMER), (MAIN_TIMER, LOG_TIMER)])
+def test_after_a_recovery_no_order_of_the_timers_raises_an_alarm(
+    host: LoggingHost, timers: tuple[tuple[str, ...], ...]
+) -> None:
+    recover(host)
+
+    for timer in timers:
+        done = host.tick(*timer)
+        assert (done.code, done.out, done.err) == (0, "", "")
+
+    assert (host.subjects, host.reasons()) == ([], [])
+    assert [snapshot.tags.reason for snapshot in host.snapshots("backup")] == ["", ""]
+
+
+def test_after_a_recovery_logs_wait_for_a_running_backup_but_not_for_one_that_does_not_come(
+    host: LoggingHost,
+) -> None:
+    recover(host)
+    backup = JobHistory(host("run", "backup", "--dry-run", "--output", "json").data["jobs"][0]["key"])
+
+    assert host.tick(*LOG_TIMER).code == 0
+    with backup.running("backup", host.clock.now()):
+        assert [host.tick(*LOG_TIMER).code for _ in range(3)] == [0] * 3
+        assert "logs.late" not in host.reasons()
+    assert host.subjects == []
+
+    assert host.tick(*LOG_TIMER).code == 5
+    assert host.subjects == ["box: saved logs have a break"]
 
 
 def test_a_stopped_job_needs_attention_and_is_told_within_half_an_hour(host: LoggingHost) -> None:

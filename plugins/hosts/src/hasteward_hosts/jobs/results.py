@@ -13,11 +13,13 @@ from hasteward.app.output.results import Envelope, ErrorData
 from hasteward.app.run import Request, run
 from hasteward.domain.errors import ExitCode, HastewardError, RunFailed
 from hasteward.domain.events import StepDone
+from hasteward.domain.moment import format_moment
 from hasteward.domain.run import RunPart
 from hasteward.ports.optional import provides
 from hasteward.ports.request import Confirmation
 from hasteward.scheduling.promise import TaskKind
 from hasteward_commands.backup.request import BackupData
+from hasteward_hosts.jobs.state.history import JobHistory, has_only_waited
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -91,7 +93,7 @@ class Job:
         if isinstance(self.request, HastewardError):
             raise self.request
         try:
-            return run.perform(self.request)
+            data = run.perform(self.request)
         except HastewardError as error:
             # Logs wait for the first backup, and for the end of a prune. If that lasts, they become late.
             must_wait = error.code == "logs.no_base" or error.exit_code is ExitCode.REPOSITORY_LOCKED
@@ -99,6 +101,8 @@ class Job:
                 raise
             run.recorder.emit(StepDone("job", f"{self.name} waits: {error.message}"))
             return SkippedJob(error.message)
+        is_new_log_job = self.saves_logs and self.key and has_only_waited(JobHistory(self.key).last())
+        return _without_inherited_break(data, run) if is_new_log_job else data
 
     def ended(self, answer: Envelope | None) -> JobData:
         """Return the job's result, explained if it failed. `answer` is None if it was not started."""
@@ -125,6 +129,19 @@ class SkippedJob(Result):
     def status(self) -> ExitCode:
         """Always OK."""
         return ExitCode.OK
+
+
+def _without_inherited_break(data: BackupData, run: Execution) -> BackupData:
+    """Turn a break into a warning if it was over before a log job's first run on this machine.
+
+    So it is after a recovery: the server has the saved data, and another job has made the backup.
+    """
+    logs = data.logs
+    if not (logs and logs.until and logs.broken and logs.broken.has_data) or logs.backup:
+        return data
+    until = format_moment(logs.broken.until)
+    run.warn("logs.new_chain", f"the earlier logs end at {until}: {logs.broken.reason}")
+    return replace(data, logs=replace(logs, broken=None))
 
 
 def why_skipped(answer: Envelope | None) -> str:

@@ -38,6 +38,7 @@ from hasteward_hosts.jobs.config.schedules import schedule_of
 from hasteward_hosts.jobs.config.skip_rules import reason_to_skip
 from hasteward_hosts.jobs.results import Job, Limits
 from hasteward_hosts.jobs.settings import JOB_SETTINGS, LOGS_SCHEDULE, TIMING
+from hasteward_hosts.jobs.state.first_backup import AWAITS_FIRST_BACKUP, awaits_first_backup
 from hasteward_hosts.jobs.state.former_clusters import FormerClusters
 from hasteward_hosts.jobs.state.history import job_key
 from hasteward_hosts.jobs.text import JobView, explanation
@@ -417,9 +418,26 @@ class Jobs:
             about=(refs[0].engine, refs[0].namespace, refs[0].name) if len(refs) == 1 else ("", "", ""),
             verifies_natively=job.verifies_natively,
             saves_logs=job.saves_logs,
-            reason_to_skip=partial(reason_to_skip, self._deciding_clusters(planned), run),
+            reason_to_skip=partial(self._reason_to_skip, planned),
         )
         return JobView(runnable, text, suggest, keys)
+
+    def _reason_to_skip(self, planned: PlannedJob) -> str | None:
+        """Return why the job is not run now, or None. A person who starts a log job gets its answer."""
+        if planned.job.saves_logs and self._run.asked_by:
+            with suppress(HastewardError):  # the mistake of another job is that job's to report
+                others = [
+                    other for other in self.planned() if other.job.schedule and not other.job.saves_logs
+                ]
+                wanted = ("backup", planned.cluster, planned.repository)
+                backups = [
+                    other.key
+                    for other in others
+                    if (other.job.promise, other.cluster, other.repository) == wanted
+                ]
+                if awaits_first_backup(planned.key, backups, [other.key for other in others]):
+                    return AWAITS_FIRST_BACKUP
+        return reason_to_skip(self._deciding_clusters(planned), self._run)
 
     def _deciding_clusters(self, planned: PlannedJob) -> Sequence[Settings | Table]:
         """Return the clusters to ask whether this machine should skip the job, as a standby does.

@@ -9,7 +9,8 @@ from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.scheduling.evidence import Scheduled
 from hasteward.scheduling.promise import GRACE, PATIENCE, Deadline, TaskKind
 from hasteward_hosts.jobs.config.tables import PlannedJob
-from hasteward_hosts.jobs.state.history import JobAttempt, JobHistory, next_time
+from hasteward_hosts.jobs.state.first_backup import AWAITS_FIRST_BACKUP
+from hasteward_hosts.jobs.state.history import JobAttempt, JobHistory, has_only_waited, next_time
 
 
 def scheduled_logs(
@@ -32,6 +33,8 @@ def scheduled_logs(
     if succeeded and succeeded > now + PATIENCE:
         succeeded = None  # the clock was set back
     since = succeeded or backed_up
+    if last and last.skipped == AWAITS_FIRST_BACKUP:
+        since = last.begun  # The job ends that wait by itself, so it is only late if it is not started.
     if succeeded and last:
         # A run saves what was committed before it began, however long it takes.
         succeeded = min(succeeded, last.begun)
@@ -44,7 +47,7 @@ def scheduled_logs(
         patience=GRACE,
         why=last.skipped if last else "",
         hint=Hint("to see whether jobs start by themselves: ", Suggestion("timer status")),
-        has_never_run=last is None,
+        has_never_run=has_only_waited(last),
     )
 
 

@@ -52,6 +52,11 @@ class JobAttempt:
     skipped: str = ""
 
 
+def has_only_waited(last: JobAttempt | None) -> bool:
+    """Return whether a job with this `last` attempt has yet to do its work on this machine."""
+    return last is None or bool(last.skipped and not last.succeeded)
+
+
 def job_key(file: str, job: str, cluster: str, repository: str, *, variant: str = "") -> str:
     """Return the key under which a job's history is stored. `file` is the real path of its configuration."""
     text = json.dumps([file, job, cluster, repository]) + variant
