@@ -8,7 +8,13 @@ from datetime import UTC, datetime
 import pytest
 
 from hasteward import BranchPosition, Identity, Known, LiveData, Unread
-from hasteward.domain.recovery.survival import Fate, judge_survival, narrowing_of, newer_data_note
+from hasteward.domain.recovery.survival import (
+    Fate,
+    judge_survival,
+    may_be_older_copy,
+    narrowing_of,
+    newer_data_note,
+)
 from hasteward.domain.snapshots.relation import DataState
 
 TIME = datetime(2027, 1, 4, 4, 30, tzinfo=UTC)
@@ -39,6 +45,8 @@ SAVED = DataState("run", TIME, {"id": "own"}, at(5), boot="first")
         (server("other"), EMPTY, Fate.EMPTY, "empty"),
         (server("own"), PARTIAL, Fate.DOUBTFUL, "is the original, but lacks database shop"),
         (server("own", 4), WHOLE, Fate.DOUBTFUL, "may lack saved changes"),
+        (replace(server("own", 4), boot="first"), WHOLE, Fate.DOUBTFUL, "may lack saved changes"),
+        (replace(server("own", 5), boot="first"), WHOLE, Fate.SURVIVED, "has its data"),
         (server("other"), WHOLE, Fate.DOUBTFUL, "is another server"),
         (Identity(), PARTIAL, Fate.DOUBTFUL, "not known to be the original and lacks database shop"),
     ],
@@ -48,6 +56,17 @@ def test_the_fate_of_a_server(live: Identity, data: LiveData, fate: Fate, reason
 
     assert survival.fate is fate
     assert reason in survival.reason
+
+
+def test_the_log_outweighs_numbers_that_a_server_may_have_issued_again() -> None:
+    data = Known(replace(WHOLE, restore={"database": ("shop",)}), "test")
+
+    assert judge_survival(SAVED, server("own"), data, is_in_log=False).fate is Fate.DOUBTFUL
+    assert narrowing_of(SAVED, server("own"), data, is_in_log=False) == {}
+    assert judge_survival(SAVED, server("own"), data, is_in_log=True).fate is Fate.SURVIVED
+    assert may_be_older_copy(SAVED, server("own"))
+    assert not may_be_older_copy(SAVED, server("own"), is_in_log=True)
+    assert not may_be_older_copy(SAVED, replace(server("own"), boot="first"))
 
 
 def test_a_server_that_cannot_be_read_is_neither_empty_nor_a_survivor() -> None:

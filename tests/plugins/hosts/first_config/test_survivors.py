@@ -46,13 +46,42 @@ pg() { $bin/psql -h /run -d "$1" -Atqc "$2"; }
 $bin/initdb --no-sync --auth-local peer --auth-host scram-sha-256 pg >log
 $bin/pg_ctl -D pg -l log -o "-F -k /run -h 127.0.0.1" start >log
 for name in shop wiki; do $bin/createdb -h /run $name; pg $name 'CREATE TABLE "a.b" AS SELECT 1 AS n'; done
+pg shop 'CREATE TABLE queue AS SELECT 1 AS n'
+$bin/createdb -h /run unused; pg unused 'CREATE TABLE never_filled (n int)'
 hasteward config init --backups-path "$PWD/backups"
 hasteward run backup
+pg shop 'TRUNCATE queue'
+$bin/pg_ctl -D pg -l log restart >log; look restarted
 pg shop 'INSERT INTO "a.b" VALUES (20)'
 $bin/dropdb -h /run wiki; look dropped; paste
 for name in shop wiki; do pg $name 'SELECT sum(n) FROM "a.b"'; pg $name 'TRUNCATE "a.b"'; done >data
 look emptied
 $bin/pg_ctl -D pg stop >log; look stopped
+hasteward config init --backups-path "$PWD/backups" --original-is-gone --yes >said || :
+"""
+#: The server is put back to files from before the saved logs, and then writes more than it has lost.
+MARIADB = """
+my() { mariadb --no-defaults -S /run/mysqld.sock -u root -Ne "$1"; }
+small='--innodb-log-file-size=4M --innodb-buffer-pool-size=8M'
+start() {
+  mariadbd --no-defaults --datadir="$PWD/$1" --socket=/run/mysqld.sock --skip-networking $small \\
+    --log-bin=binlog --binlog-format=ROW >my.log 2>&1 &
+  until my 'DO 1' 2>log; do kill -0 $!; sleep 0.1; done
+}
+stop() { my SHUTDOWN; wait; }
+mariadb-install-db --no-defaults --datadir="$PWD/my" --skip-test-db --force $small \\
+  --auth-root-authentication-method=normal >log
+start my
+my 'CREATE DATABASE wiki; CREATE TABLE wiki.pages (n int PRIMARY KEY); INSERT INTO wiki.pages VALUES (1)'
+hasteward config init --backups-path "$PWD/backups"
+hasteward run backup
+stop; cp -a my image; start my
+my 'INSERT INTO wiki.pages VALUES (2)'
+hasteward run logs
+stop; start my; look restarted
+stop; start image
+for n in 3 4 5; do my "INSERT INTO wiki.pages VALUES ($n)"; done
+look older
 """
 
 
@@ -98,6 +127,24 @@ def test_a_server_that_has_kept_its_identifier_may_still_have_lost_data(tmp_path
     assert stopped["state"] == "unread"
     assert stopped["restore"]
     assert stopped["backup"] == "hasteward backup -c postgresql"
+    assert (
+        "next: hasteward config init --from-host web1 --original-is-gone" in (tmp_path / "said").read_text()
+    )
+    restarted = answer(tmp_path, "restarted")
+    assert restarted["state"] == "survived"
+    queue, image = restarted["notes"]
+    assert queue.endswith("with rows in the backup: shop.public.queue")
+    assert "hasteward diff" in image
+
+
+@pytest.mark.servers
+@pytest.mark.timeout(200)
+def test_saved_logs_show_an_older_copy_that_has_passed_their_position(tmp_path: Path) -> None:
+    play(MARIADB, tmp_path)
+
+    restarted, older = (answer(tmp_path, name) for name in ("restarted", "older"))
+    assert (restarted["state"], restarted["notes"]) == ("survived", [])
+    assert (older["state"], older["reason"]) == ("doubtful", "it is the original, but may lack saved changes")
 
 
 @needs_mongo

@@ -15,7 +15,7 @@ from hasteward.domain.moment import format_moment
 from hasteward.domain.option import Value
 from hasteward.domain.reading import Known, Reading, why_not
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, match_identity
-from hasteward.domain.snapshots.relation import DataState, is_ahead, relate
+from hasteward.domain.snapshots.relation import DataState, Relation, is_ahead, relate
 from hasteward.domain.units import some_of
 
 
@@ -29,13 +29,15 @@ class LiveData:
     the original's.
 
     `is_original` is for data that `identify` has no identifier for. It means that the data itself is proven
-    to be what was saved, or to descend from it.
+    to be what was saved, or to descend from it. `emptied` names small tables that have lost all their rows,
+    as a queue does every day.
     """
 
     is_empty: bool
     missing: tuple[str, ...] = ()
     restore: Mapping[str, Value] = field(default_factory=dict)
     is_original: bool = False
+    emptied: tuple[str, ...] = ()
 
 
 class Fate(StrEnum):
@@ -57,8 +59,14 @@ class Survival(NamedTuple):
     is_original: bool = False
 
 
-def judge_survival(saved: DataState, live: Identity, data: Reading[LiveData]) -> Survival:
-    """Compare a `live` server with the newest state that was `saved`. `data` compares it with the backup."""
+def judge_survival(
+    saved: DataState, live: Identity, data: Reading[LiveData], *, is_in_log: bool | None = None
+) -> Survival:
+    """Compare a `live` server with the newest state that was `saved`. `data` compares it with the backup.
+
+    `is_in_log` is whether the server's log proves that it has the saved commits, or that it lacks some; None
+    if it does not tell.
+    """
     if not isinstance(data, Known):
         return Survival(Fate.UNREAD, why_not(data))
     found = data.value
@@ -70,25 +78,43 @@ def judge_survival(saved: DataState, live: Identity, data: Reading[LiveData]) ->
         is_other = match_identity(live.identifiers, saved.identifiers) is IdentityMatch.OTHER
         whose = "is another server" if is_other else "is not known to be the original"
         return Survival(Fate.DOUBTFUL, f"it has data, but {' and '.join(filter(None, (whose, lacks)))}")
-    if not lacks and _has_gone_back(saved, live):
+    if not lacks and _has_gone_back(saved, live, is_in_log=is_in_log):
         lacks = "may lack saved changes"
     if lacks:
         return Survival(Fate.DOUBTFUL, f"it is the original, but {lacks}", is_original=True)
     return Survival(Fate.SURVIVED, "it has its data", is_original=True)
 
 
-def narrowing_of(saved: DataState, live: Identity | None, data: Reading[LiveData]) -> Mapping[str, Value]:
+def narrowing_of(
+    saved: DataState, live: Identity | None, data: Reading[LiveData], *, is_in_log: bool | None = None
+) -> Mapping[str, Value]:
     """Return the settings with which a restore leaves alone the part of a server that has survived.
 
     Equal names are no evidence of that: an installer may have made them, or they may have older data.
     """
-    is_trusted = live is None or (is_saved_server(saved, live) and not _has_gone_back(saved, live))
+    is_trusted = live is None or (
+        is_saved_server(saved, live) and not _has_gone_back(saved, live, is_in_log=is_in_log)
+    )
     return data.value.restore if is_trusted and isinstance(data, Known) else {}
 
 
-def _has_gone_back(saved: DataState, live: Identity) -> bool:
+def may_be_older_copy(saved: DataState, live: Identity, *, is_in_log: bool | None = None) -> bool:
+    """Return whether only a survivor's own numbers say that it has the saved commits.
+
+    A server that was put back to older files issues them again, and soon passes the saved ones.
+    """
+    is_proven = is_in_log or relate(saved, DataState.of_server(live)) is Relation.CONTINUES
+    return saved.position is not None and not is_proven
+
+
+def _has_gone_back(saved: DataState, live: Identity, *, is_in_log: bool | None) -> bool:
     state = DataState.of_server(live)
-    return is_ahead(saved, state) or not relate(saved, state).is_unbroken
+    if is_in_log is not None:
+        return not (is_in_log or saved.name in state.has)
+    # The snapshot of a virtual machine takes a server back without a restart.
+    before, after = saved.position, state.position
+    is_behind = bool(before and after and after.is_behind(before) and not after.contains(before))
+    return is_behind or is_ahead(saved, state) or not relate(saved, state).is_unbroken
 
 
 def is_saved_server(saved: DataState, live: Identity) -> bool:

@@ -226,7 +226,7 @@ def _find_break(source: LogSource, chain: LogChain) -> LogBreak | None:
     """Return why the log of `source` does not continue its server's chain, or None if it does."""
     last = chain.last
     if source.member == last.member:
-        found = _check(source, chain)
+        found = check_seam(source, chain)
     else:
         found = LogBreak(f"they are of {last.member}, whose log cannot be read any more")
     recorded = chain.own_break
@@ -244,11 +244,12 @@ def _break_of_other_server(source: LogSource, chain: LogChain) -> LogBreak:
     saved = chain.last_snapshot.identifiers
     if match_identity(source.identifiers, saved) is not IdentityMatch.CHANGED:
         return LogBreak(f"they are of another server, with {describe(saved)}")
-    found = _check(source, chain)
+    found = check_seam(source, chain)
     changed = {kind: value for kind, value in saved.items() if source.identifiers.get(kind, value) != value}
     return LogBreak(f"the cluster no longer has the {describe(changed)}", found.has_data if found else True)
 
 
-def _check(source: LogSource, chain: LogChain) -> LogBreak | None:
+def check_seam(source: LogSource, chain: LogChain) -> LogBreak | None:
+    """Return why the log of `source` no longer has the end of `chain`, or None if it has."""
     saved = replace(chain.last.range, branch=BranchPosition.of(chain.last_snapshot.tags.branch))
     return source.check(saved, chain.until)

@@ -96,7 +96,7 @@ class Operations(DatabaseOperations):
         from hasteward_sql.mysql.collect.identity import live_tables
 
         live = live_tables(self.context, self._server(self.place()))
-        return compare_tables(self.contents(source, (), recursive=True), live)
+        return compare_tables(self.contents(source, (), recursive=True), source.manifest, live)
 
     def kept_data(self) -> KeptDataOperations:
         """Return the operations on kept schemas."""

@@ -92,7 +92,7 @@ class Operations(DatabaseOperations):
         from hasteward_sql.postgresql.collect.identity import live_tables
 
         live = live_tables(self.context, self._server().login)
-        return compare_tables(self.contents(source, (), recursive=True), live)
+        return compare_tables(self.contents(source, (), recursive=True), source.manifest, live)
 
     def kept_data(self) -> KeptDataOperations:
         """Return the operations on kept databases."""

@@ -19,7 +19,7 @@ from hasteward.domain.hosts.prefix import host_name
 from hasteward.domain.recovery.point import find_recovery_point
 from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, Wish
 from hasteward.domain.snapshots.listing import SnapshotFilter
-from hasteward.domain.snapshots.log_chains import cluster_of
+from hasteward.domain.snapshots.log_chains import LogChain, cluster_of
 from hasteward.domain.snapshots.relation import DataState
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import EXCLUDED, tag_text
@@ -47,7 +47,7 @@ class LastBackup:
     `fuller` is an older backup that ``latest`` would take for rows or files which this one excludes. `newer`
     is a later backup that it takes instead. With `has_logs`, the repository has saved logs of the cluster.
     They have newer data up to `logs_until`, or else that is None. They continue the backup `logs_base`, and
-    end with the state `logs_end`.
+    end with the state `logs_end` of `logs_chain`.
     """
 
     snapshot: Snapshot
@@ -58,6 +58,7 @@ class LastBackup:
     logs_until: datetime | None = None
     logs_base: Snapshot | None = None
     logs_end: DataState | None = None
+    logs_chain: LogChain | None = None
 
     @property
     def taken(self) -> Snapshot:
@@ -207,7 +208,12 @@ def _with_logs(backup: LastBackup, holdings: Holdings) -> LastBackup:
     if not (point.chains and end and end.chain):
         return replace(backup, has_logs=end is not None)
     return replace(
-        backup, has_logs=True, logs_until=end.chain.until, logs_base=point.entry.snapshot, logs_end=end.state
+        backup,
+        has_logs=True,
+        logs_until=end.chain.until,
+        logs_base=point.entry.snapshot,
+        logs_end=end.state,
+        logs_chain=end.chain,
     )
 
 

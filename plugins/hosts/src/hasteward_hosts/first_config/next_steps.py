@@ -23,6 +23,7 @@ from hasteward.domain.recovery.survival import Fate, Survival
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.text import without_passwords
+from hasteward.domain.units import some_of
 from hasteward_hosts.first_config.file import sections
 from hasteward_hosts.first_config.former_config import LastBackup
 from hasteward_hosts.first_config.recovery import Recovery, key_in, words_of
@@ -43,7 +44,7 @@ class RecoveredCluster(Result):
     """A cluster of the other host. `restore` is the command for it; "" if it has survived, if its data was on
     a third machine, or is not in this repository. `problem` is what has to be fixed first. `furtherRestores`
     are the commands for directories that need other options. `notes` say what the commands do not put into
-    place. They bring back the data of the time `reaches`.
+    place, or what a survivor may lack all the same. The commands bring back the data of the time `reaches`.
 
     `state` is survived, empty, doubtful or unread, for the `reason`; "" if there is nothing to compare. In
     the last two, a person has to choose between the restores and the command `backup`.
@@ -161,7 +162,7 @@ def _with_advice(
         ]
     needed = []
     commands = []
-    for options, (survival, narrowing) in zip(restores, looks, strict=True):
+    for options, (survival, narrowing, *_) in zip(restores, looks, strict=True):
         if survival.fate is Fate.SURVIVED:
             continue
         # ``latest`` might choose an older backup that has more. A server with other data would refuse it,
@@ -175,7 +176,7 @@ def _with_advice(
     )
     cluster = replace(cluster, state=fate.value, reason=reason)
     if not commands:
-        return cluster
+        return replace(cluster, notes=tuple(_unproven(cluster.name, looks)))
     return replace(
         cluster,
         restore=commands[0],
@@ -184,6 +185,18 @@ def _with_advice(
         reaches=backup.reach,
         backup="" if fate is Fate.EMPTY else Suggestion("backup", cluster=cluster.name),
     )
+
+
+def _unproven(name: str, looks: list[Look]) -> Iterator[str]:
+    """Yield what the survivor `name` may lack nevertheless, which only its user can tell."""
+    for look in looks:
+        if look.emptied:
+            yield f"empty now, but with rows in the backup: {some_of(look.emptied)}"
+        if look.may_be_older:
+            yield Hint(
+                "if it was put back from an older disk image, it may lack saved rows: ",
+                Suggestion("diff", rows=True, cluster=name),
+            )
 
 
 def _look(

@@ -3,13 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Known, Reading, Unread
-from hasteward.domain.recovery.survival import LiveData, Survival, judge_survival, narrowing_of
+from hasteward.domain.recovery.survival import (
+    Fate,
+    LiveData,
+    Survival,
+    is_saved_server,
+    judge_survival,
+    may_be_older_copy,
+    narrowing_of,
+)
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.kit.reading import attempt, short
+from hasteward.pipelines.logs.survey import check_seam
 from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 
@@ -22,10 +34,15 @@ if TYPE_CHECKING:
 
 
 class Look(NamedTuple):
-    """A server's fate. With the settings in `narrowing`, a restore leaves alone what is whole."""
+    """A server's fate. With the settings in `narrowing`, a restore leaves alone what is whole.
+
+    A survivor may still have `emptied` tables, or be an older copy of itself.
+    """
 
     survival: Survival
     narrowing: Mapping[str, Value]
+    emptied: tuple[str, ...] = ()
+    may_be_older: bool = False
 
 
 def look_at(run: Execution, repository: Repository, request: ClusterRequest, backup: LastBackup) -> Look:
@@ -46,4 +63,17 @@ def look_at(run: Execution, repository: Repository, request: ClusterRequest, bac
     else:
         data = live.data if isinstance(live.data, Unread) else Unread("its engine cannot tell")
     saved = backup.newest_state
-    return Look(judge_survival(saved, live, data), narrowing_of(saved, identity, data))
+    is_in_log = None
+    chain = backup.logs_chain
+    if chain and is_saved_server(saved, live) and engine.saves_logs(request.options):
+        with suppress(HastewardError):  # a log that is off or unreadable proves nothing
+            log = engine.hooks.logs(context=context, cluster=request.cluster, member=chain.last.member)
+            broken = check_seam(log, chain)
+            is_in_log = broken.has_data if broken else True
+            saved = replace(saved, is_broken=not is_in_log)
+    survival = judge_survival(saved, live, data, is_in_log=is_in_log)
+    look = Look(survival, narrowing_of(saved, identity, data, is_in_log=is_in_log))
+    if survival.fate is Fate.SURVIVED and isinstance(data, Known):
+        may_be_older = may_be_older_copy(saved, live, is_in_log=is_in_log)
+        return look._replace(emptied=data.value.emptied, may_be_older=may_be_older)
+    return look

@@ -54,6 +54,9 @@ def _recovery_lines(data: RecoveryData, paint: Paint, *, mail: bool) -> Iterable
         yield from indented_hint(Hint.of_lines(data.lacks))
     for cluster in sorted(data.clusters, key=lambda cluster: bool(cluster.restore)):
         yield from _cluster_lines(cluster, paint)
+    if any(cluster.state == Fate.UNREAD and cluster.restore for cluster in data.clusters):
+        yield "To look again, once every server answers:"
+        yield _next(Suggestion("config init", from_host=data.host, original_is_gone=data.gone))
     has_survivor = any(cluster.state == Fate.SURVIVED for cluster in data.clusters)
     if not data.gone:
         if has_survivor:
@@ -80,6 +83,7 @@ def _cluster_lines(cluster: RecoveredCluster, paint: Paint) -> Iterable[str]:
         yield from indented_hint(cluster.hint)
     elif cluster.state == Fate.SURVIVED:
         yield f"{paint.good(f'{name} has survived')}, and needs no restore."
+        yield from indented_hint(Hint.of_lines(cluster.notes))
     elif not cluster.restore:
         yield f"{name} {cluster.about}"
     if not (cluster.restore and cluster.reaches):
@@ -91,7 +95,7 @@ def _cluster_lines(cluster: RecoveredCluster, paint: Paint) -> Iterable[str]:
         if cluster.state == Fate.UNREAD:
             why = "" if cluster.problem else f" ({cluster.reason})"
             head = paint.warn(f"{name} may have survived")
-            yield f"{head}{why}. Repeat this command once it answers, or choose."
+            yield f"{head}{why}. Choose now, or look again as shown below."
         else:
             yield f"{paint.warn(f'{name} needs your choice')}: {cluster.reason}."
         yield f"Either go back to {saved}, and give up all later changes to what the restore replaces:"

@@ -23,7 +23,7 @@ def compare_live(context: EngineContext, client: Client, source: RestoreSource) 
             tables = live[name.database]
             if collection.kind is not CollectionKind.VIEW:
                 tables[name.owner.collection] = client.has_documents(context, name.owner)
-    found = compare_tables(contents(source, (), recursive=True), live)
+    found = compare_tables(contents(source, (), recursive=True), source.manifest, live)
     if is_original(stored_prelude(source), listing):
         return replace(found, is_original=True)
     return replace(found, restore={})
