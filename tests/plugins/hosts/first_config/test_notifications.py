@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from own_machine import Machine
+from own_machine import NOBODY, Machine
 
 from hasteward_hosts.first_config.notifications import mail_url, with_mail
 from hasteward_lab.repository import write_repository
@@ -50,6 +50,32 @@ def test_only_our_own_address_is_replaced(line: str, urls: list[str]) -> None:
     assert ("# the phone" in text) is ("# the phone" in line)
 
 
+def test_a_file_from_windows_keeps_its_line_ends() -> None:
+    text = with_mail(CONFIG.replace("\n", "\r\n"), URL)
+
+    assert text.count("\n") == text.count("\r\n")
+
+
+def test_an_address_that_gets_no_more_mail_is_named(cli: Any, tmp_path: Path) -> None:
+    file = tmp_path / "config.toml"
+    file.write_text(CONFIG)
+    init = ("config", "init", "--config", str(file), "--mail-server", "127.0.0.1:9", "--mail-to")
+
+    first, again, other = (cli(*init, f"{name}@example.org").err for name in ("a+1", "a+1", "b"))
+
+    assert "replaces" not in first + again
+    assert "this replaces a+1@example.org" in other
+
+
+def test_the_owner_of_a_read_only_file_is_not_sent_to_sudo(tmp_path: Path) -> None:
+    file = tmp_path / "config.toml"
+    file.write_text(CONFIG)
+    file.chmod(0o400)
+    init = ("config", "init", "--config", file, "--mail-to", "a@example.org")
+
+    assert f"make {file} and its folder writable" in Machine(tmp_path, NOBODY).hasteward(*init, status=3)
+
+
 def test_a_bad_address_or_a_dry_run_changes_nothing(cli: Any, tmp_path: Path) -> None:
     file = tmp_path / "config.toml"
     file.write_text(CONFIG)
@@ -80,6 +106,8 @@ def test_a_new_timer_is_no_failure_until_it_should_have_started(tmp_path: Path) 
     said = beside_cron("get status")
     assert "about to run: the timer runs backup for the first time" in said
     assert "backup is due" in said
+    assert "pending" in said
+    assert "protected" not in said
     assert "no notifications" in said
     assert "hasteward config init --mail-to ADDRESS" in said
 
@@ -87,6 +115,11 @@ def test_a_new_timer_is_no_failure_until_it_should_have_started(tmp_path: Path) 
     assert file.stat().st_mode & 0o777 == 0o600
     for path in (*machine.etc.rglob("*"), *machine.home.rglob("*")):
         os.utime(path, (time.time() - 13 * 60,) * 2)
+    file.touch()  # An edit does not make a timer fire.
     data = json.loads(beside_cron("get status --output json", status=20))["data"]
     assert [reason["code"] for reason in data["reasons"]] == ["backup.missing"]
     assert data["machineNotes"] == []
+
+    machine.hasteward("run", "--due")
+    file.write_text(f"{file.read_text()}[jobs.check]\n")
+    assert "about to run: the timer runs check for the first time" in beside_cron("get status")

@@ -109,6 +109,7 @@ def _table(data: StatusData, paint: Paint, *, wide: bool) -> Iterable[str]:
     shows_members = not all(_is_only_backed_up(row) for row in data.clusters)
     shows_schedule = wide or any(row.policy or row.last_backup for row in data.clusters)
     shows_logs = any(row.logs_until for row in data.clusters)
+    is_starting = any(note.code == "timer.starting" for note in data.machine_notes)
     header = list(_HEADER)
     if shows_members:
         header += _MEMBER_HEADER
@@ -120,7 +121,7 @@ def _table(data: StatusData, paint: Paint, *, wide: bool) -> Iterable[str]:
         header += _WIDE_HEADER
     rows = []
     for row in data.clusters:
-        state, reason = _status_cells(row, worst_reasons.get(row.cluster), paint)
+        state, reason = _status_cells(row, worst_reasons.get(row.cluster), paint, is_starting=is_starting)
         cells = [row.cluster.namespace, row.cluster.name, row.cluster.engine, state]
         if shows_members:
             cells += _member_cells(row)
@@ -148,10 +149,13 @@ def _is_only_backed_up(row: ClusterStatusData) -> bool:
     return bool(name_in_configuration)
 
 
-def _status_cells(row: ClusterStatusData, worst: ReasonData | None, paint: Paint) -> tuple[str, str]:
+def _status_cells(
+    row: ClusterStatusData, worst: ReasonData | None, paint: Paint, *, is_starting: bool
+) -> tuple[str, str]:
     """Return the cells STATUS and REASON, from the cluster's `worst` reason or else from its triage.
 
-    A cluster that is only backed up has no health, so its status says whether it is protected.
+    A cluster that is only backed up has no health, so its status says whether it is protected. While a new
+    timer `is_starting`, the lack of a backup needs no attention, but protects nothing.
     """
     # A health problem is shown further down in the triage's own words, if the triage has given any.
     if worst and (worst.about != HEALTH or not row.reason):
@@ -160,6 +164,8 @@ def _status_cells(row: ClusterStatusData, worst: ReasonData | None, paint: Paint
             state = "unknown" if worst.unread else "at-risk"
         return paint.warn(state), paint.bad(worst.summary)
     if _is_only_backed_up(row):
+        if is_starting and row.policy and not (row.last_backup or row.policy.last_backup):
+            return paint.warn("pending"), "no backup yet"
         state = paint.good("protected") if row.policy else paint.dim("unscheduled")
         return state, ""
     marks: dict[str, Callable[[str], str]] = {

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 
 from hasteward.adapters.files import atomic_file
 from hasteward.app.observing.notifications import scheme
@@ -72,7 +72,19 @@ def with_mail(text: str, url: str) -> str:
         if _OWN_URL.fullmatch(urls[index]):
             del urls[index]
     urls.append(url)
-    return tomlkit.dumps(document)
+    changed = tomlkit.dumps(document)
+    # tomlkit ends new lines with LF, also in a file from Windows
+    return re.sub(r"(?<!\r)\n", "\r\n", changed) if text.count("\n") == text.count("\r\n") > 0 else changed
+
+
+def replaced_addresses(text: str, url: str) -> list[str]:
+    """Return the addresses in a configuration file that get no mail once `with_mail` has put in `url`."""
+    own = (old for old in urls_in(text.encode()) if _OWN_URL.fullmatch(old))
+    return [address for address in map(_recipient, own) if address != _recipient(url)]
+
+
+def _recipient(url: str) -> str:
+    return unquote(url.rpartition("&to=")[2])
 
 
 def _key_in(document: Mapping[str, Any]) -> str:
@@ -83,9 +95,11 @@ def rewrite(file: Path, text: str) -> None:
     """Replace a file's text atomically. It keeps its owner and its links, but others may not read it."""
     target = Path(os.path.realpath(file))
     if not (os.access(target, os.W_OK) and os.access(target.parent, os.W_OK)):
+        is_own = target.stat().st_uid == os.geteuid()
         raise InvalidInput(
             f"{file} cannot be changed by this user",
-            hint="run the command with sudo",
+            # With sudo, the command would find root's file instead.
+            hint=f"make {target} and its folder writable" if is_own else "run the command with sudo",
             code="output.directory",
         )
     try:

@@ -372,6 +372,8 @@ class SetMailRequest:
         text = notifications.with_mail(self.text, self.mail)
         if not run.dry_run:
             notifications.rewrite(self.file, text)
+        for address in notifications.replaced_addresses(self.text, self.mail):
+            run.warn("config.mail_replaced", f"this replaces {address}; for both, edit `notify`")
         return FirstConfigData(
             str(self.file),
             "",

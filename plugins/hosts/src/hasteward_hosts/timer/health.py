@@ -79,7 +79,7 @@ def _working_timer_evidence(
     """Report that the timer is about to start new jobs, and that it can notify nobody."""
     from hasteward_hosts.timer.unstarted_jobs import first_start_evidence
 
-    yield from first_start_evidence(inputs, [*scheduler.installed(), call.alarm, call.config])
+    yield from first_start_evidence(inputs, [*scheduler.installed(), call.alarm], call.config)
     # The timer gets no variables of this shell, so only the file counts.
     if not any(map(inputs.settings.file.values.get, _WAYS_TO_NOTIFY)) and not _has_own_alerts(inputs):
         text = "nobody is told if one of the timer's jobs fails"

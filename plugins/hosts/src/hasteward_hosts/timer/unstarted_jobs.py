@@ -17,7 +17,7 @@ from hasteward.domain.suggestion import Suggestion
 from hasteward.scheduling.evidence import Evidence, FirstStart, Obstacle
 from hasteward.scheduling.promise import GRACE
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
-from hasteward_hosts.jobs.state.history import JobHistory
+from hasteward_hosts.jobs.state.history import JobHistory, next_time
 from hasteward_hosts.jobs.state.takeover import takeover_time
 from hasteward_hosts.timer.schedulers import Crontab
 from hasteward_hosts.timer.units import MARK
@@ -30,20 +30,32 @@ _SCHEDULER_FILES = ("crontab", "cron.*/*", "systemd/system/*.service")
 _LONGEST_FIRST_RUN = timedelta(days=1)
 
 
-def first_start_evidence(inputs: Inputs, places: Iterable[str]) -> Iterator[Evidence]:
+def first_start_evidence(inputs: Inputs, timer: Iterable[str], config: str) -> Iterator[Evidence]:
     """Yield that a working timer is about to start the new jobs, unless it has had time enough for that.
 
-    That time begins with the last change to the `places`: the timer's files and the configuration.
+    That time begins with the last change to the files of the `timer`, or with a recovery. An edit of the
+    file `config` counts only if jobs do get started, or it would hide a timer that never fires.
     """
-    changes = []
+    now = inputs.execution.clock.now()
+    places = list(timer)
+    with suppress(HastewardError):  # the evidence of the jobs has this error
+        places += [config] if _are_jobs_started(inputs, now) else []
+    changes = list(filter(None, [takeover_time(config)]))
     for place in map(Path, places):
         if place.is_absolute():
             with suppress(OSError):
                 changes.append(datetime.fromtimestamp(place.stat().st_mtime, UTC))
-    now = inputs.execution.clock.now()
     since = max((time for time in changes if time <= now), default=None)
     if since and (now - since < GRACE or (now - since < _LONGEST_FIRST_RUN and _is_job_running(inputs))):
         yield Evidence("", (FirstStart(since),))
+
+
+def _are_jobs_started(inputs: Inputs, now: datetime) -> bool:
+    """Whether a job runs, or some have run on this machine and none of those has missed its next start."""
+    jobs = (planned for planned in Jobs(inputs).planned() if not planned.job.saves_logs)
+    attempts = ((planned.job.schedule, JobHistory(planned.key).last()) for planned in jobs)
+    due = [time for schedule, last in attempts if last and (time := next_time(schedule, last, now))]
+    return (bool(due) and now - min(due) < GRACE) or _is_job_running(inputs)
 
 
 def _is_job_running(inputs: Inputs) -> bool:
