@@ -478,8 +478,7 @@ def _authority_gate(
     return GateRefusal(
         GateRule.AUTHORITY,
         f"{member.member} {reason}, so it is never overwritten, even with --force; promote it instead",
-        Suggestion("repair", report.cluster.flags, promote=member.ordinal)
-        + (" --force" if report.illegible else ""),
+        Suggestion("repair", report.cluster.flags, promote=member.ordinal, force=bool(report.illegible)),
     )
 
 
