@@ -142,3 +142,10 @@ def test_restic_gets_every_word_but_our_own_flags(typed: str, ours: dict[str, An
 def test_a_flag_that_would_be_lost_is_refused(typed: str) -> None:
     with pytest.raises(parser.UsageProblem):
         parser.parse(typed.split(), Catalog().plugins)
+
+
+def test_a_relative_path_with_a_colon_is_a_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+    assert restic("--backups-path", "./a: b", "init", RESTIC_PASSWORD=PASSWORD).returncode == 0
+    assert (tmp_path / "a: b" / "config").is_file()

@@ -28,7 +28,9 @@ def child_environment(given: Mapping[str, str], location: str, password: str) ->
         for name, value in for_backend(given).items()
         if value.strip() != password.strip() or name.startswith(_BACKENDS)
     }
-    environment["RESTIC_REPOSITORY"] = location
+    # restic takes what precedes a colon for a backend, even after "./"
+    is_mistakable = location.startswith("./") and ":" in location
+    environment["RESTIC_REPOSITORY"] = f"local:{location}" if is_mistakable else location
     environment["RESTIC_PROGRESS_FPS"] = "0.1"
     # restic reads --time in its local time zone
     environment["TZ"] = "UTC"
