@@ -222,3 +222,18 @@ def test_a_recovery_reaches_each_second_of_a_period_and_none_of_a_hole() -> None
         for time in seconds[1:-2]:
             with pytest.raises(Refused):
                 site.saved_rows(time)
+
+
+def test_the_logs_of_the_server_name_the_repository_that_alone_has_their_backup() -> None:
+    server = Server()
+    server.dump(1)
+    older = holdings(list(server.listing))
+    server.dump(3)
+    both = holdings(server.listing)
+
+    def repository(near: Reading[Holdings], own: Reading[ServerWindow]) -> str:
+        return find_coverage({"near": near, "far": both}, own, at(9)).periods[-1].repository
+
+    assert repository(older, window(3, logs_since=2)) == "far"
+    assert repository(both, window(3, logs_since=2)) == ""
+    assert repository(older, window(3)) == ""  # an archive has base backups of its own

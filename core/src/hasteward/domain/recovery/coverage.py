@@ -52,6 +52,7 @@ class Period:
 
     `text` names the server's logs, or the cause of a hole or of a doubt. Saved logs are in `repository`. They
     have a `snapshot` if ``--at`` needs that backup's id to find them. `origin` is as in `BackupMark`.
+    The server's logs have a `repository` if not all repositories have the backup that they continue.
     """
 
     kind: PeriodKind
@@ -137,7 +138,8 @@ def find_coverage(
         since = _whole_second(server.value.since + _SECOND - timedelta.resolution)
         until = min(now, _whole_second(server.value.until))
         if since <= until:
-            covered.append(Period(PeriodKind.SERVER, since, until, server.source))
+            repository = _repository_of_base(server.value, stored, marks)
+            covered.append(Period(PeriodKind.SERVER, since, until, server.source, repository))
         if now - until <= MAX_CLOCK_SKEW:
             end = until  # The window reaches the server's present.
     causes = [*breaks, *_doubts(repositories, server, marks, breaks)]
@@ -166,6 +168,19 @@ def _marks(stored: Mapping[str, Holdings]) -> list[BackupMark]:
         return describe(entry.snapshot.identifiers) if has_several and entry.snapshot.identifiers else ""
 
     return [replace(mark, origin=origin(mark.entry)) for mark in marks]
+
+
+def _repository_of_base(
+    window: ServerWindow, stored: Mapping[str, Holdings], marks: Sequence[BackupMark]
+) -> str:
+    """Return where the backup is from which the server's logs were examined; "" if any repository will do."""
+    if window.logs_since is None or not marks:
+        return ""
+    run = marks[-1].entry.snapshot.tags.run
+    is_everywhere = all(
+        any(entry.snapshot.tags.run == run for entry in holdings.entries) for holdings in stored.values()
+    )
+    return "" if is_everywhere else marks[-1].repository
 
 
 def _saved_period(holdings: Holdings, part: ReachablePart, *, is_only_origin: bool) -> Period | None:

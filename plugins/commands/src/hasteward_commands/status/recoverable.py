@@ -39,7 +39,7 @@ class RecoverableBackupData(Result):
 class RecoverablePeriodData(Result):
     """A period. If its `kind` is saved or server, ``--at`` takes any time from `since` to `until`: by the
     saved logs in `repository`, or by the server's own logs or archive, which `text` names. If `snapshot` is
-    not empty, ``--snapshot`` has to name it.
+    not empty, ``--snapshot`` has to name it. If `repository` is not empty, restore from that one.
 
     Of a hole or a break, only the backups can be restored, and `text` is the cause. Of an unknown period,
     more may be recoverable, and `text` says what could not be examined.
@@ -128,7 +128,8 @@ def _describe(period: RecoverablePeriodData, paint: Paint) -> str:
             flag = f", with --snapshot {period.snapshot[:8]}" if period.snapshot else ""
             return f"{paint.good('any moment')}, by the saved logs{origin} in {period.repository}{flag}"
         case PeriodKind.SERVER:
-            return f"{paint.good('any moment')}, by {text}"
+            base = f" and the backup in {period.repository}" if period.repository else ""
+            return f"{paint.good('any moment')}, by {text}{base}"
         case PeriodKind.BREAK:
             return f"{paint.bad('break')}, only backups: {text}"
         case PeriodKind.UNKNOWN:
