@@ -94,6 +94,7 @@ def test_the_plain_lines_of_a_plugin_keep_their_spelling(text: str, printed: str
 
 def test_a_command_of_a_plugin_that_is_not_installed_stays_as_it_is() -> None:
     assert complete_command(settings(), Suggestion("vacuum")) == "hasteward vacuum"
+    assert hint_lines(Suggestion("vacuum")) == [("hint", "hasteward vacuum")]
 
 
 def test_a_name_that_looks_like_a_time_is_not_reformatted() -> None:

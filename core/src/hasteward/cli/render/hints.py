@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from hasteward.cli.render.plain_hints import read_line
+from hasteward.cli.render.plain_hints import is_command, read_line
 from hasteward.domain.suggestion import CommandHint, Hint, commands_in
 
 #: the punctuation that joins an explanation to the command before it, and to the one after it
@@ -35,11 +35,11 @@ def indented_hint(hint: str) -> list[str]:
 
 
 def _labelled(line: str) -> list[tuple[str, str]]:
-    """Split one line at its commands. One with a placeholder cannot be pasted, and stays in its sentence."""
+    """Split one line at its commands. One that cannot be pasted stays in its sentence."""
     pairs: list[tuple[str, str]] = []
     explanation = Hint()
     for part in Hint(line).parts:
-        if isinstance(part, CommandHint) and part.is_ready:
+        if isinstance(part, CommandHint) and is_command(part):
             texts = _introduction(_without_leading_joint(explanation))
             pairs += [*(("hint", text) for text in texts if text), ("next", part)]
             explanation = Hint()

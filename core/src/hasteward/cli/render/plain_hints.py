@@ -123,4 +123,6 @@ def verb_of(words: list[str]) -> tuple[str, list[str]]:
 def is_command(text: str) -> bool:
     """Return whether the text is a complete command of a known program, which can be pasted into a shell."""
     command = read_command(text)
+    if isinstance(command, Suggestion) and command.verb and not installed().named_by(list(command.words[1:])):
+        return False  # its plugin is not installed, or is switched off
     return command is not None and command.is_ready
