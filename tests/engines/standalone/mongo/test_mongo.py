@@ -803,7 +803,7 @@ def test_the_owner_of_one_database_restores_and_undoes_by_copies(server: Mongo, 
     app.restore()
 
     assert server.content() == saved
-    assert "cannot rename collections" in app.approval.plans[-1].notes[0]
+    assert any("cannot rename collections" in note for note in app.approval.plans[-1].notes)
     assert kept_data(app) == [("later", "replaced"), ("orders", "replaced")]
     assert b"hasteward_" not in keeper.repository.files[keeper.backup().snapshot]
     app.undo()

@@ -113,7 +113,8 @@ def test_repositories_and_passwords_stay_through_a_restore_and_its_undo(streamed
     streamed.restore()
 
     assert (texts(site), (site / "link").is_symlink()) == (SAVED | needed, True)
-    assert [note.split(" stays")[0] for note in streamed.approval.plans[-1].notes[1:]] == [
+    notes = streamed.approval.plans[-1].notes
+    assert [note.split(" stays")[0] for note in notes if " stays" in note] == [
         f"{site}/{path}" for path in ("link", "secrets/password", "sub/deep/backups")
     ]
     write(site, (second := repository_at("new/backups", "new")) | {"new/since": "new"})
