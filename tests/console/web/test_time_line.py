@@ -116,13 +116,13 @@ def asked_time(page: Page) -> datetime:
 def test_status_has_the_periods_that_a_restore_accepts(wiki: Wiki) -> None:
     site = wiki.site
     text = site.tool.said("get", "status", "-c", NAME, *wiki.config)
-    (first, second), ((broken, mended),) = wiki.periods("saved"), wiki.periods("break")
+    (first, second), ((broken, resumed),) = wiki.periods("saved"), wiki.periods("break")
 
     assert re.search(
         r"2 backups, back to .*saved logs.*break, only backups: .*by the binary logs", text, re.DOTALL
     )
-    assert broken == first[1] < mended <= second[0]
-    for time in (*first, mended):
+    assert broken == first[1] < resumed <= second[0]
+    for time in (*first, resumed):
         site.said("restore", "--at", time.isoformat(), "--dry-run")
     site.said("restore", "--at", (broken + SECOND).isoformat(), "--dry-run", status=21)
     assert site.tool.json("get", "status", *wiki.config)["recoverable"] == []

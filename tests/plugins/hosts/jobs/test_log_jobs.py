@@ -124,7 +124,7 @@ def test_the_job_makes_the_backup_that_a_break_needs(host: LoggingHost) -> None:
     host.logs.purge()
 
     assert host.tick(*LOG_TIMER).code == 5
-    assert host.reasons() == [], "the job has mended the break, so there is no run to repeat"
+    assert host.reasons() == [], "the job has started a new chain, so there is no run to repeat"
     assert host.tick(*LOG_TIMER).code == 0
     assert [snapshot.tags.reason for snapshot in host.snapshots("backup")] == ["", "logs"]
 

@@ -202,7 +202,7 @@ def recovery_of_named(
 ) -> list[Evidence]:
     """Check the clusters of the configuration file, given by the names of their tables.
 
-    `checked` is told each check, including those that give no evidence.
+    `checked` is called with each check, including those that give no evidence.
     """
     world = replace(run.world, loaded=run.plugins)
 

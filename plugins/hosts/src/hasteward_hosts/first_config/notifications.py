@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 HOST = r"[A-Za-z0-9][A-Za-z0-9.-]*"
 #: a URL that `mail_url` has made
 _OWN_URL = re.compile(r"mailto://[^/@]+/\?from=hasteward@[^&]+&to=[^&]+")
-_QUESTION = "Who is told when a backup fails? Type an email address or an Apprise URL, or Enter for nobody: "
+_QUESTION = "Notify whom if a backup fails? Type an email address or an Apprise URL, or Enter for nobody: "
 HOW_TO_NOTIFY = Hint(
     "to get an email when a job fails: ", Suggestion("config init", mail_to=Placeholder("ADDRESS"))
 )

@@ -82,7 +82,7 @@ def _working_timer_evidence(
     yield from first_start_evidence(inputs, [*scheduler.installed(), call.alarm], call.config)
     # The timer gets no variables of this shell, so only the file counts.
     if not any(map(inputs.settings.file.values.get, _WAYS_TO_NOTIFY)) and not _has_own_alerts(inputs):
-        text = "nobody is told if one of the timer's jobs fails"
+        text = "nobody is notified if one of the timer's jobs fails"
         hint = Hint("to get an email: ", Suggestion("config init", mail_to=Placeholder("ADDRESS")))
         yield Evidence("", (Remark("timer.silent", "no notifications", text, hint),))
 
