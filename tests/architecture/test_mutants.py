@@ -11,21 +11,31 @@ Each module is a test case: ``pytest tests/architecture/test_mutants.py -k snaps
 
 from __future__ import annotations
 
-import re
-import shutil
-import subprocess
-import sys
-from contextlib import chdir
-from dataclasses import dataclass
 from fnmatch import fnmatch
 from pathlib import Path
 
 import pytest
-from contracts import CORE, ENGINES, PROJECT, ROOT, SOURCES, files_of
+from contracts import CORE, ENGINES, ROOT, files_of
+
+from tests.architecture.support.mutation import (
+    in_source,
+    module_name,
+    surviving_mutants,
+    try_mutants,
+    workshop,
+)
+from tests.architecture.support.survivors import (
+    LIST,
+    Mutant,
+    as_text,
+    functions_in,
+    listed_entries,
+    new_entry,
+    parse_entries,
+)
 
 pytestmark = pytest.mark.timeout(3000)
 
-LIST = Path(__file__).with_name("surviving_mutants.txt")
 #: files without a function have no mutants
 MUTATED_CORE = [file for file in CORE if "def " in file.read_text(encoding="utf-8")]
 #: The tests of these modules, below tests. Those of any other module PATH/NAME.py are PATH/test_NAME.py.
@@ -81,50 +91,6 @@ NEWEST = {
 SAMPLE = "*__mutmut_10"
 #: the share of that sample that may survive; lower it as tests are added
 TOLERATED = 0.3
-#: how many new survivors a failure prints as a diff
-SHOWN = 10
-#: pytest starts once for each mutant, so it loads no plugins and explains no failures
-CONFIG = """
-[tool.mutmut]
-source_paths = ["src"]
-only_mutate = {files}
-also_copy = ["tests", "src", "deploy", "docs"]
-pytest_add_cli_args = ["-p", "no:cacheprovider", "-m", "{marks}"]
-pytest_add_cli_args_test_selection = {tests}
-use_git_change_detection = false
-
-[tool.pytest.ini_options]
-addopts = ["--import-mode=importlib", "--disable-plugin-autoload", "--assert=plain"]
-pythonpath = {pythonpath}
-"""
-#: The same examples for every mutant, however slow the machine is. A failing example is not shrunk.
-CONFTEST = """
-from hypothesis import HealthCheck, Phase, settings
-
-settings.register_profile(
-    "mutants",
-    derandomize=True,
-    deadline=None,
-    suppress_health_check=list(HealthCheck),
-    phases=[Phase.explicit, Phase.generate],
-    report_multiple_bugs=False,
-)
-settings.load_profile("mutants")
-"""
-
-
-@dataclass(frozen=True)
-class Outcome:
-    tried: int
-    survivors: set[str]
-
-
-def in_source(file: Path) -> Path:
-    return next(file.relative_to(source) for source in SOURCES if file.is_relative_to(source))
-
-
-def module_name(file: Path) -> str:
-    return ".".join(in_source(file).with_suffix("").parts).removesuffix(".__init__")
 
 
 def selected_tests(file: Path) -> list[str]:
@@ -136,62 +102,19 @@ def selected_tests(file: Path) -> list[str]:
     return [str(Path("tests", project, *in_source(file).parent.parts[1:], f"test_{file.name}"))]
 
 
-def workshop(folder: Path, files: list[Path], tests: list[str], marks: str = "not long") -> None:
-    """A copy of the package of these files and of the tests, in the layout that mutmut understands."""
-    ignored = shutil.ignore_patterns("__pycache__")
-    shutil.copytree(next(filter(files[0].is_relative_to, SOURCES)), folder / "src", ignore=ignored)
-    for name in ("tests", "deploy", "docs"):
-        shutil.copytree(ROOT / name, folder / name, ignore=ignored)
-    (folder / "tests" / "conftest.py").write_text(CONFTEST)
-    config = CONFIG.format(
-        files=[f"src/{in_source(file)}" for file in files],
-        tests=tests,
-        marks=marks,
-        pythonpath=PROJECT["tool"]["pytest"]["ini_options"]["pythonpath"],
-    )
-    (folder / "pyproject.toml").write_text(config)
-
-
-def has_mutants(folder: Path, file: Path) -> bool:
-    """mutmut changes neither properties nor f-strings, and fails if it finds nothing to change."""
-    with chdir(folder):  # mutmut reads its settings from there
-        from mutmut.mutation.file_mutation import mutate_file_contents
-
-        mutated = mutate_file_contents(str(file), file.read_text(encoding="utf-8"))
-    return bool(mutated.mutant_names)
-
-
-def mutmut(folder: Path, *arguments: str) -> str:
-    command = [sys.executable, "-m", "mutmut", *arguments]
-    ran = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
-    assert ran.returncode == 0, ran.stdout[-3000:] + ran.stderr[-3000:]
-    return ran.stdout
-
-
-def try_mutants(folder: Path, pattern: str = "*") -> Outcome:
-    """Run the tests on each mutant whose name matches. A mutant that runs for ever counts as noticed."""
-    mutmut(folder, "run", "--max-children", "1", pattern)
-    report = mutmut(folder, "results", "--all", "true")
-    results = re.findall(r"^\s*(hasteward\S+): (.+)$", report, re.MULTILINE)
-    tried = {name: result for name, result in results if fnmatch(name, pattern)}
-    assert tried, report
-    survivors = {name for name, result in tried.items() if result not in {"killed", "timeout"}}
-    return Outcome(len(tried), survivors)
-
-
-def listed_mutants() -> set[str]:
-    lines = LIST.read_text(encoding="utf-8").splitlines()
-    return {line.split()[0] for line in lines if line.strip() and not line.startswith("#")}
-
-
 def assert_only_listed_mutants_survive(folder: Path, file: Path) -> None:
-    survivors = try_mutants(folder).survivors if has_mutants(folder, file) else set()
-    listed = {name for name in listed_mutants() if name.rpartition(".")[0] == module_name(file)}
+    survivors = surviving_mutants(folder, file)
+    listed = [entry for entry in listed_entries() if entry.module == module_name(file)]
 
-    new = sorted(survivors - listed)
-    diffs = "".join(mutmut(folder, "show", name) for name in new[:SHOWN])
-    assert not new, f"{diffs}`mutmut show NAME` in {folder} prints each of {new}"
-    assert not listed - survivors, f"remove from {LIST.name}: {sorted(listed - survivors)}"
+    new = [new_entry(mutant) for mutant in survivors if not any(entry.describes(mutant) for entry in listed)]
+    gone = [entry for entry in listed if not any(entry.describes(mutant) for mutant in survivors)]
+    report = ""
+    if new:
+        report += f"\nWrite a test for each, or add it to {LIST.name} with a reason:\n\n{as_text(new)}"
+    if gone:
+        report += f"\nRemove from {LIST.name}:\n\n{as_text(gone)}"
+    if report:
+        pytest.fail(report, pytrace=False)
 
 
 def deciding(engine: str) -> list[Path]:
@@ -204,11 +127,45 @@ def test_every_pure_module_of_core_has_tests_for_its_mutants() -> None:
     assert [path for path in paths if not (ROOT / path).exists()] == [], "add the file, or a line to TESTS"
 
 
-def test_every_listed_mutant_belongs_to_a_module_that_is_mutated() -> None:
+def test_every_listed_mutant_names_text_in_a_function_that_is_mutated() -> None:
     files = MUTATED_CORE + [file for engine in NEWEST for file in deciding(engine)]
-    modules = {module_name(file) for file in files}
+    sources = {module_name(file): file.read_text(encoding="utf-8") for file in files}
 
-    assert [name for name in listed_mutants() if name.rpartition(".")[0] not in modules] == []
+    outdated = []
+    for entry in listed_entries():
+        functions = functions_in(sources.get(entry.module, ""))
+        if not entry.change.has_one_place_in(functions.get(entry.function, "")):
+            outdated.append(entry)
+
+    assert not outdated, f"Correct in {LIST.name}, or remove:\n\n{as_text(outdated)}"
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "change"),
+    [
+        ("c > 1", "c >= 1", "or c > 1  ->  or c >= 1"),
+        ("    c = 2\n", "", "c = 2  ->  (removed)"),
+        (
+            "2\n    f(a)",
+            "2\n    f(None)",
+            "c = 2 f(a) return a or b or c > 1  ->  c = 2 f(None) return a or b or c > 1",
+        ),
+    ],
+    ids=["within a line", "a whole line", "a line that occurs twice"],
+)
+def test_a_printed_entry_describes_its_mutant_after_other_edits(before: str, after: str, change: str) -> None:
+    def mutant_of(source: str, replacement: str) -> Mutant:
+        mutated = source.replace(before, replacement)
+        return Mutant("module", "f", functions_in(source)["f"], functions_in(mutated)["f"])
+
+    source = "def f(a, b):\n    f(a)\n    c = 2\n    f(a)\n    return a or b or c > 1\n"
+    edited = source.replace("(a, b):", "(a, b, d):\n    print(d)  # a new line")
+
+    (entry,) = parse_entries(as_text([new_entry(mutant_of(source, after))]))
+
+    assert str(entry.change) == change
+    assert entry.describes(mutant_of(edited, after))
+    assert not entry.describes(mutant_of(edited, before))
 
 
 @pytest.mark.long
