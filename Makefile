@@ -17,13 +17,14 @@ PYTEST_ARGS ?=
 PYTEST = pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder --max-worker-restart=0
 TRACING = $(if $(filter 1,$(COVERAGE)),--cov --cov-report=)
 BENCH_ARGS ?=
+ALL_ARGS ?=
 SOURCES := core/src $(wildcard plugins/*/src engines/*/src) console/src tests/lab/src $(wildcard tests/downstream/*/src) \
 	core/whole.py
 PYTHON := core plugins engines console docs/conf.py tests tools $(wildcard bench)
 SCRIPTS := $(filter-out %.py %__pycache__ tools/manual,$(wildcard tools/*))
 CI_SCRIPTS := $(filter-out .ci/shard,$(wildcard .ci/*))
 
-.PHONY: help setup demo test test-always test-shard test-long costs lint type docs bench fmt release clean
+.PHONY: help setup demo test test-always test-shard test-long test-all costs lint type docs bench fmt release clean
 
 help:  ## this list
 	@echo "hasteward: make VERB"
@@ -53,6 +54,9 @@ test-shard: setup  ## the shard of the dear tests that CI runs now (SHARD=n runs
 
 test-long: setup  ## the weekly sweep: kills, faults, walks, mutants, the lab itself (SEED=n repeats a sample, SWEEP=all takes all)
 	@SEED=$${SEED:-$$(date +%s)} $(PYTEST) -m long --durations=20 $(PYTEST_ARGS)
+
+test-all: setup  ## all of the above, the demos and the installations; takes hours, and goes on where it was interrupted
+	@PYTHONPATH=tests/support exec python -m whole_run $(ALL_ARGS)
 
 # pytest's status 5 means that no test is new.
 costs: setup  ## time the new tests, and update tests/costs.tsv (PYTEST_ARGS=PATH or PYTEST_ARGS=--part=3 times those again)

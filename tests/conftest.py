@@ -18,7 +18,7 @@ import pytest
 import sweeps
 from hypothesis import HealthCheck, settings
 from parts import Part
-from stopwatch import Stopwatch
+from stopwatch import Resume, Stopwatch
 from worker_groups import group_of
 
 ROOT = Path(__file__).parents[1]
@@ -69,6 +69,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--part", help="run one part of the suite: quick, always, new, or a shard's number")
     parser.addoption("--strict-skips", action="store_true", help="with --part: fail if a timed test skips")
     parser.addoption("--stopwatch", type=Path, metavar="FILE", help="append the seconds of each case to FILE")
+    parser.addoption(
+        "--resume", action="store_true", help="with --stopwatch: only what FILE has not seen pass"
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -76,6 +79,10 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(Part(config.option.part, COSTS))
     if config.option.stopwatch:
         config.pluginmanager.register(Stopwatch(config.option.stopwatch.absolute()))
+    if config.option.resume:
+        if not config.option.stopwatch:
+            raise pytest.UsageError("--resume needs --stopwatch=FILE")
+        config.pluginmanager.register(Resume(config.option.stopwatch))
     # the programs that `tools/setup` has fetched, however pytest was started
     os.environ["PATH"] = f"{ROOT / '.tools' / 'bin'}{os.pathsep}{os.environ['PATH']}"
     # Tests that install packages need the user's package index, although their home is empty.
@@ -164,6 +171,9 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
 
     class Groups(LoadScopeScheduling):
         def _split_scope(self, nodeid: str) -> str:
+            # Long tests cost much more than their servers, and a whole group would keep one worker for hours.
+            if config.option.markexpr == "long":
+                return nodeid.partition("::")[0]
             return group_of_case(nodeid)
 
     return Groups(config, log)

@@ -1,5 +1,6 @@
-"""A pytest plugin that measures what each test costs; `record_costs.py` records the result.
+"""Pytest plugins that note the seconds and the outcome of each case, and go on from such notes.
 
+`record_costs.py` records the seconds.
 A fixture that several tests share is timed apart from the test that happens to start or stop it.
 """
 
@@ -8,7 +9,7 @@ from __future__ import annotations
 import json
 import time
 from collections import Counter
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
@@ -85,5 +86,31 @@ class Stopwatch:
             self._fixture_seconds[self._names[fixturedef]] += self._now() - started
 
 
+class Resume:
+    """Leaves out the cases that an earlier run has passed or skipped, as its stopwatch's `file` says."""
+
+    def __init__(self, file: Path) -> None:
+        outcomes = last_outcomes(read_cases(file))
+        self._finished = {node_id for node_id, outcome in outcomes.items() if outcome != "failed"}
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_collection_modifyitems(
+        self, config: pytest.Config, items: list[pytest.Item]
+    ) -> Generator[None, None, None]:
+        yield  # A sweep's sample is chosen first, so that it is the sample of the earlier run.
+        config.hook.pytest_deselected(items=[item for item in items if item.nodeid in self._finished])
+        items[:] = [item for item in items if item.nodeid not in self._finished]
+
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        """It is no error if no case is left."""
+        if session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
+            session.exitstatus = pytest.ExitCode.OK
+
+
 def read_cases(file: Path) -> list[Case]:
-    return [Case(**json.loads(line)) for line in file.read_text(encoding="utf-8").splitlines()]
+    lines = file.read_text(encoding="utf-8").splitlines() if file.exists() else []
+    return [Case(**json.loads(line)) for line in lines]
+
+
+def last_outcomes(cases: Iterable[Case]) -> dict[str, str]:
+    return {case.node_id: case.outcome for case in cases}

@@ -1,0 +1,1 @@
+"""`make test-all`: runs every part of the suite, and records at which commit each has passed."""
