@@ -37,7 +37,6 @@ def sweep(count: int, tool: Any, where: tuple[str, ...], nothing_left: Callable[
     assert tool("backup", *where).returncode == 0, "a killed run blocks nobody"
 
 
-@pytest.mark.long
 def test_a_backup_killed_at_random_moments_leaves_no_lie(
     hasteward: Any, where: tuple[str, ...], nothing_left: Callable[[Any], None]
 ) -> None:
@@ -90,7 +89,6 @@ def drop_ours(lab: Any) -> None:
         lab.psql(lab.primary, f'DROP DATABASE "{name}" WITH (FORCE)')
 
 
-@pytest.mark.long
 def test_a_restore_killed_at_random_moments_leaves_old_or_new(
     lab: Any, hasteward: Any, where: tuple[str, ...], nothing_left: Callable[[Any], None]
 ) -> None:

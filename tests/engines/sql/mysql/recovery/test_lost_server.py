@@ -17,7 +17,7 @@ from tests.engines.sql.mysql.support.binlog_kit import LOGGING, LoggedSite, logg
 from tests.engines.sql.mysql.support.mysql_kit import MySQL, needs_mysql
 from tests.engines.standalone.support.standalone_kit import PASSWORD
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(7200)]
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(7200)]
 
 COMMITS_A_SECOND = 200
 COUNTER = "CREATE TABLE a.counted (id BIGINT AUTO_INCREMENT PRIMARY KEY, n BIGINT UNIQUE)"
@@ -77,7 +77,11 @@ def saved_count(site: LoggedSite) -> int:
 
 
 @pytest.mark.parametrize(
-    "mysql", [pytest.param(False, id="mariadb"), pytest.param(True, id="mysql", marks=needs_mysql)]
+    "mysql",
+    [
+        pytest.param(False, id="mariadb"),
+        pytest.param(True, id="mysql", marks=[needs_mysql, pytest.mark.long]),
+    ],
 )
 def test_the_replacement_has_exactly_the_transactions_up_to_the_last_finished_run(mysql: bool) -> None:
     """Each replacement is the next server to be lost. A log job is running or killed at that moment."""
