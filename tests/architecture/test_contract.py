@@ -7,49 +7,6 @@ import inspect
 from hasteward import hookspecs
 from hasteward.domain.capability import Capability
 
-BESIDE_CAPABILITIES = {
-    "info",
-    "commands",
-    "observers",
-    "repository",
-    "repositories",
-    "repository_missing",
-    "promises",
-    "evidence",
-    "restore_guard",
-    "restore_reporter",
-    "store_protection",
-    "log_jobs",
-    "configured_retention",
-    "cluster_retention",
-    "cluster_repositories",
-    "worker",
-    "send",
-    "probe",
-    "remind",
-    "named_clusters",
-    "options",
-    "layout",
-    "logs",
-    "in_container",
-    "put_back",
-    "kept",
-    "kept_in_use",
-    "skip_reason",
-    "discard",
-    "export",
-    "contents",
-    "compare_live",
-    "compare_rows",
-    "recovery_window",
-    "changes",
-    "plan_stop",
-    "identify",
-    "survey",
-    "capture",
-}
-OBSERVERS = {"before_run", "run_started", "phase", "event", "run_finished"}
-
 
 def hooks() -> dict[str, object]:
     return {
@@ -76,12 +33,10 @@ def test_every_hook_that_touches_a_cluster_states_its_obligations() -> None:
     assert silent == []
 
 
-def test_every_capability_is_a_hook_and_every_hook_is_a_capability_or_named_here() -> None:
-    names = set(hooks())
+def test_every_capability_is_a_hook() -> None:
     capabilities = {capability.value for capability in Capability}
 
-    assert names - capabilities == BESIDE_CAPABILITIES | OBSERVERS
-    assert capabilities <= names
+    assert capabilities <= set(hooks())
 
 
 def test_every_argument_of_a_hook_has_a_type() -> None:

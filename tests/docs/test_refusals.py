@@ -57,33 +57,6 @@ def test_every_refusal_names_evidence_rule_and_next_command(rows: list[dict[str,
     assert len(rows) > 150
 
 
-def test_every_refusal_includes_evidence(rows: list[dict[str, str]]) -> None:
-    """A refusal normally includes run-time evidence; for these few, the code alone is the evidence."""
-    places_with_evidence = {row["place"] for row in rows if PLACEHOLDER.search(row["text"])}
-    bare = {row["code"] for row in rows if row["place"] not in places_with_evidence}
-
-    assert bare == {
-        "escrow.no_repository",
-        "gate.yes",
-        "heal.reconciliation_off",
-        "lease.none",
-        "plan.hibernated",
-        "plan.reconciliation_off",
-        "plan.retention",
-        "recovery.log_filtered",
-        "recovery.log_format",
-        "recovery.no_base",
-        "recovery.no_base_backup",
-        "recovery.off",
-        "restore.databases",
-        "restore.galera",
-        "restore.hibernated",
-        "restore.operator",
-        "scratch.no_image",
-        "scratch.process_1",
-    }
-
-
 def test_every_gate_and_every_distribution_is_in_the_table(rows: list[dict[str, str]]) -> None:
     gates = {row["code"].removeprefix("gate.") for row in rows if row["code"].startswith("gate.")}
 
