@@ -5,6 +5,7 @@ from __future__ import annotations
 import importlib
 import re
 from collections.abc import Iterator
+from operator import attrgetter
 from pathlib import Path
 
 import pytest
@@ -81,3 +82,22 @@ def test_every_name_is_there_and_called_as_it_was(release: str) -> None:
 
     assert not wrong, "\n".join(wrong)
     assert len(names) > 500
+
+
+def test_what_released_engines_import_from_hasteward_sql_is_there() -> None:
+    """Engines before 0.2.3 import from the modules behind the facades, and may run with today's library.
+
+    The file has the imports of the engines from c8f2157f to 9a6f843c. ``MODULE:NAME.ATTRIBUTE`` stands for
+    ``from MODULE import NAME``, and the use of an attribute of it.
+    """
+    imports = (Path(__file__).parent / "sql_imports.txt").read_text().splitlines()
+    missing = []
+    for line in imports:
+        module, _, path = line.partition(":")
+        name = path.partition(".")[0]
+        try:
+            attrgetter(path)(__import__(module, fromlist=[name]))
+        except (AttributeError, ImportError) as error:
+            missing.append(f"{line}: {error}")
+
+    assert missing == []

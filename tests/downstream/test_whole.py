@@ -71,6 +71,13 @@ def test_it_is_one_distribution_that_requires_what_its_parts_require_of_others(i
     assert [name for name in missing if "bin/" not in name] == []
 
 
+def test_it_has_the_stubs_from_which_the_facades_read_their_names(installed: Path) -> None:
+    folders = [*ROOT.glob("*/src"), *ROOT.glob("plugins/*/src"), *ROOT.glob("engines/*/src")]
+    stubs = {stub.relative_to(folder) for folder in folders for stub in folder.rglob("*.pyi")}
+
+    assert {stub.relative_to(installed) for stub in installed.rglob("*.pyi")} == stubs
+
+
 def test_it_says_what_a_person_looks_for_before_trusting_it(installed: Path) -> None:
     (one,) = metadata.distributions(path=[str(installed)])
 

@@ -27,12 +27,18 @@ def files_of(*modules: str) -> list[Path]:
     return sorted(files)
 
 
-def pure_modules() -> list[str]:
+def pure_sources() -> list[str]:
+    """The modules of the contract "pure", with those of the engines."""
     (pure,) = [
         contract for contract in CONTRACTS["tool"]["importlinter"]["contracts"] if contract["id"] == "pure"
     ]
+    return list(pure["source_modules"])
+
+
+def pure_modules() -> list[str]:
+    """The pure modules of core and the plugins."""
     packages = {"hasteward", *(package.name for package in ROOT.glob("plugins/*/src/*"))}
-    return [module for module in pure["source_modules"] if module.partition(".")[0] in packages]
+    return [module for module in pure_sources() if module.partition(".")[0] in packages]
 
 
 def by_engine(files: list[Path]) -> dict[str, list[Path]]:

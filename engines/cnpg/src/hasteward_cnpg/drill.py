@@ -23,7 +23,7 @@ from hasteward import (
 from hasteward_cnpg.collect.clusters import member_pods
 from hasteward_cnpg.collect.triage import cluster_body
 from hasteward_cnpg.facts.objects import extensions_of, helper_facts
-from hasteward_sql.postgresql.scratch import POSTGRESQL
+from hasteward_sql.postgresql import POSTGRESQL
 
 
 def drill(

@@ -286,9 +286,9 @@ class CnpgEngine(EngineSpec):
     @hookimpl
     def contents(self, source: RestoreSource, place: tuple[str, ...], recursive: bool) -> Contents | None:
         """List the databases in a snapshot, or the tables of the database that `place` names."""
-        from hasteward_sql.postgresql.contents import contents
+        from hasteward_sql.postgresql import list_contents
 
-        return contents(source, place, recursive=recursive)
+        return list_contents(source, place, recursive=recursive)
 
     @hookimpl
     def compare_rows(
@@ -308,9 +308,9 @@ class CnpgEngine(EngineSpec):
         options: ExportOptions,
     ) -> bool:
         """Write selected databases, or one table, from a snapshot to `sink`."""
-        from hasteward_sql.postgresql.export import export
+        from hasteward_sql.postgresql import export_snapshot
 
-        return export(source, sink, options)
+        return export_snapshot(source, sink, options)
 
     @hookimpl
     def extract(

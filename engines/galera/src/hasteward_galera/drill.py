@@ -14,7 +14,7 @@ from hasteward import (
     on_this_machine,
 )
 from hasteward_galera.collect.scratch_pod import describe_scratch_pod
-from hasteward_sql.mysql.scratch import MYSQL
+from hasteward_sql.mysql import MYSQL
 
 
 def drill(

@@ -296,9 +296,9 @@ class GaleraEngine(EngineSpec):
     @hookimpl
     def contents(self, source: RestoreSource, place: tuple[str, ...], recursive: bool) -> Contents | None:
         """List the schemas and tables in a backup."""
-        from hasteward_sql.mysql.contents import contents
+        from hasteward_sql.mysql import list_contents
 
-        return contents(source, place, recursive=recursive)
+        return list_contents(source, place, recursive=recursive)
 
     @hookimpl
     def export(
@@ -306,9 +306,9 @@ class GaleraEngine(EngineSpec):
     ) -> bool:
         """Write the selected schemas, or one table, of a backup to `sink`."""
         del context
-        from hasteward_sql.mysql import export
+        from hasteward_sql import mysql
 
-        return export(source, sink, options)
+        return mysql.export(source, sink, options)
 
     @hookimpl
     def drill(

@@ -1,10 +1,14 @@
-"""Dump and restore of SQL servers, shared by the engines. It knows servers, not operators or pods."""
+"""Dump and restore of SQL servers, shared by the engines. It knows servers, not operators or pods.
 
-from hasteward import register_moves
+This module is the facade of what the families share. `mysql` and `postgresql` are those of the families.
+"""
+
+from hasteward import Facade, register_moves
 from hasteward_sql.deprecated import MERGED, MOVED, MOVED_NAMES
 
 register_moves(__name__, modules=MOVED, names=MOVED_NAMES, merged=MERGED)
 
-
-#: a manifest has the sizes of this many tables, the largest ones
-SIZED = 1000
+# The names are listed in __init__.pyi, and each is loaded on its first use.
+_facade = Facade(__name__, __file__)
+__getattr__ = _facade.load
+__all__ = _facade.names()  # noqa: PLE0605 - a list

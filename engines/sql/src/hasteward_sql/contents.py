@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from hasteward import Contents, Item
 
+#: the note on an item of which a backup has only the definition
 WITHOUT_ROWS = "saved without rows"
 
 

@@ -251,6 +251,7 @@ MOVED_NAMES = {
         "replacing": "with_drop_view",
         "statements_in": "view_statements_in",
     },
+    "mysql.contents": {"contents": "list_contents"},
     "mysql.dump.attempts": {"Attempts": "DumpAttempts", "Flag": "SchemasCallback", "Saved": "SavedSchema"},
     "mysql.dump.binlog_position": {
         "Log": "BinlogState",
@@ -288,7 +289,12 @@ MOVED_NAMES = {
         "in_schema": "redirect_sequences",
     },
     "mysql.facts.table_offsets": {"Cutter": "SectionCutter", "Table": "SplitDefinition"},
-    "mysql.recovery": {"counted": "hasteward.counted", "human": "hasteward.rounded_size"},
+    "mysql.recovery": {
+        "changes": "mysql.recovery.accidents.list_changes",
+        "counted": "hasteward.counted",
+        "human": "hasteward.rounded_size",
+    },
+    "mysql.recovery.accidents": {"changes": "list_changes"},
     "mysql.recovery.base_backups": {"earliest": "earliest_recovery_time"},
     "mysql.recovery.binlog.log_events": {"by_domain": "gtids_by_domain"},
     "mysql.recovery.binlog.logs": {"broken": "incomplete_logs_error"},
@@ -340,6 +346,7 @@ MOVED_NAMES = {
     "postgresql.collect.lock_diagnosis": {"with_what_it_waited_for": "explain_timeout"},
     "postgresql.collect.ownership": {"statements": "ownership_queries"},
     "postgresql.collect.replica": {"read_positions": "read_sequence_values"},
+    "postgresql.contents": {"contents": "list_contents"},
     "postgresql.dump.create": {"Creation": "DatabaseCreation"},
     "postgresql.dump.dump_program": {
         "SECONDS": "CATALOG_TIMEOUT_SECONDS",
@@ -358,6 +365,7 @@ MOVED_NAMES = {
     },
     "postgresql.dump.incomplete": {"without_load": "without_load_role"},
     "postgresql.dump.sections": {"everybody_sql": "global_settings_sql"},
+    "postgresql.export": {"export": "export_snapshot"},
     "postgresql.facts.configuration": {
         "RECORDED": "RECORDED_SETTINGS",
         "like_the_source": "settings_like_source",
@@ -376,6 +384,7 @@ MOVED_NAMES = {
     "postgresql.facts.table.related_objects": {"Kind": "TableObjectKind"},
     "postgresql.recovery.stanza": {"switched_off": "not_set_up_error"},
     "postgresql.recovery.wal": {"unreadable": "archive_error"},
+    "postgresql.restore": {"restore": "restore_snapshot"},
     "postgresql.restore.edits.attempts": {"attempted_right": "attempt_privilege", "reported": "parse_report"},
     "postgresql.restore.edits.skipped_objects": {"Skipping": "ObjectSkipper"},
     "postgresql.restore.gates": {"check_bound": "check_swappable"},

@@ -23,6 +23,7 @@ from hasteward import (
 from hasteward_sql.formatting import size_of
 from hasteward_sql.shutdowns import with_shutdown
 
+#: the bytes of a mebibyte
 MIB = 1024 * 1024
 #: more sessions wait for the one stream from the repository, and for the server's log
 _MAX_SESSIONS = 16

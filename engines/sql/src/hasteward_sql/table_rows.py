@@ -15,6 +15,8 @@ from typing import TypeVar
 
 _Table = TypeVar("_Table", str, tuple[str, str])
 
+#: a manifest has the sizes of this many tables, the largest ones
+SIZED = 1000
 #: the sample is taken from this many bytes at the start of a table
 _SAMPLED_BYTES = 64 * 1024
 _SAMPLE_SIZE = 4

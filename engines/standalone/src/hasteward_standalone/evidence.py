@@ -7,7 +7,7 @@ from typing import Any
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from hasteward import InvalidInput, Value
-from hasteward_sql.address import Tls
+from hasteward_sql import Tls
 from hasteward_standalone.databases import DbType
 
 

@@ -50,7 +50,7 @@ from hasteward_cnpg.facts.capture import NOTE, FilesState, parse_state
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.resources import CAPTURE_FILE, CAPTURE_FORMAT, CONTAINER
-from hasteward_sql.postgresql.collect.client import one_line
+from hasteward_sql.postgresql import one_line
 
 #: a tar ends with blocks of zeroes
 END_MARKER = bytes(tarfile.BLOCKSIZE)

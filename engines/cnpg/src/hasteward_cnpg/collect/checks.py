@@ -9,7 +9,7 @@ from hasteward_cnpg.collect.repair_inputs import read_repair_inputs
 from hasteward_cnpg.collect.triage import collect
 from hasteward_cnpg.diagnose.checks import check_capacity, check_operator
 from hasteward_cnpg.resources import pod_of
-from hasteward_sql.postgresql.collect.doctor_checks import restore_checks
+from hasteward_sql.postgresql import restore_checks
 
 
 def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:

@@ -39,7 +39,7 @@ from hasteward_cnpg.facts.files import (
     start_of,
 )
 from hasteward_cnpg.facts.lineage import Stretch, stretches_past
-from hasteward_sql.postgresql.collect.client import one_line
+from hasteward_sql.postgresql import one_line
 
 #: The member's own container has PGDATA; a helper pod gets the directory as $1. A WAL volume would be at $v.
 DIRECTORY = "d=${1:-${PGDATA:-/var/lib/postgresql/data/pgdata}}; v=${d%/*/*}/wal\n"

@@ -9,7 +9,7 @@ from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.collect.triage import cluster_body
 from hasteward_cnpg.facts.objects import parse_cluster
 from hasteward_cnpg.resources import pod_of
-from hasteward_sql.postgresql.collect.identity import read_identity
+from hasteward_sql.postgresql import read_identity
 
 OBJECT = "cluster-uid"
 

@@ -31,7 +31,7 @@ from hasteward_cnpg.facts.repair_inputs import (
     parse_repair_inputs,
 )
 from hasteward_cnpg.resources import CLUSTERS, DATA_DIRECTORY, pod_of
-from hasteward_sql.postgresql.collect.capacity import volumes
+from hasteward_sql.postgresql import volumes
 
 
 def read_repair_inputs(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> RepairInputs:

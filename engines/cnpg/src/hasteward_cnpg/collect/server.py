@@ -20,8 +20,7 @@ from hasteward import EngineContext, PodRef
 from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.evidence import ServerFacts
 from hasteward_cnpg.facts.server import parse_server
-from hasteward_sql.postgresql.collect.client import Query, json_query, one_line
-from hasteward_sql.postgresql.facts.marks import KEPT_OF_D
+from hasteward_sql.postgresql import KEPT_OF_D, Query, json_query, one_line
 
 _STATUS_LINES = r"""
 SELECT json_build_object(

@@ -8,7 +8,7 @@ from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.evidence import Evidence
 from hasteward_cnpg.facts.timeline import PROBE, NextTimeline
 from hasteward_cnpg.resources import pod_of
-from hasteward_sql.postgresql.collect.client import one_line, query
+from hasteward_sql.postgresql import one_line, query
 
 _RESTORE_COMMAND = "SELECT to_json(current_setting('restore_command'))"
 

@@ -51,7 +51,7 @@ from hasteward_cnpg.facts.objects import (
     parse_volumes,
 )
 from hasteward_cnpg.resources import CLUSTERS, pod_of
-from hasteward_sql.postgresql.collect.client import run_each
+from hasteward_sql.postgresql import run_each
 
 #: pauses before another look at a member in transition; a standby retries its primary every five seconds
 _PAUSE_SECONDS = (1.0, 2.0, 4.0)

@@ -56,7 +56,7 @@ from hasteward_cnpg.evidence import (
 )
 from hasteward_cnpg.facts.capacity import rounded_size
 from hasteward_cnpg.resources import RECONCILIATION
-from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql import NEW_PREFIX, OLD_PREFIX
 
 _SEVERITY_ORDER = {Severity.CRITICAL: 0, Severity.WARNING: 1, Severity.INFO: 2}
 

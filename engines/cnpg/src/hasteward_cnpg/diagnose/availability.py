@@ -12,7 +12,7 @@ from hasteward_cnpg.diagnose.space import disk_full, space_advice
 from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
 from hasteward_cnpg.facts.capacity import counted, nearly_full
-from hasteward_sql.postgresql.facts.quoting import literal
+from hasteward_sql.postgresql import literal
 
 #: a commit that waits longer is not just slow
 _HANGING_COMMIT_SECONDS = 10.0

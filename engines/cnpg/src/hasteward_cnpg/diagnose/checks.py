@@ -13,7 +13,7 @@ from hasteward_cnpg.diagnose.space import cannot_grow
 from hasteward_cnpg.evidence import Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import MIB, rounded_size
 from hasteward_cnpg.facts.repair_inputs import RepairInputs
-from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql import NEW_PREFIX, OLD_PREFIX
 
 #: findings about an operator that does not reconcile the cluster
 _IDLE_OPERATOR_FINDINGS = {"cnpg-operator-silent", "cnpg-reconciliation-off", "cnpg-hibernated"}

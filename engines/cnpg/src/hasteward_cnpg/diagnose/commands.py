@@ -27,7 +27,7 @@ from hasteward_cnpg.resources import (
     LABEL_INSTANCE,
     SUPERUSER,
 )
-from hasteward_sql.formatting import doubled
+from hasteward_sql import doubled
 
 #: characters without a meaning inside double quotes
 _SAFE_IN_DOUBLE_QUOTES = re.compile(r'[^"$`\\!\n]*')

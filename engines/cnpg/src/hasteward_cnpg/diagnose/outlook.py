@@ -16,7 +16,7 @@ from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, Slot
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.capacity import counted, nearly_full, rounded_size
 from hasteward_cnpg.facts.names import slot_name
-from hasteward_sql.postgresql.facts.quoting import literal
+from hasteward_sql.postgresql import literal
 
 #: PostgreSQL retries a failed archive_command after a minute at the latest
 _RETRY_SECONDS = 60.0

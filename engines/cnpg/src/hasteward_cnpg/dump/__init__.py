@@ -1,4 +1,4 @@
-"""Chooses a member, and has `hasteward_sql.postgresql.dump` dump it."""
+"""Chooses a member, and has `hasteward_sql.postgresql` dump it."""
 
 from __future__ import annotations
 
@@ -24,11 +24,15 @@ from hasteward_cnpg.dump.choose import ChosenMember, choose, primary_instead, st
 from hasteward_cnpg.evidence import Evidence
 from hasteward_cnpg.plan import dump_plan
 from hasteward_cnpg.resources import pod_of
-from hasteward_sql.postgresql.collect.catalog import read_globals
-from hasteward_sql.postgresql.collect.replica import unlogged_tables
-from hasteward_sql.postgresql.dump import Source, select, write
-from hasteward_sql.postgresql.dump.damage import DamagedTableError
-from hasteward_sql.postgresql.facts.release import Release
+from hasteward_sql.postgresql import (
+    DamagedTableError,
+    Release,
+    Source,
+    read_globals,
+    select,
+    unlogged_tables,
+    write,
+)
 
 
 def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: DumpOptions) -> DumpProof:

@@ -29,8 +29,8 @@ from hasteward_cnpg.analyse.members import server_of
 from hasteward_cnpg.evidence import Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import LEAST_MEMORY, producer_limit, rounded_size
 from hasteward_cnpg.resources import pod_of
-from hasteward_sql.gaps import ARCHIVE_SECONDS, stale
-from hasteward_sql.postgresql.collect.capacity import free_memory
+from hasteward_sql import ARCHIVE_SECONDS, stale
+from hasteward_sql.postgresql import free_memory
 
 _DESIGNATED = "the designated primary of a replica cluster"
 

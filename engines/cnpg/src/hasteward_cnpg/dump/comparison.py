@@ -10,7 +10,7 @@ from hasteward_cnpg.collect.triage import collect
 from hasteward_cnpg.dump import source_of
 from hasteward_cnpg.dump.choose import choose, primary_instead
 from hasteward_cnpg.resources import pod_of
-from hasteward_sql.postgresql.comparison.compare import compare_snapshots, compare_with_live
+from hasteward_sql.postgresql import compare_snapshots, compare_with_live
 
 
 def compare_rows(

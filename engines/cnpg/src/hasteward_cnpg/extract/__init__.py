@@ -50,11 +50,18 @@ from hasteward_cnpg.facts.scratch import (
     space_for,
 )
 from hasteward_cnpg.resources import CAPTURE_FILE, SUPERUSER
-from hasteward_sql.postgresql.collect.catalog import ServerGlobals, read_globals
-from hasteward_sql.postgresql.collect.client import Login, one_line, query
-from hasteward_sql.postgresql.dump import Source, choose_databases, write
-from hasteward_sql.postgresql.dump.selection import report_closed
-from hasteward_sql.postgresql.facts.release import Release
+from hasteward_sql.postgresql import (
+    Login,
+    Release,
+    ServerGlobals,
+    Source,
+    choose_databases,
+    one_line,
+    query,
+    read_globals,
+    report_closed,
+    write,
+)
 
 #: the section with the tar; the note before it repeats the catalog
 _FILES_SECTION = "files:pgdata"

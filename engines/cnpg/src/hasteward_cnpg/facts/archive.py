@@ -10,7 +10,7 @@ from hasteward import Json
 from hasteward_cnpg.facts.files import segment_timeline
 from hasteward_cnpg.facts.objects import mapping, name_of, uid_of
 from hasteward_cnpg.resources import BARMAN_PLUGIN, SKIP_ARCHIVING
-from hasteward_sql.postgresql.recovery.history import BaseBackup, parse_lsn
+from hasteward_sql.postgresql import BaseBackup, parse_lsn
 
 _CLOUD_IDENTITIES = (
     ("s3Credentials", "inheritFromIAMRole"),

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from hasteward import counted, rounded_size
 from hasteward_cnpg.evidence.volumes import VolumeFacts
-from hasteward_sql.postgresql.facts.capacity import (
+from hasteward_sql.postgresql import (
     LEAST_MEMORY,
     MIB,
     Volume,

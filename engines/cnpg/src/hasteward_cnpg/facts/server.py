@@ -22,7 +22,7 @@ from hasteward_cnpg.evidence.wal import Archiver
 from hasteward_cnpg.facts.files import segment_start, segment_timeline
 from hasteward_cnpg.facts.lineage import parse_history
 from hasteward_cnpg.facts.names import slot_name
-from hasteward_sql.postgresql.facts.marks import marked_loading, read_kept
+from hasteward_sql.postgresql import marked_loading, read_kept
 
 #: values of sync_state for standbys that commits wait for
 _CONFIRMING = frozenset({"sync", "quorum"})

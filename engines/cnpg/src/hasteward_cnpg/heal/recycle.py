@@ -39,7 +39,7 @@ from hasteward_cnpg.resources import (
     SUPERUSER,
     pod_of,
 )
-from hasteward_sql.postgresql.facts.quoting import literal
+from hasteward_sql.postgresql import literal
 
 #: a checkpoint on a volume without a free block ends in a PANIC
 _CHECKPOINT_BYTES = 4096

@@ -60,7 +60,7 @@ from hasteward_cnpg.resources import (
     WAL_DIRECTORY,
     pod_of,
 )
-from hasteward_sql.postgresql.facts.quoting import literal
+from hasteward_sql.postgresql import literal
 
 #: the steps that keep every other server off the volumes, in their order
 _ISOLATION = (StepKind.PAUSE, StepKind.FENCE, SpaceStepKind.CLAIM, StepKind.HELPER)

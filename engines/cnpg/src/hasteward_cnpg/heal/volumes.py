@@ -50,7 +50,7 @@ from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS, ClusterCl
 from hasteward_cnpg.heal.primary_watch import PrimaryWatch, require_primary
 from hasteward_cnpg.plan.acts import StepKind
 from hasteward_cnpg.resources import pod_of
-from hasteward_sql.postgresql.collect.client import ask, one_line
+from hasteward_sql.postgresql import ask, one_line
 
 _PROGRESS = re.compile(r"(\d+)/(\d+) kB")
 _EXIT = re.compile(r"@@exit (\d+)\s*$")

@@ -11,8 +11,7 @@ from datetime import datetime
 from hasteward import EngineContext, LastCommit, Refused, Untried, capture
 from hasteward_cnpg.facts.scratch_cluster import NO_WORKERS, PRELOAD
 from hasteward_cnpg.resources import DATA_DIRECTORY
-from hasteward_sql.postgresql.collect.client import Login, query
-from hasteward_sql.postgresql.recovery.history import BaseBackup, WalHistory, format_lsn, parse_lsn
+from hasteward_sql.postgresql import BaseBackup, Login, WalHistory, format_lsn, parse_lsn, query
 
 #: $1 data directory, $2 where replay ended, $3 that segment. Prints the last commit in the WAL that
 #: wal_keep_size has kept, and "whole" if that begins with the base backup. pg_waldump reads one timeline, so

@@ -47,18 +47,25 @@ from hasteward_cnpg.recover.window import require_archive, usable_backups, with_
 from hasteward_cnpg.resources import BARMAN_PLUGIN, CLUSTERS, DATA_DIRECTORY, pod_of
 from hasteward_cnpg.restore import verified_primary
 from hasteward_cnpg.restore.related_objects import check_related_objects
-from hasteward_sql.postgresql.collect.client import Login, query
-from hasteward_sql.postgresql.collect.server import connect
-from hasteward_sql.postgresql.recovery.failing_archive import read_reach, require_archiver
-from hasteward_sql.postgresql.recovery.history import BaseBackup, choose_backup, in_utc, parse_lsn
-from hasteward_sql.postgresql.recovery.live_server import WalState, archive_now, read_wal_state
-from hasteward_sql.postgresql.recovery.plan import with_restore
-from hasteward_sql.postgresql.recovery.recovered_server import (
+from hasteward_sql.postgresql import (
+    BaseBackup,
+    Destination,
+    Login,
     RecoveredPostgres,
+    WalState,
+    archive_now,
+    choose_backup,
+    connect,
+    in_utc,
+    parse_lsn,
+    query,
+    read_reach,
+    read_wal_state,
+    require_archiver,
     require_on_history,
     roll_back_prepared,
+    with_restore,
 )
-from hasteward_sql.postgresql.restore.model import Destination
 
 _SYSTEM_ID_SQL = "SELECT to_json(system_identifier::text) FROM pg_control_system()"
 _INVALID_DATABASES_SQL = "SELECT to_json(array(SELECT datname FROM pg_database WHERE datconnlimit = -2))"

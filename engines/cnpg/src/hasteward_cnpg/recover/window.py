@@ -33,8 +33,7 @@ from hasteward_cnpg.facts.archive import (
 )
 from hasteward_cnpg.facts.objects import mapping, parse_cluster
 from hasteward_cnpg.resources import BACKUPS, OBJECT_STORES, pod_of
-from hasteward_sql.postgresql.recovery.history import BaseBackup, in_utc
-from hasteward_sql.postgresql.recovery.live_server import WalState, read_wal_state
+from hasteward_sql.postgresql import BaseBackup, WalState, in_utc, read_wal_state
 
 
 def require_archive(cluster: ClusterRef, body: Json) -> Archive:

@@ -1,4 +1,4 @@
-"""Checks the cluster and its related objects, then has `hasteward_sql.postgresql.restore` restore it."""
+"""Checks the cluster and its related objects, then has `hasteward_sql.postgresql` restore it."""
 
 from __future__ import annotations
 
@@ -26,10 +26,8 @@ from hasteward_cnpg.evidence import Evidence, ServerFacts
 from hasteward_cnpg.resources import SUPERUSER, pod_of
 from hasteward_cnpg.restore.gates import check_cluster, check_space
 from hasteward_cnpg.restore.related_objects import check_related_objects
-from hasteward_sql.postgresql.facts.release import Release
-from hasteward_sql.postgresql.restore import kept_data, undo
-from hasteward_sql.postgresql.restore import restore as restore_into
-from hasteward_sql.postgresql.restore.model import Destination, Texts, UnchangedCheck
+from hasteward_sql import postgresql
+from hasteward_sql.postgresql import Destination, Release, Texts, UnchangedCheck, restore_snapshot
 
 
 class VerifiedPrimary(NamedTuple):
@@ -48,7 +46,7 @@ def restore(
     swap.
     """
     destination, evidence, notes = verified_primary(context, cluster, force=options.force)
-    return restore_into(
+    return restore_snapshot(
         context,
         destination,
         source,
@@ -67,7 +65,7 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBa
     def notes_for(names: Sequence[str]) -> list[str]:
         return [*notes, *check_related_objects(context, cluster, names)]
 
-    return undo.undo_restore(context, destination, run, notes_for=notes_for)
+    return postgresql.undo_restore(context, destination, run, notes_for=notes_for)
 
 
 def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
@@ -75,7 +73,7 @@ def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ..
 
     Listing changes nothing, so members that are down are ignored (`force`).
     """
-    return kept_data.list_kept(context, verified_primary(context, cluster, force=True).destination)
+    return postgresql.list_kept(context, verified_primary(context, cluster, force=True).destination)
 
 
 def kept_in_use(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> dict[str, str]:
@@ -84,7 +82,7 @@ def kept_in_use(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptD
     `chosen` are databases and tables that restores have left. Only the primary is asked, so members that are
     down are ignored (`force`).
     """
-    return kept_data.in_use(context, verified_primary(context, cluster, force=True).destination, chosen)
+    return postgresql.in_use(context, verified_primary(context, cluster, force=True).destination, chosen)
 
 
 def discard(context: EngineContext, cluster: ClusterRef, chosen: Sequence[KeptData]) -> None:
@@ -92,7 +90,7 @@ def discard(context: EngineContext, cluster: ClusterRef, chosen: Sequence[KeptDa
 
     This also works while a replica is down, because kept data may be what has filled the replica's volume.
     """
-    kept_data.discard(context, verified_primary(context, cluster, force=True).destination, chosen)
+    postgresql.discard(context, verified_primary(context, cluster, force=True).destination, chosen)
 
 
 def verified_primary(context: EngineContext, cluster: ClusterRef, *, force: bool) -> VerifiedPrimary:

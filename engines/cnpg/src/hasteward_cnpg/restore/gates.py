@@ -9,9 +9,7 @@ from hasteward_cnpg.analyse import Analysis, Uncertainty
 from hasteward_cnpg.evidence import ClusterFacts, Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import rounded_size
 from hasteward_cnpg.resources import DATA_DIRECTORY, pod_of
-from hasteward_sql.postgresql.collect.capacity import volumes_each
-from hasteward_sql.postgresql.restore.gates import space_needed
-from hasteward_sql.postgresql.restore.model import DatabaseRestore
+from hasteward_sql.postgresql import DatabaseRestore, space_needed, volumes_each
 
 
 def check_cluster(

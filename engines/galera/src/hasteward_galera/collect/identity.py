@@ -10,8 +10,7 @@ from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.evidence import ClusterFacts
 from hasteward_galera.resources import MARIADBS, ZERO, pod_of
 from hasteward_sql import mysql
-from hasteward_sql.mysql.collect.identity import identity_of, read_identifiers
-from hasteward_sql.mysql.collect.look import read_look
+from hasteward_sql.mysql import identity_of, read_identifiers, read_look
 
 OBJECT = "mariadb-uid"
 HISTORY = "galera-uuid"

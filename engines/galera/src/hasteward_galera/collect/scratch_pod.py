@@ -5,7 +5,7 @@ from __future__ import annotations
 from hasteward import ClusterRef, DrillOptions, EngineContext, ScratchPod, helper_like
 from hasteward_galera.collect.clusters import member_pods
 from hasteward_galera.resources import CONTAINER
-from hasteward_sql.mysql.scratch import MYSQL
+from hasteward_sql.mysql import MYSQL
 
 
 def describe_scratch_pod(context: EngineContext, cluster: ClusterRef, options: DrillOptions) -> ScratchPod:

@@ -82,7 +82,7 @@ from hasteward_galera.resources import (
     claim_of,
     pod_of,
 )
-from hasteward_sql.mysql.facts.quoting import option_file
+from hasteward_sql.mysql import option_file
 
 __all__ = ["ask", "collect", "read_cluster", "read_pods", "read_server", "read_servers"]
 

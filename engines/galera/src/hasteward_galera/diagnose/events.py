@@ -13,7 +13,7 @@ from hasteward import ClusterRef, Diagnosis, Hint, Severity, TriageReport, count
 from hasteward_galera.analyse.events import EventFault, find_idle_events
 from hasteward_galera.diagnose.commands import sql_command
 from hasteward_galera.facts.events import ScheduledEvent, ServerEvents
-from hasteward_sql.mysql.facts.quoting import account, batches, identifier, qualified
+from hasteward_sql.mysql import account, batches, identifier, qualified
 
 _EXPLANATIONS = {
     EventFault.NO_HOLDER: (

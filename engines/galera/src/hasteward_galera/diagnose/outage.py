@@ -39,7 +39,7 @@ from hasteward_galera.diagnose.login import refuses_login
 from hasteward_galera.diagnose.space import space_advice
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.resources import claim_of
-from hasteward_sql.mysql.collect.client import release
+from hasteward_sql.mysql import release
 
 #: from this version on, each provider option has a variable, and the old form is rejected
 _OWN_VARIABLES = (11, 8)

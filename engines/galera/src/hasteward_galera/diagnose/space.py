@@ -28,7 +28,7 @@ from hasteward_galera.diagnose.commands import (
 from hasteward_galera.evidence import BY_HELPER, ClaimFacts, Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import size_of
 from hasteward_galera.resources import claim_of
-from hasteward_sql.formatting import doubled
+from hasteward_sql import doubled
 
 
 def about_volume(

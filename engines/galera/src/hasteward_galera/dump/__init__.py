@@ -37,9 +37,7 @@ from hasteward_galera.dump.member_choice import ChosenMember, choose_member
 from hasteward_galera.evidence import ClusterFacts, ServerFacts
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
-from hasteward_sql.mysql.facts.manifest import may_have_events
-from hasteward_sql.mysql.restore.load.sequences import read_next_values
-from hasteward_sql.mysql.restore.programs.events import read_events
+from hasteward_sql.mysql import may_have_events, read_events, read_next_values
 
 #: a server's error for any query while it is outside the Primary component
 _NOT_READY = "WSREP has not yet prepared node"

@@ -22,7 +22,7 @@ from hasteward_galera.dump import dump
 from hasteward_galera.dump.member_choice import choose_member
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
-from hasteward_sql.mysql.comparison.compare import compare_backups, compare_with_server
+from hasteward_sql.mysql import compare_backups, compare_with_server
 
 
 def compare_rows(

@@ -10,11 +10,17 @@ from hasteward_galera.facts.shell import INNODB_LAYOUT
 from hasteward_galera.facts.volumes import script
 from hasteward_galera.resources import SCRATCH
 from hasteward_sql import mysql
-from hasteward_sql.mysql.collect.catalog import RECOVERING, is_ours, read_all
-from hasteward_sql.mysql.collect.client import one_line
-from hasteward_sql.mysql.collect.server_setup import server_options
-from hasteward_sql.mysql.facts.manifest import Catalog
-from hasteward_sql.mysql.scratch import PREPARE_FOLDER, QUIET, RUN_SERVER
+from hasteward_sql.mysql import (
+    PREPARE_FOLDER,
+    QUIET,
+    RECOVERING,
+    RUN_SERVER,
+    Catalog,
+    is_ours,
+    one_line,
+    read_all,
+    server_options,
+)
 
 DATA: Final = f"{SCRATCH}/data"
 _OPTIONS: Final = (

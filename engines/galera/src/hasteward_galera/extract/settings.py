@@ -12,8 +12,7 @@ from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.facts.objects import name_of
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
-from hasteward_sql.mysql.collect.server_setup import read_setup
-from hasteward_sql.mysql.facts.manifest import Catalog
+from hasteward_sql.mysql import Catalog, read_setup
 
 
 def read_settings(context: EngineContext, cluster: ClusterRef) -> Catalog:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from hasteward import Answer
-from hasteward_sql.mysql.collect.catalog import is_ours
+from hasteward_sql.mysql import is_ours
 
 #: Events whose schedule has ended are left out. Unlike information_schema, mysql.event has its times in UTC.
 EVENTS_QUERY = """SET SESSION lock_wait_timeout = 2, max_statement_time = 5;

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hasteward_sql.formatting import size_of
+from hasteward_sql import size_of
 
 __all__ = ["listed", "size_of"]
 

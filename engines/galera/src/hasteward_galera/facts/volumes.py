@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from hasteward_sql.mysql.facts.login_options import LOGIN_OPTIONS
+from hasteward_sql.mysql import LOGIN_OPTIONS
 
 #: Defines ``as_root OPTIONS``, which runs the client $c with the option file on its input, and with the
 #: login options of the container's own files. MariaDB has renamed its client, so both names are tried.

@@ -23,7 +23,7 @@ from hasteward_galera.heal.polling import poll_until_done
 from hasteward_galera.heal.volume_steps import run_script
 from hasteward_galera.plan.kinds import StepKind
 from hasteward_galera.resources import CONFIG, DATA, pod_of
-from hasteward_sql.mysql.facts.quoting import option_file
+from hasteward_sql.mysql import option_file
 
 #: how long to retry what may resolve by itself
 _PATIENCE_SECONDS = 15.0

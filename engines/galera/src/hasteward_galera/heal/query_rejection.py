@@ -13,7 +13,7 @@ from hasteward_galera.heal.members import read_now
 from hasteward_galera.heal.polling import poll_until_done
 from hasteward_galera.heal.volume_steps import run_script
 from hasteward_galera.resources import pod_of
-from hasteward_sql.mysql.facts.quoting import option_file
+from hasteward_sql.mysql import option_file
 
 #: statements that are under way may commit for this long
 _DRAIN_SECONDS = 60.0

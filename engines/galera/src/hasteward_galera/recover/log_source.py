@@ -20,8 +20,7 @@ from hasteward_galera.facts.galera import began_before
 from hasteward_galera.recover.members import LogMembers
 from hasteward_galera.recover.saved_commits import Finding, find_saved_commits, read_shared_gtid
 from hasteward_galera.recover.settings import MY_CNF, naming_settings
-from hasteward_sql.mysql.recovery.binlog.logs import find_logs
-from hasteward_sql.mysql.recovery.log_source import BinlogSource
+from hasteward_sql.mysql import BinlogSource, find_logs
 
 #: the keys of `LogRange.details` for Galera's position and the members' last GTID, which include the range
 _SEQNO = "seqno"

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from itertools import islice
 
 from hasteward import RecoveryOptions
-from hasteward_sql.mysql.facts.manifest import catalog_of, has_position
+from hasteward_sql.mysql import catalog_of, has_position
 
 #: how many backups are examined; each costs a read of the repository
 _MAX_BACKUPS = 14

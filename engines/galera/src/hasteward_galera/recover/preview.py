@@ -14,11 +14,7 @@ from hasteward_galera.collect.triage import collect, read_cluster
 from hasteward_galera.resources import pod_of
 from hasteward_galera.restore.preconditions import check_space, find_target
 from hasteward_sql import mysql
-from hasteward_sql.mysql.facts.manifest import catalog_of
-from hasteward_sql.mysql.recovery import RestorePreview
-from hasteward_sql.mysql.restore.preflight.plan import preview
-from hasteward_sql.mysql.restore.server.checks import entries_of
-from hasteward_sql.mysql.restore.server.replication_group import check_replicated
+from hasteward_sql.mysql import RestorePreview, catalog_of, check_replicated, entries_of, preview
 
 
 def restore_preview(context: EngineContext, cluster: ClusterRef, asked: RestoreOptions) -> RestorePreview:

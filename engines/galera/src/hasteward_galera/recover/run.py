@@ -22,8 +22,8 @@ from hasteward_galera.recover.member_order import members_with_bases
 from hasteward_galera.recover.members import LogMember, LogMembers
 from hasteward_galera.recover.preview import restore_preview
 from hasteward_galera.recover.settings import SAME_IDS, is_shared_id, missing_settings, naming_settings
-from hasteward_sql.mysql import recovery
-from hasteward_sql.mysql.recovery.scratch_site import choose_site
+from hasteward_sql import mysql
+from hasteward_sql.mysql import choose_site
 
 
 def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> PlannedRecovery:
@@ -38,7 +38,7 @@ def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOption
     def plan_with(member: LogMember | None) -> PlannedRecovery:
         server, name = (member.server, member.name) if member else (None, "")
         with naming_settings(context, server):
-            planned = recovery.recover(
+            planned = mysql.recover(
                 context, cluster, server, options, member=name, site=site, preview_restore=preview
             )
         if planned.saved_until or not members.facts.galera:
@@ -86,9 +86,9 @@ def changes(
         name = ""
         member = members.connect()
     if member is None:
-        return recovery.changes(context, None, since, rows, options)
+        return mysql.list_changes(context, None, since, rows, options)
     with naming_settings(context, member.server):
-        found = recovery.changes(context, member.server, since, rows, options, member=member.name)
+        found = mysql.list_changes(context, member.server, since, rows, options, member=member.name)
     if found and not name and _has_own_ids(context, member):
         text = (
             f"these ids are those of {member.name}, and without {SAME_IDS} they mean other transactions in"

@@ -16,8 +16,7 @@ from hasteward import EngineContext, Refused
 from hasteward_galera.facts.galera import has_gtid
 from hasteward_galera.recover.members import LogMembers
 from hasteward_sql import mysql
-from hasteward_sql.mysql.recovery.binlog.log_events import gtids_by_domain
-from hasteward_sql.mysql.recovery.binlog.logs import find_logs
+from hasteward_sql.mysql import find_logs, gtids_by_domain
 
 _GTIDS = "SELECT @@GLOBAL.wsrep_gtid_mode, @@GLOBAL.gtid_binlog_pos, @@GLOBAL.wsrep_gtid_domain_id"
 _STARTED = (

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 from hasteward import EngineContext, Refused
 from hasteward_sql import mysql
-from hasteward_sql.mysql.collect.log_settings import own_domain_line, purge_lines
+from hasteward_sql.mysql import own_domain_line, purge_lines
 
 MY_CNF = "spec.myCnf of the MariaDB"
 SAME_IDS = "wsrep_gtid_mode=ON"

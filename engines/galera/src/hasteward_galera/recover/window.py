@@ -16,9 +16,7 @@ from hasteward_galera.recover.members import LogMembers
 from hasteward_galera.recover.settings import missing_settings, naming_settings
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
-from hasteward_sql.mysql import recovery
-from hasteward_sql.mysql.recovery.binlog.logs import list_logs
-from hasteward_sql.mysql.recovery.scratch_site import choose_site
+from hasteward_sql.mysql import choose_site, list_logs
 
 
 def window(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> RecoveryWindow | None:
@@ -29,7 +27,7 @@ def window(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
     member = members.connect(next(members_with_bases(options)))
     site = choose_site(context, options, partial(describe_scratch_pod, context, cluster, options.scratch))
     with naming_settings(context, member.server):
-        found = recovery.window(context, cluster, member.server, options, member=member.name, site=site)
+        found = mysql.window(context, cluster, member.server, options, member=member.name, site=site)
     if found is None or options.monitoring or not members.facts.galera:
         return found
     notes = found.notes

@@ -32,8 +32,7 @@ from hasteward_galera.facts.formatting import listed
 from hasteward_galera.resources import pod_of
 from hasteward_galera.restore.preconditions import RestoreTarget, check_space, find_target
 from hasteward_sql import mysql
-from hasteward_sql.mysql.collect.catalog import read_schemas
-from hasteward_sql.mysql.facts.quoting import qualified
+from hasteward_sql.mysql import qualified, read_schemas
 
 #: wait until the member has applied what was written through another one
 _SYNC_WAIT = "SET SESSION wsrep_sync_wait = 15"

@@ -20,7 +20,7 @@ from hasteward_galera.analyse.components import synced_members
 from hasteward_galera.diagnose.login import require_login
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.formatting import listed
-from hasteward_sql.mysql.restore.server.checks import entries_of
+from hasteward_sql.mysql import entries_of
 
 #: the free space that a restore needs, as a multiple of the size of its schemas
 _SPACE_FACTOR = 1.3

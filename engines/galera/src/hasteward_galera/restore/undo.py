@@ -15,7 +15,7 @@ from hasteward_galera.collect.triage import collect, read_cluster
 from hasteward_galera.resources import pod_of
 from hasteward_galera.restore.preconditions import find_target
 from hasteward_sql import mysql
-from hasteward_sql.mysql.restore.kept_usage import in_use
+from hasteward_sql.mysql import in_use
 
 
 def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:

@@ -12,7 +12,7 @@ from hasteward_sql.mysql.facts.manifest import catalog_of, tables_without_rows
 from hasteward_sql.mysql.restore.edits.catalog_correction import reconciled
 
 
-def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents | None:
+def list_contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents | None:
     """List a backup's schemas or tables at the path `place`. Return None for a backup of another format."""
     if source.manifest.format != FORMAT:
         return None

@@ -53,6 +53,7 @@ from hasteward_sql.mysql.restore.run import restore
 from hasteward_sql.mysql.scratch_programs import find_server, short_release
 
 _USER: Final = "root"
+#: the options of a server that opens no port, runs no events and writes no binary log
 QUIET: Final = ("--skip-networking", "--event-scheduler=OFF", "--skip-log-bin", "--loose-mysqlx=OFF")
 #: prepares the folder $d for a server, and for clients that have it as their HOME
 PREPARE_FOLDER: Final = r"""
@@ -319,6 +320,7 @@ def _check_engines(context: EngineContext, server: Server, wanted: Mapping[str, 
         )
 
 
+#: MariaDB or MySQL as a scratch server, for a restore test or a recovery
 MYSQL: Final = ServerKind(
     title=lambda manifest: f"{manifest.catalog.get('flavour')} {short_release(manifest.server_version)}",
     databases="schemas",

@@ -6,3 +6,10 @@ databases, and swapped in by renaming.
 This package deals with database servers, not with operators. The engine decides which member to use, and
 knows what the operator declares.
 """
+
+from hasteward import Facade
+
+# The names are listed in __init__.pyi. They are loaded lazily: a backup needs none of the restore's modules.
+_facade = Facade(__name__, __file__)
+__getattr__ = _facade.load
+__all__ = _facade.names()  # noqa: PLE0605 - a list

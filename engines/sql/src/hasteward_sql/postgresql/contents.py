@@ -18,7 +18,7 @@ from hasteward_sql.postgresql.names import FORMAT
 _UNAMBIGUOUS_TABLE = re.compile(r"table ([^ .\ufffd]+)\.([^ .\ufffd]+)")
 
 
-def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents | None:
+def list_contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents | None:
     """List the databases or tables at the path `place` in a backup; None if it has another format."""
     manifest = source.manifest
     if manifest.format != FORMAT:

@@ -10,7 +10,7 @@ from hasteward_sql.postgresql.restore.table.run import read_table
 _DATABASE_SECTION_KINDS = ("create", "session", "database", "sequences", "rights")
 
 
-def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:
+def export_snapshot(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:
     """Write the selected databases or table to `sink` as SQL.
 
     Databases are written as ``pg_dump --create`` would, without roles. Of a table, the columns and rows are

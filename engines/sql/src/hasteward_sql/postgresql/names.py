@@ -6,8 +6,9 @@ from typing import Final
 
 #: the format that `dump` writes
 FORMAT: Final = "postgresql-sections-2"
-#: prefixes of what is being loaded (a database, or the schema of one table), and of what is kept
+#: prefix of what is being loaded: a database, or the schema of one table
 NEW_PREFIX: Final = "hasteward_new_"
+#: prefix of what a restore has replaced and kept
 OLD_PREFIX: Final = "hasteward_old_"
 #: prefix of the unprivileged role that loads a dump; it exists only during a restore
 LOAD_ROLE_PREFIX: Final = "hasteward_load_"

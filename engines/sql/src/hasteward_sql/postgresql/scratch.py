@@ -458,6 +458,7 @@ def _make_tablespaces(context: EngineContext, server: Server, manifest: Manifest
     run_script(context, server.login, script, what="creating tablespaces")
 
 
+#: PostgreSQL as a scratch server, for a restore test or a recovery
 POSTGRESQL: Final = ServerKind(
     title=lambda manifest: f"PostgreSQL {manifest.server_version.split(' ')[0]}",
     databases="databases",

@@ -10,7 +10,7 @@ from typing import Self
 from pydantic import BaseModel, ConfigDict, ValidationError, field_validator, model_validator
 
 from hasteward import InvalidInput, Value
-from hasteward_sql.address import Address, Tls
+from hasteward_sql import Address, Tls
 from hasteward_standalone.databases import DATABASES, DbType
 from hasteward_standalone.facts.members import HOST, PORTS, check_selector, parse_hosts
 from hasteward_standalone.facts.patterns import check_patterns

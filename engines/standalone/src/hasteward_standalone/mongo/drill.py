@@ -25,7 +25,7 @@ from hasteward import (
     Unproven,
     capture,
 )
-from hasteward_sql.address import Address
+from hasteward_sql import Address
 from hasteward_standalone.mongo.collect.client import PORT, Client
 from hasteward_standalone.mongo.dump import write
 from hasteward_standalone.mongo.inventory import ArchiveInventory, Changes

@@ -33,9 +33,7 @@ from hasteward import (
     rounded_size,
     some_of,
 )
-from hasteward_sql import SIZED
-from hasteward_sql.gaps import LAG_SECONDS, or_without_database, stale
-from hasteward_sql.table_rows import TableRows
+from hasteward_sql import LAG_SECONDS, SIZED, TableRows, or_without_database, stale
 from hasteward_standalone.mongo.collect.archive import (
     OPLOG,
     ArchiveWriter,

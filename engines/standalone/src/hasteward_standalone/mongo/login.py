@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, EngineContext, InvalidInput, Place
-from hasteward_sql.login import login_hint
+from hasteward_sql import login_hint
 from hasteward_standalone.collect.connection.credentials import read_credentials
 from hasteward_standalone.facts import StandaloneSettings
 from hasteward_standalone.mongo.collect.client import EXTERNAL, Client, find_tools

@@ -5,8 +5,7 @@ from __future__ import annotations
 import contextlib
 
 from hasteward import ClusterRef, EngineContext, Place, RunFailed
-from hasteward_sql import mysql
-from hasteward_sql.address import Address, Tls
+from hasteward_sql import Address, Tls, mysql
 from hasteward_standalone.collect.connection.credentials import read_credentials
 from hasteward_standalone.collect.connection.tls import with_system_cas
 from hasteward_standalone.collect.connection.variables import apply_environment

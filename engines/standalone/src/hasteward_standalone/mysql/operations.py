@@ -34,8 +34,7 @@ if TYPE_CHECKING:
         RowComparison,
         ServerKind,
     )
-    from hasteward_sql.mysql import Server
-    from hasteward_sql.mysql.recovery.scratch_site import ScratchSite
+    from hasteward_sql.mysql import ScratchSite, Server
 
 
 class Operations(DatabaseOperations):
@@ -58,8 +57,7 @@ class Operations(DatabaseOperations):
 
     def identify(self) -> tuple[Identity, Place] | None:
         """Read the server's identifiers."""
-        from hasteward_sql.mysql.collect.identity import read_identity
-        from hasteward_sql.mysql.dump.lock_diagnosis import announcing_locks
+        from hasteward_sql.mysql import announcing_locks, read_identity
 
         where = self.place()
         server = self._server(where)
@@ -69,7 +67,7 @@ class Operations(DatabaseOperations):
     def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
         """Back up the server, and report a replica that has fallen behind."""
         from hasteward_sql import mysql
-        from hasteward_sql.mysql.dump.gaps import report_staleness
+        from hasteward_sql.mysql import report_staleness
 
         server = self._server(self.place())
         report_staleness(self.context, server)
@@ -92,8 +90,8 @@ class Operations(DatabaseOperations):
 
     def compare_live(self, source: RestoreSource) -> LiveData:
         """Compare the server's schemas and tables with those of a backup."""
-        from hasteward_sql.live_data import compare_tables
-        from hasteward_sql.mysql.collect.identity import live_tables
+        from hasteward_sql import compare_tables
+        from hasteward_sql.mysql import live_tables
 
         live = live_tables(self.context, self._server(self.place()))
         return compare_tables(self.contents(source, (), recursive=True), source.manifest, live)
@@ -101,7 +99,7 @@ class Operations(DatabaseOperations):
     def kept_data(self) -> KeptDataOperations:
         """Return the operations on kept schemas."""
         from hasteward_sql import mysql
-        from hasteward_sql.mysql.restore.kept_usage import in_use
+        from hasteward_sql.mysql import in_use
 
         server = self._server(self.place())
         return KeptDataOperations(
@@ -113,24 +111,24 @@ class Operations(DatabaseOperations):
 
     def scratch_server(self) -> ServerKind:
         """Return the kind of server in which ``verify`` restores."""
-        from hasteward_sql.mysql.scratch import MYSQL
+        from hasteward_sql.mysql import MYSQL
 
         return MYSQL
 
     @staticmethod
     def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents | None:
         """List a backup's databases and tables."""
-        from hasteward_sql.mysql.contents import contents
+        from hasteward_sql.mysql import list_contents
 
-        return contents(source, place, recursive=recursive)
+        return list_contents(source, place, recursive=recursive)
 
     @staticmethod
     def export(context: EngineContext, source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:
         """Write the selected part of a dump."""
-        from hasteward_sql.mysql import export
+        from hasteward_sql import mysql
 
         del context
-        return export(source, sink, options)
+        return mysql.export(source, sink, options)
 
     @staticmethod
     def compare_rows(
@@ -143,17 +141,16 @@ class Operations(DatabaseOperations):
 
     def recover(self, options: RecoveryOptions) -> PlannedRecovery:
         """Plan a recovery from a dump and the binary logs."""
-        from hasteward_sql.mysql import recovery
+        from hasteward_sql import mysql
         from hasteward_standalone.facts import check_superuser
 
         check_superuser(self.wanted, as_superuser=bool(options.restore and options.restore.as_superuser))
         site = self._scratch_site(options)
         server = self._server(self.place()) if options.restore else self._server_if_needed(options)
-        return recovery.recover(self.context, self.cluster, server, options, site=site)
+        return mysql.recover(self.context, self.cluster, server, options, site=site)
 
     def _scratch_site(self, options: RecoveryOptions) -> ScratchSite:
-        from hasteward_sql.mysql.recovery.scratch_site import choose_site
-        from hasteward_sql.mysql.scratch import MYSQL
+        from hasteward_sql.mysql import MYSQL, choose_site
         from hasteward_standalone.drill import describe_scratch_pod
 
         describe = partial(describe_scratch_pod, self.context, self.cluster, options.scratch, MYSQL.port)
@@ -173,24 +170,23 @@ class Operations(DatabaseOperations):
 
     def window(self, options: RecoveryOptions) -> RecoveryWindow | None:
         """Return the period that the binary logs cover."""
-        from hasteward_sql.mysql import recovery
+        from hasteward_sql import mysql
 
         server = self._server(self.place())
-        return recovery.window(self.context, self.cluster, server, options, site=self._scratch_site(options))
+        return mysql.window(self.context, self.cluster, server, options, site=self._scratch_site(options))
 
     def changes(
         self, since: datetime, rows: int, options: RecoveryOptions | None = None
     ) -> tuple[LoggedChange, ...]:
         """List possible accidents in the binary logs."""
-        from hasteward_sql.mysql import recovery
+        from hasteward_sql import mysql
 
         server = self._server_if_needed(options) if options else self._server(self.place())
-        return recovery.changes(self.context, server, since, rows, options)
+        return mysql.list_changes(self.context, server, since, rows, options)
 
     def logs(self, where: Place, identifiers: Mapping[str, str]) -> LogSource:
         """List the binary logs."""
-        from hasteward_sql.mysql.collect.identity import read_identifiers
-        from hasteward_sql.mysql.recovery.log_source import log_source
+        from hasteward_sql.mysql import log_source, read_identifiers
 
         server = self._server(where)
         return log_source(self.context, server, {**read_identifiers(self.context, server), **identifiers})

@@ -1,4 +1,4 @@
-"""Backs up a standalone PostgreSQL server, using `hasteward_sql.postgresql.dump`."""
+"""Backs up a standalone PostgreSQL server, using `hasteward_sql.postgresql`."""
 
 from __future__ import annotations
 
@@ -16,16 +16,24 @@ from hasteward import (
     Warned,
     rounded_size,
 )
-from hasteward_sql.postgresql.collect.capacity import free_memory
-from hasteward_sql.postgresql.collect.catalog import read_counts, read_globals
-from hasteward_sql.postgresql.collect.replica import read_replay, unlogged_tables
-from hasteward_sql.postgresql.collect.role import read_role
-from hasteward_sql.postgresql.collect.server import Server
-from hasteward_sql.postgresql.dump import Choice, Source, choose_databases, select, write
-from hasteward_sql.postgresql.dump.gaps import staleness
-from hasteward_sql.postgresql.dump.selection import require_not_swapped
-from hasteward_sql.postgresql.facts.capacity import producer_limit
-from hasteward_sql.postgresql.names import BUILTIN_DATABASES
+from hasteward_sql.postgresql import (
+    BUILTIN_DATABASES,
+    Choice,
+    Server,
+    Source,
+    choose_databases,
+    free_memory,
+    producer_limit,
+    read_counts,
+    read_globals,
+    read_replay,
+    read_role,
+    require_not_swapped,
+    select,
+    staleness,
+    unlogged_tables,
+    write,
+)
 from hasteward_standalone.postgres.facts import describe_standby
 
 

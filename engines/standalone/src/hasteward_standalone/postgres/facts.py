@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from hasteward import Known, Refused, Unread
-from hasteward_sql.postgresql.facts.role import ServerRole
+from hasteward_sql.postgresql import ServerRole
 
 #: the answer of each member, by its name
 Roles = Mapping[str, Known[ServerRole] | Unread]

@@ -5,10 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hasteward import ClusterRef, EngineContext, Place
-from hasteward_sql.address import Address
-from hasteward_sql.postgresql.collect.client import Login
-from hasteward_sql.postgresql.collect.programs import ClientPrograms, choose_programs
-from hasteward_sql.postgresql.collect.server import Server, connect
+from hasteward_sql import Address
+from hasteward_sql.postgresql import ClientPrograms, Login, Server, choose_programs, connect
 from hasteward_standalone.collect.connection.credentials import read_credentials
 from hasteward_standalone.collect.connection.tls import with_system_cas
 from hasteward_standalone.collect.connection.variables import apply_environment

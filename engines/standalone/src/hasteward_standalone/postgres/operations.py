@@ -35,7 +35,7 @@ if TYPE_CHECKING:
         RowComparison,
         ServerKind,
     )
-    from hasteward_sql.postgresql.collect.server import Server
+    from hasteward_sql.postgresql import Server
 
 
 class Operations(DatabaseOperations):
@@ -48,9 +48,7 @@ class Operations(DatabaseOperations):
 
     def checks(self) -> Iterator[Check]:
         """Check the login, pg_dump, psql and the privileges for a restore."""
-        from hasteward_sql.postgresql.collect.admission import usual_role_hosts
-        from hasteward_sql.postgresql.collect.doctor_checks import restore_checks
-        from hasteward_sql.postgresql.restore.scripts.replay import supports_restrict
+        from hasteward_sql.postgresql import restore_checks, supports_restrict, usual_role_hosts
 
         server = self._server()
         login = server.login
@@ -63,7 +61,7 @@ class Operations(DatabaseOperations):
 
     def identify(self) -> tuple[Identity, Place] | None:
         """Read the system identifier."""
-        from hasteward_sql.postgresql.collect.identity import read_identity
+        from hasteward_sql.postgresql import read_identity
 
         login = self._server().login
         return read_identity(self.context, login), login.place
@@ -88,16 +86,15 @@ class Operations(DatabaseOperations):
 
     def compare_live(self, source: RestoreSource) -> LiveData:
         """Compare the server's databases and tables with those of a backup."""
-        from hasteward_sql.live_data import compare_tables
-        from hasteward_sql.postgresql.collect.identity import live_tables
+        from hasteward_sql import compare_tables
+        from hasteward_sql.postgresql import live_tables
 
         live = live_tables(self.context, self._server().login)
         return compare_tables(self.contents(source, (), recursive=True), source.manifest, live)
 
     def kept_data(self) -> KeptDataOperations:
         """Return the operations on kept databases."""
-        from hasteward_sql.postgresql.restore.kept_data import discard, in_use, list_kept
-        from hasteward_sql.postgresql.restore.undo import undo_restore
+        from hasteward_sql.postgresql import discard, in_use, list_kept, undo_restore
         from hasteward_standalone.postgres.restore import destination_of, writable_destination
 
         context, server = self.context, self._server()
@@ -112,24 +109,24 @@ class Operations(DatabaseOperations):
 
     def scratch_server(self) -> ServerKind:
         """Return the kind of server in which ``verify`` restores."""
-        from hasteward_sql.postgresql.scratch import POSTGRESQL
+        from hasteward_sql.postgresql import POSTGRESQL
 
         return POSTGRESQL
 
     @staticmethod
     def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents | None:
         """List a backup's databases and tables."""
-        from hasteward_sql.postgresql.contents import contents
+        from hasteward_sql.postgresql import list_contents
 
-        return contents(source, place, recursive=recursive)
+        return list_contents(source, place, recursive=recursive)
 
     @staticmethod
     def export(context: EngineContext, source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:
         """Write the selected part of a dump."""
-        from hasteward_sql.postgresql.export import export
+        from hasteward_sql.postgresql import export_snapshot
 
         del context
-        return export(source, sink, options)
+        return export_snapshot(source, sink, options)
 
     @staticmethod
     def compare_rows(
@@ -142,22 +139,22 @@ class Operations(DatabaseOperations):
 
     def recover(self, options: RecoveryOptions) -> PlannedRecovery:
         """Plan a recovery from pgBackRest's archive."""
-        from hasteward_sql.postgresql.recovery import pgbackrest
+        from hasteward_sql import postgresql
         from hasteward_standalone.postgres.restore import writable_destination
 
         if options.target.before:
             raise _only_to_a_time()
         self._require_host()
         destination = partial(writable_destination, self.context)
-        return pgbackrest.recover(self.context, self.cluster, self._server(), options, destination)
+        return postgresql.recover(self.context, self.cluster, self._server(), options, destination)
 
     def window(self, options: RecoveryOptions) -> RecoveryWindow | None:
         """Return the period that pgBackRest's archive covers."""
-        from hasteward_sql.postgresql.recovery import pgbackrest
+        from hasteward_sql import postgresql
 
         del options
         self._require_host()
-        return pgbackrest.window(self.context, self._server())
+        return postgresql.window(self.context, self._server())
 
     def changes(
         self, since: datetime, rows: int, options: RecoveryOptions | None = None

@@ -29,9 +29,7 @@ from hasteward import (
     Unread,
     Warned,
 )
-from hasteward_sql.postgresql.collect.role import read_role
-from hasteward_sql.postgresql.collect.server import Server, state_of
-from hasteward_sql.postgresql.facts.role import ServerRole
+from hasteward_sql.postgresql import Server, ServerRole, read_role, state_of
 from hasteward_standalone.collect.location import container_of, find_place, is_running, selected_pods
 from hasteward_standalone.facts import StandaloneSettings, parse_settings
 from hasteward_standalone.postgres.facts import choose_primary, describe_standby

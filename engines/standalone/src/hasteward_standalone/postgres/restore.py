@@ -1,4 +1,4 @@
-"""Restores a standalone PostgreSQL server, using `hasteward_sql.postgresql.restore`."""
+"""Restores a standalone PostgreSQL server, using `hasteward_sql.postgresql`."""
 
 from __future__ import annotations
 
@@ -17,15 +17,19 @@ from hasteward import (
     RestoreSource,
     rounded_size,
 )
-from hasteward_sql.formatting import unseen_space
-from hasteward_sql.postgresql.collect.admission import usual_role_hosts
-from hasteward_sql.postgresql.collect.capacity import volumes
-from hasteward_sql.postgresql.collect.look import read_look
-from hasteward_sql.postgresql.collect.role import read_role
-from hasteward_sql.postgresql.collect.server import Server
-from hasteward_sql.postgresql.restore import restore as restore_into
-from hasteward_sql.postgresql.restore.gates import space_needed
-from hasteward_sql.postgresql.restore.model import DatabaseRestore, Destination, Texts
+from hasteward_sql import unseen_space
+from hasteward_sql.postgresql import (
+    DatabaseRestore,
+    Destination,
+    Server,
+    Texts,
+    read_look,
+    read_role,
+    restore_snapshot,
+    space_needed,
+    usual_role_hosts,
+    volumes,
+)
 
 
 def restore(
@@ -38,7 +42,7 @@ def restore(
     """Restore a PostgreSQL backup: check, show the plan, load beside the live data, compare and swap."""
     destination = writable_destination(context, cluster, server)
     check_capacity = partial(_check_space, context, server, force=options.force)
-    return restore_into(
+    return restore_snapshot(
         context, destination, source, options, notes_for=lambda _: [], check_capacity=check_capacity
     )
 

@@ -23,7 +23,6 @@ from hasteward import (
     rounded_size,
     some_of,
 )
-from hasteward_sql import SIZED
 from hasteward_sql.mysql.collect.accounts import untouched_accounts
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, CrossSchemaKey, Schema
 from hasteward_sql.mysql.collect.client import Server
@@ -40,7 +39,7 @@ from hasteward_sql.mysql.dump.section_writer import ACCOUNTS_NOT_DUMPED, write_g
 from hasteward_sql.mysql.dump.selection import warn_of_selection
 from hasteward_sql.mysql.dump.source import DumpSource, read_source, why_separately
 from hasteward_sql.mysql.facts.manifest import Catalog, SchemaEntry
-from hasteward_sql.table_rows import cyclic_tables, manifest_rows, referenced_tables
+from hasteward_sql.table_rows import SIZED, cyclic_tables, manifest_rows, referenced_tables
 
 #: the format that `dump` writes
 FORMAT = "mysql-sections-1"

@@ -108,6 +108,7 @@ login_options() (
 """
 #: In a pod, a script is sent in a URL, whose length is limited.
 _UNINDENTED = re.sub("(?m)^ +", "", _FUNCTIONS)
+#: Defines the shell function ``login_options CLIENT``, which prints a user's options for the login.
 LOGIN_OPTIONS: Final = _UNINDENTED.format(
     wanted="|".join(_ALLOWED), check='"$1" --print-defaults </dev/null >/dev/null || exit'
 )

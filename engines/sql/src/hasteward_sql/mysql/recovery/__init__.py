@@ -44,7 +44,6 @@ from hasteward_sql.mysql.collect.catalog import is_ours
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.facts.doubtful_tables import check_doubts, describe_doubt, skipped_objects
 from hasteward_sql.mysql.facts.manifest import catalog_of, dump_time, position_of
-from hasteward_sql.mysql.recovery.accidents import changes
 from hasteward_sql.mysql.recovery.base_backups import (
     describe_partial,
     earliest_recovery_time,
@@ -83,8 +82,6 @@ from hasteward_sql.mysql.recovery.visibility import Visibility
 from hasteward_sql.mysql.restore.preflight.plan import preview
 from hasteward_sql.mysql.scratch import MYSQL
 
-__all__ = ["changes", "recover", "window"]
-
 #: How many dumps `window` examines. Each costs a read of the repository; the real window may begin earlier.
 _WINDOW_DUMPS = 14
 #: how many dropped schemas a hint names
@@ -94,7 +91,8 @@ _NAMED_DROPS = 5
 class RestorePreview(Protocol):
     """Checks and plans the restore of `schemas` that follows a recovery from the backup `source`."""
 
-    def __call__(self, source: RestoreSource, options: RestoreOptions, *, schemas: Sequence[str]) -> Plan: ...
+    def __call__(self, source: RestoreSource, options: RestoreOptions, *, schemas: Sequence[str]) -> Plan:
+        """Return the plan of the restore."""
 
 
 def window(

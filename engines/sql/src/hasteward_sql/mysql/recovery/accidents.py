@@ -42,7 +42,7 @@ class _ChangeKey(NamedTuple):
     table: str
 
 
-def changes(
+def list_changes(
     context: EngineContext,
     server: Server | None,
     since: datetime,

@@ -11,11 +11,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from hasteward import Algorithm, EngineContext
-from hasteward_sql import SIZED
 from hasteward_sql.postgresql.collect.client import Login, Query, ask, decode, json_query, query, query_all
 from hasteward_sql.postgresql.facts.configuration import RECORDED_SETTINGS
 from hasteward_sql.postgresql.facts.marks import RECORDS
 from hasteward_sql.postgresql.names import AIDS_SCHEMA, LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.table_rows import SIZED
 
 _SETTING_NAMES = ",".join(RECORDED_SETTINGS)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+#: the bytes of a mebibyte
 MIB = 1024 * 1024
 #: With less free memory, another member is dumped: an OOM kill of the container would stop its server.
 LEAST_MEMORY = 128 * MIB

@@ -98,7 +98,7 @@ from hasteward_sql.postgresql.restore.server.swap import (
 from hasteward_sql.postgresql.restore.table.run import restore_table
 
 
-def restore(
+def restore_snapshot(
     context: EngineContext,
     destination: Destination,
     source: RestoreSource,

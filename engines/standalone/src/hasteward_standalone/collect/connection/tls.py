@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from hasteward import EngineContext, InvalidInput, Place, RunFailed, capture
-from hasteward_sql.address import Address, Tls
+from hasteward_sql import Address, Tls
 from hasteward_standalone.collect.location import is_here
 
 T = TypeVar("T")

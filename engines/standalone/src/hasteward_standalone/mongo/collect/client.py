@@ -30,8 +30,7 @@ from hasteward import (
     download,
     upload,
 )
-from hasteward_sql.address import Address, Tls
-from hasteward_sql.login import connection_hint
+from hasteward_sql import Address, Tls, connection_hint
 from hasteward_standalone.mongo.collect.archive import (
     OPLOG,
     ArchiveReader,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hasteward import Contents, Item, RestoreSource
-from hasteward_sql.contents import WITHOUT_ROWS, of_databases
+from hasteward_sql import WITHOUT_ROWS, of_databases
 from hasteward_standalone.mongo.collect.archive import BUCKETS, ArchiveReader, CollectionKind, Prelude
 from hasteward_standalone.mongo.collect.journal import is_live
 from hasteward_standalone.mongo.collect.selection import saved_databases

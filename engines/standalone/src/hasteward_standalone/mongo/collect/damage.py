@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from hasteward import RunFailed
-from hasteward_sql.gaps import or_without_rows
+from hasteward_sql import or_without_rows
 from hasteward_standalone.mongo.collect.archive import CollectionName
 
 _PROGRESS = re.compile(r"\t(?:writing `?(.*?)`? to archive on stdout|done dumping .*)$", re.MULTILINE)

@@ -6,7 +6,7 @@ from collections import defaultdict
 from dataclasses import replace
 
 from hasteward import EngineContext, LiveData, RestoreSource
-from hasteward_sql.live_data import compare_tables
+from hasteward_sql import compare_tables
 from hasteward_standalone.mongo.collect.archive import CollectionKind, Prelude
 from hasteward_standalone.mongo.collect.client import Client
 from hasteward_standalone.mongo.collect.contents import contents, stored_prelude

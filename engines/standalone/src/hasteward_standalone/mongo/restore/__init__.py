@@ -27,7 +27,7 @@ from hasteward import (
     outdated,
     rounded_size,
 )
-from hasteward_sql.parallel import MIB
+from hasteward_sql import MIB
 from hasteward_standalone.mongo.collect.archive import (
     ArchiveReader,
     CollectionKind,

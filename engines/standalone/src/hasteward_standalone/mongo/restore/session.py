@@ -9,7 +9,7 @@ from functools import cached_property
 from typing import Any
 
 from hasteward import EngineContext, HastewardError, Warned, capture_each, end_orphans, outdated
-from hasteward_sql.parallel import MIB, machine_question, read_machine
+from hasteward_sql import MIB, machine_question, read_machine
 from hasteward_standalone.mongo.collect.archive import (
     BUCKETS,
     Collection,
