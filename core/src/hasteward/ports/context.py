@@ -262,25 +262,42 @@ class DumpProof:
     `planned_only` is True if the plan was not approved and nothing was written. If nothing but an exit status
     shows that the dump is whole, `not_proven` SHOULD say so; the backup's result repeats it.
 
-    `catalog` is stored in the manifest; its content is up to the engine. For each database it may hold
-    ``sizes`` (bytes on disk, by table) and ``counts`` (objects, by kind), which `hasteward diff` compares.
-    For a tree, ``directories`` maps the name of each directory to compare to its saved path. ``without_rows``
-    MUST list, by database, the tables whose rows the selection has left out, and those of the gap
-    ``dump.unread_table``.
+    `catalog` is stored in the manifest as JSON, and MUST NOT hold a secret. An engine may add keys of its
+    own. Core reads the following keys, each of which may be absent:
 
-    Core compares the size of each name in the catalog's ``databases`` and ``folders`` with the last backup.
-    The size is the length of the sections with that name, or else the catalog's ``bytes``. For ``folders``,
-    `file_sizes` SHOULD have the bytes of each folder, and of each file and folder at its top level, by full
-    path. `may_shrink` are patterns for the parts that may shrink without an alert, in addition to the user's
-    patterns.
+    * ``databases`` (or, without it, ``schemas``): a list of names, or a mapping from each name to its bytes
+      or to its entry. Core reports dropped databases, finds the last backup with a database, and compares
+      each size with the last backup. The size is the length of the sections with that name, or else the bytes
+      in the catalog.
+    * ``without_rows``: MUST list, by database, the tables whose rows the selection has left out, and those
+      of the gap ``dump.unread_table``. A restore refuses to empty these tables.
+    * ``folders``: the backed-up paths, in the same forms as ``databases``. Their sizes are compared too.
+    * ``samples``: a sample for each top-level file or folder in `file_sizes`, by full path.
+    * ``directories``: for a tree, the saved path of each directory that `hasteward diff` compares, by name.
+    * ``doubt``: for a capture, why no server can start on the files. Core then suggests no comparison of
+      their rows.
+    * ``recovered``: reserved. Core adds it to a recovered snapshot.
 
-    A database's entry SHOULD have ``rows`` (for collections, ``documents``), which maps each table to the
-    bytes of its rows in the dump, followed by a sample: ``"5120 3fa1 9c07"``. A sample is a few words, such
-    as checksums of rows, of which some stay the same if the table is renamed or restored. A last word
-    such as ``|03f1,9c07`` MAY have the six smallest checksums of columns, of equal length, without flags and
-    other columns that are alike in many tables. ``referenced`` are the tables that others refer to, parents
-    first, and ``cyclic`` those that refer to each other. The catalog's ``samples`` are those of the
-    `file_sizes`.
+    The entry of a database may have:
+
+    * ``bytes``: its size on disk, from which a restore test estimates the space that it needs.
+    * ``tables``: a list of the names of all its tables, or a mapping with these keys. Core finds the last
+      backup with a table by it.
+    * ``sizes`` (bytes on disk, by table) and ``counts`` (objects, by kind), which `hasteward diff` compares.
+      A count of 0 for ``tables`` says that the database has no tables.
+    * ``rows`` (for collections, ``documents``): SHOULD map each table to the bytes of its rows in the dump,
+      followed by a sample: ``"5120 3fa1 9c07"``. Core reports lost tables by it. A last word such as
+      ``|03f1,9c07`` MAY have the six smallest checksums of columns, of equal length, without flags and other
+      columns that are alike in many tables.
+    * ``referenced``: a list of the tables that others refer to, parents first. ``cyclic``: a list of the
+      tables that refer to each other. Core orders the restores of lost tables by them.
+
+    A sample is a few words, such as checksums of rows, of which some stay the same if the data is renamed or
+    restored.
+
+    For ``folders``, `file_sizes` SHOULD have the bytes of each folder, and of each file and folder at its top
+    level, by full path. `may_shrink` are patterns for the parts that may shrink without an alert, in addition
+    to the user's patterns.
     """
 
     member: str

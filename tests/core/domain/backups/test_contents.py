@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.backups.contents import backup_contains, backups_to_probe, databases_in
+from hasteward.domain.backups.contents import backup_contains, backups_to_probe
 from hasteward.domain.snapshots.manifest import MAX_PARTS, Manifest, Section
 
 SHOP: dict[str, Any] = {"databases": {"shop": {}}}
@@ -60,17 +60,3 @@ def test_only_the_four_largest_losses_of_size_are_read() -> None:
     sizes[17:27] = [6, 5, 50, 5, 60, 5, 70, 5, 80, 5]
 
     assert backups_to_probe(sizes) == [1, 2, 4, 8, 16, 19, 21, 23, 25, 32]
-
-
-@pytest.mark.parametrize(
-    ("catalog", "expected"),
-    [
-        (SHOP, {"shop"}),
-        ({"schemas": ["api", "shop"]}, {"api", "shop"}),
-        ({"databases": {}}, set()),
-        ({"databases": 2}, None),
-        ({}, None),
-    ],
-)
-def test_a_catalog_names_databases_or_schemas(catalog: dict[str, Any], expected: set[str] | None) -> None:
-    assert databases_in(catalog) == expected

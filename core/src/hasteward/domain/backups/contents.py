@@ -6,8 +6,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from datetime import datetime
 from itertools import pairwise
-from typing import Any
 
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.manifest import MAX_PARTS, Manifest
 
 #: a history of up to this many backups is read completely; each read starts restic once
@@ -59,39 +59,23 @@ class Contents:
     incomplete: str = ""
 
 
-def databases_in(catalog: Mapping[str, Any]) -> frozenset[str] | None:
-    """Return the database names in a manifest's catalog, or None if its engine has no databases."""
-    databases = catalog.get("databases", catalog.get("schemas"))
-    return frozenset(map(str, databases)) if isinstance(databases, dict | list) else None
-
-
-def excluded_tables(manifest: Manifest) -> list[tuple[str, str]]:
-    """Return database and name of each table whose rows the dump has left out (``without_rows``)."""
-    by_database: dict[str, list[str]] = manifest.catalog.get("without_rows", {})
-    return [(database, table) for database, tables in by_database.items() for table in tables]
-
-
 def backup_contains(manifest: Manifest, databases: Sequence[str], table: str) -> bool | None:
     """Return whether the backup contains all `databases`, and `table` in the first of them.
 
     `table` may be "" to ask only for the databases. Returns None if the manifest does not say.
     """
-    catalog = manifest.catalog.get("databases", manifest.catalog.get("schemas"))
-    if not isinstance(catalog, dict | list):
-        return None
-    if not all(name in catalog for name in databases):
+    catalog = DumpCatalog(manifest.catalog)
+    has_databases = catalog.has_databases(databases)
+    if not has_databases or not table:
+        return has_databases
+    database = databases[0]
+    tables = catalog.tables_of(database)
+    if tables is not None:
+        # In a backup by an earlier release, the catalog may lack a table that a migration had just made.
+        return table in tables or f"table {table}" in _part_names(manifest, database)
+    if catalog.counts_no_tables(database):
         return False
-    if not table:
-        return True
-    described = catalog[databases[0]] if isinstance(catalog, dict) else None
-    match described:
-        case {"tables": dict() | list() as tables}:
-            # In a backup by an earlier release, the catalog may lack a table that a migration had just made.
-            return table in tables or f"table {table}" in _part_names(manifest, databases[0])
-        case {"counts": {"tables": 0}}:
-            return False
-        case _:
-            return _has_table_part(manifest, databases[0], table)
+    return _has_table_part(manifest, database, table)
 
 
 def _part_names(manifest: Manifest, database: str) -> list[str]:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import SnapshotType, exclusions
 
@@ -56,8 +57,8 @@ class Section:
 class Manifest:
     """The JSON document of a ``type=manifest`` snapshot.
 
-    `size` is in bytes; times are RFC 3339 in UTC. The engine decides what `catalog` holds (names, counts),
-    but never a secret. `identity` are the cluster's identifiers (see `Identity`); manifests of old
+    `size` is in bytes; times are RFC 3339 in UTC. `catalog` is the engine's description of the dump, as in
+    `DumpProof`. `identity` are the cluster's identifiers (see `Identity`); manifests of old
     versions have none. `selection` and `zone` are as in the snapshot's tags. `tree` is restic's id of the
     tree, if restic read the files itself; there are no `sections` then.
 
@@ -96,7 +97,7 @@ class Manifest:
     def dated(self) -> str:
         """The time of the backup's data: the last commit for a recovered backup, otherwise `started`."""
         if self.type == SnapshotType.RECOVERED:
-            return str(self.catalog["recovered"]["time"])
+            return DumpCatalog(self.catalog).recovered_time
         return self.started
 
     @property

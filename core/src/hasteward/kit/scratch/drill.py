@@ -11,6 +11,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.hosts.prefix import local_path_variable
 from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.units import size
 from hasteward.kit.kubernetes.admission import Provisions, find_container
@@ -62,8 +63,7 @@ class ServerKind:
 
     def room(self, manifest: Manifest) -> int:
         """Estimate the bytes of disk space that a restore test of this backup needs."""
-        entries = (manifest.catalog.get(self.databases) or {}).values()
-        on_disk = sum(int(entry.get("bytes") or 0) for entry in entries)
+        on_disk = DumpCatalog(manifest.catalog).bytes_on_disk(self.databases)
         data = int(max(manifest.size, on_disk) * _SPACE_FACTOR)
         # The WAL or redo log of the load grows with the data, until the server reuses it.
         overhead = min(self.empty_size + 2 * data, _MIN_SPACE)

@@ -10,7 +10,6 @@ from datetime import datetime
 from functools import cached_property
 from typing import Any, Protocol
 
-from hasteward.domain.backups.contents import databases_in
 from hasteward.domain.backups.loss_history import History, encode_history
 from hasteward.domain.backups.size_check import has_shrunk
 from hasteward.domain.backups.sizes import BackupPart, sizes_of
@@ -19,6 +18,7 @@ from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Event, Gap, Warned
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.descriptions import describe_snapshot
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.gaps import (
     INCOMPLETE,
     MORE_GAPS,
@@ -229,7 +229,7 @@ class BackupComparison:
         known = self._known
         self._size = manifest.size
         sizes = sizes_of(manifest)
-        databases = databases_in(manifest.catalog)
+        databases = DumpCatalog(manifest.catalog).databases
         self._reported |= {(INCOMPLETE, name): incomplete_gap(name) for name in selection_of(incomplete)}
         # With these in the fingerprint, the first backup after a failover or a restart looks for a break.
         branch = BranchPosition.of(self._tags.branch)

@@ -22,6 +22,7 @@ from hasteward.domain.backups.new_rows import first_history
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, sizes_of
 from hasteward.domain.events import Gap
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.gaps import SHRUNK, UNREAD_TABLE, StoredGap, StoredLoss, digest, new_gap
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotType
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, DataKind, LostData, MovedTable, describe_losses
@@ -299,7 +300,7 @@ class LossCheck:
     @cached_property
     def _without_rows(self) -> set[BackupPart]:
         """The tables whose rows the selection has left out."""
-        by_database = self._manifest.catalog.get("without_rows", {})
+        by_database = DumpCatalog(self._manifest.catalog).without_rows
         return {BackupPart(database, table) for database, tables in by_database.items() for table in tables}
 
     def _opened(self, alert: Alert, open_gap: StoredGap | None) -> StoredGap:

@@ -7,11 +7,12 @@ from dataclasses import replace
 from datetime import datetime
 from functools import cached_property
 
-from hasteward.domain.backups.contents import backups_to_probe, databases_in
+from hasteward.domain.backups.contents import backups_to_probe
 from hasteward.domain.backups.history import by_selection, last_compared, own_backups, was_compared
 from hasteward.domain.backups.sizes import WHOLE, Sizes, comparable_sizes, sizes_of
 from hasteward.domain.events import Gap
 from hasteward.domain.recovery.timeline import Timeline
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.forks import ForkedBranch, forked_branches, history_tag
 from hasteward.domain.snapshots.gaps import FORKED, StoredGap, acceptance_times, accepted_ids, stored_gaps
 from hasteward.domain.snapshots.listing import (
@@ -227,7 +228,7 @@ class EarlierBackups:
         if tag := self._listed[entry.manifest_id].tags.databases:
             return frozenset(selection_of(tag))
         manifest = self.manifest(entry) if entry.manifest_id in self._manifests_worth_reading else None
-        return databases_in(manifest.catalog) if manifest else None
+        return DumpCatalog(manifest.catalog).databases if manifest else None
 
     def expected(self) -> set[str]:
         """Return the selected databases that the new backup should find (`DumpOptions.expected`).

@@ -9,9 +9,9 @@ from datetime import datetime
 from typing import Any, cast
 
 from hasteward import __version__
-from hasteward.domain.backups.contents import databases_in
 from hasteward.domain.errors import RunFailed, Unproven
 from hasteward.domain.events import PhaseStarted, Progress, Warned
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.gaps import NO_GAPS, gaps_tag
 from hasteward.domain.snapshots.identity import from_tag
 from hasteward.domain.snapshots.listing import (
@@ -329,7 +329,7 @@ class SnapshotSink:
         tags of a running snapshot, so if they turn out to be wrong, the manifest is started again.
         """
         comparison = self.comparison
-        databases = databases_in(proof.catalog)
+        databases = DumpCatalog(proof.catalog).databases
         initial_tags = self._manifest_tags()
         comparison.conclude(manifest, self._tags.incomplete, proof.may_shrink)
         if comparison.start_over_if_pruned():

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from hasteward.domain.backups.contents import databases_in
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.quoting import printable
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import some_of
@@ -46,7 +46,7 @@ def choose_databases(manifest: Manifest, asked: CompareParameters, command: str)
 def require_databases(manifest: Manifest, databases: Sequence[str]) -> None:
     """Raise InvalidInput if the snapshot is known to lack one of the databases."""
     require_in_backup(manifest, databases, table="")
-    stored = databases_in(manifest.catalog)
+    stored = DumpCatalog(manifest.catalog).databases
     for name in databases:
         if stored is not None and name not in stored:
             raise InvalidInput(
@@ -58,18 +58,8 @@ def require_databases(manifest: Manifest, databases: Sequence[str]) -> None:
 
 def _with_tables(manifest: Manifest) -> list[str]:
     """Return the snapshot's databases, except those known to have no tables, like an unused ``postgres``."""
-    stored = databases_in(manifest.catalog)
+    catalog = DumpCatalog(manifest.catalog)
+    stored = catalog.databases
     if stored is None:
         return sorted({section.name for section in manifest.sections if section.name})
-    return [name for name in sorted(stored) if not _is_empty(manifest, name)]
-
-
-def _is_empty(manifest: Manifest, database: str) -> bool:
-    """Return whether the manifest records that the database has no tables."""
-    catalog = manifest.catalog.get("databases", manifest.catalog.get("schemas"))
-    description = catalog[database] if isinstance(catalog, dict) else None
-    match description:
-        case {"counts": {"tables": 0}}:
-            return True
-        case _:
-            return False
+    return [name for name in sorted(stored) if not catalog.counts_no_tables(name)]

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, SnapshotType, newest_proven
 from hasteward.pipelines.compare.parameters import compares_rows
 from hasteward.pipelines.repair.run import RepairResult
@@ -62,7 +63,7 @@ def saved_branches(
 def _has_doubt(repository: Repository, capture: SnapshotEntry) -> bool:
     """Return whether the capture's manifest says why no server may start on its files."""
     try:
-        return bool(read_manifest(repository, capture).catalog.get("doubt"))
+        return DumpCatalog(read_manifest(repository, capture).catalog).has_doubt
     except HastewardError:
         return False  # the repair has succeeded, and must not fail for a hint
 

@@ -9,6 +9,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.recovery.backup_choice import incomplete_databases
 from hasteward.domain.snapshots.descriptions import describe_flagged, describe_origin
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import WHOLE, Selection
@@ -101,7 +102,7 @@ def require_in_backup(manifest: Manifest, databases: Sequence[str], table: str) 
     """Raise InvalidInput if the backup's selection has left out one of the databases, or the table's rows."""
     selected = manifest.selected
     missing = [f"database {name}" for name in databases if not selected.holds(name)]
-    if table and table in manifest.catalog.get("without_rows", {}).get(databases[0], ()):
+    if table and table in DumpCatalog(manifest.catalog).without_rows.get(databases[0], ()):
         missing.append(f"the rows of {table}")
     if missing:
         raise InvalidInput(
@@ -118,7 +119,7 @@ def emptied_tables(manifest: Manifest, options: RestoreOptions) -> list[str]:
     """
     if options.only_adds:
         return []
-    without_rows: dict[str, list[str]] = manifest.catalog.get("without_rows", {})
+    without_rows = DumpCatalog(manifest.catalog).without_rows
     restored = [name for name in without_rows if not options.databases or name in options.databases]
     tables: list[str] = []
     for database in restored:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from hasteward.domain.backups.contents import databases_in
 from hasteward.domain.events import Warned
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.gaps import FORKED, BackupGap
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.manifest import Manifest
@@ -27,7 +27,8 @@ def warnings_about_lacking_data(
 
     If only some `databases` are used, the gaps of the backup's other databases are passed over.
     """
-    others = (databases_in(manifest.catalog) or frozenset()).difference(databases) if databases else ()
+    stored = DumpCatalog(manifest.catalog).databases or frozenset()
+    others = stored.difference(databases) if databases else ()
     for gap in entry.gaps:
         is_elsewhere = _is_about(gap, others) and not _is_about(gap, databases)
         if gap.lacks_data and not is_elsewhere:

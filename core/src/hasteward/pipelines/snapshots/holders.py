@@ -13,7 +13,7 @@ from dataclasses import replace
 from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from hasteward.domain.backups.contents import backup_contains, backups_to_probe, excluded_tables
+from hasteward.domain.backups.contents import backup_contains, backups_to_probe
 from hasteward.domain.backups.history import own_backups
 from hasteward.domain.backups.size_check import NOISE_BYTES
 from hasteward.domain.backups.sizes import Sizes, entry_part
@@ -21,6 +21,7 @@ from hasteward.domain.errors import RunFailed, Unproven
 from hasteward.domain.events import Event, Gap, Warned
 from hasteward.domain.recovery.completeness import may_lack_rows
 from hasteward.domain.snapshots.descriptions import describe_required, describe_snapshot
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.gaps import INCOMPLETE, MORE_GAPS, UNREAD_TABLE, StoredGap
 from hasteward.domain.snapshots.listing import (
     Snapshot,
@@ -209,7 +210,9 @@ def _may_have_rows(entry: SnapshotEntry, table: MissingTable, lacking: SnapshotE
 
 def _has_rows(manifests: ManifestReader, table: MissingTable, entry: SnapshotEntry) -> bool:
     manifest = manifests.read(entry)
-    if manifest is None or (table.database, table.name) in excluded_tables(manifest):
+    if manifest is None:
+        return False
+    if table.name in DumpCatalog(manifest.catalog).without_rows.get(table.database, ()):
         return False
     return _holds(entry, manifest, [table.database], table.name) is not False
 

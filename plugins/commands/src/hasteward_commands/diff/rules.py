@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any
 
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog, Statistic
 from hasteward.domain.snapshots.manifest import Manifest
 
 #: sizes or counts, keyed by database ("" for a section) and name
@@ -45,13 +45,9 @@ def section_sizes(manifest: Manifest) -> Numbers:
     return {("", section.key): section.length for section in manifest.sections}
 
 
-def catalog_numbers(manifest: Manifest, statistic: str) -> Numbers:
+def catalog_numbers(manifest: Manifest, statistic: Statistic) -> Numbers:
     """Return a statistic of all databases: ``sizes`` (bytes by table) or ``counts`` (objects by kind)."""
-    numbers = {}
-    for database, entry in _databases(manifest):
-        for name, number in (entry.get(statistic) or {}).items():
-            numbers[database, name] = int(number)
-    return numbers
+    return DumpCatalog(manifest.catalog).statistic(statistic)
 
 
 def display_path(path: str, manifests: Iterable[Manifest]) -> str:
@@ -60,19 +56,7 @@ def display_path(path: str, manifests: Iterable[Manifest]) -> str:
     Returns "" if the path is in none of the manifests' directories.
     """
     for manifest in manifests:
-        for name, stored_path in (manifest.catalog.get("directories") or {}).items():
+        for name, stored_path in DumpCatalog(manifest.catalog).directories.items():
             if path.startswith(f"{stored_path}/"):
-                return str(name) + path.removeprefix(stored_path)
+                return name + path.removeprefix(stored_path)
     return ""
-
-
-def _databases(manifest: Manifest) -> Iterator[tuple[str, Mapping[str, Any]]]:
-    """Yield the name and catalog entry of each database.
-
-    All groups of the catalog are searched, because each engine lists its databases under another key.
-    """
-    for group in manifest.catalog.values():
-        if isinstance(group, Mapping):
-            for name, entry in group.items():
-                if isinstance(entry, Mapping):
-                    yield name, entry
