@@ -812,6 +812,7 @@ MOVED_NAMES = {
     "config.password": {"chosen": "password_source", "strongest": "highest_priority"},
     "config.setting": {"Known": "KnownSettings"},
     "domain.backups.contents": {"holds": "backup_contains", "probes": "backups_to_probe"},
+    "domain.backups.loss_history": {"Missing": "MissingPart"},
     "domain.backups.retention_policy": {"before": "subtract_duration", "widened": "widen_policy"},
     "domain.backups.size_check": {"COMPARED": "COMPARED_BACKUPS", "NOISE": "NOISE_BYTES"},
     "domain.backups.sizes": {
@@ -826,7 +827,11 @@ MOVED_NAMES = {
     "domain.retention": {"Decision": "builtin.prune.rules.PruneDecision"},
     "domain.snapshots.damage": {"short": "shorten_id"},
     "domain.snapshots.descriptions": {"dated": "describe_snapshot"},
-    "domain.snapshots.gaps": {"MORE": "MORE_GAPS", "clipped": "truncate_text"},
+    "domain.snapshots.gaps": {
+        "MORE": "MORE_GAPS",
+        "StoredLoss": "domain.snapshots.lost_data.LostData",
+        "clipped": "truncate_text",
+    },
     "domain.snapshots.identity": {"kinship": "match_identity"},
     "domain.snapshots.listing": {"BESIDE": "METADATA_TYPES", "RECORDS": "RECORD_TYPES"},
     "domain.snapshots.order": {"SKEW": "MAX_CLOCK_SKEW"},
@@ -940,6 +945,10 @@ MOVED_NAMES = {
     },
     "pipelines.snapshots.hold": {"holding": "hold_if_supported"},
     "pipelines.snapshots.manifests": {"encode": "encode_manifest"},
+    "pipelines.snapshots.missing_rows": {
+        "MissingTable": "TableWithoutRows",
+        "missing_tables": "tables_without_rows",
+    },
     "pipelines.snapshots.ownership": {
         "Owner": "domain.recovery.owner.SnapshotOwner",
         "SnapshotOwner": "domain.recovery.owner.SnapshotOwner",

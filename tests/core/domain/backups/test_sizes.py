@@ -43,7 +43,7 @@ def with_headings(entry: dict[str, Any], **lengths: int) -> Manifest:
 
 
 def members(sizes: Sizes) -> dict[str, int]:
-    return {part.member: size for part, size in sizes.of.items() if part.member}
+    return {part.member: size for part, size in sizes.by_part.items() if part.member}
 
 
 @pytest.mark.parametrize(
@@ -61,7 +61,7 @@ def test_a_part_has_the_size_of_its_sections_or_else_that_in_the_catalog(
     catalog: dict[str, Any], expected: dict[BackupPart, int]
 ) -> None:
     sizes = sizes_of(manifest(catalog, ("shop", 10), ("roles", 5), ("shop", 20)))
-    assert (sizes.of, sizes.member_kinds) == ({WHOLE: 100, **expected}, {})
+    assert (sizes.by_part, sizes.member_kinds) == ({WHOLE: 100, **expected}, {})
 
 
 @pytest.mark.parametrize(("key", "kind"), [("rows", DataKind.TABLE), ("documents", DataKind.COLLECTION)])
@@ -77,7 +77,7 @@ def test_tables_and_collections_are_the_members_of_their_database(key: str, kind
         {ORDERS: frozenset("ab")},
         (ORDERS,),
     )
-    assert [sizes.kind(part) for part in sizes.of] == [DataKind.BACKUP, DataKind.DATABASE, kind]
+    assert [sizes.kind(part) for part in sizes.by_part] == [DataKind.BACKUP, DataKind.DATABASE, kind]
 
 
 def test_measured_files_are_the_members_of_their_path() -> None:
@@ -86,7 +86,7 @@ def test_measured_files_are_the_members_of_their_path() -> None:
 
     sizes = sizes_of(replace(manifest(catalog), file_sizes={"/srv": 100, "/srv/wiki": 90}))
 
-    assert (sizes.of, sizes.sample(wiki)) == ({WHOLE: 100, BackupPart("/srv"): 100, wiki: 90}, {"9@1"})
+    assert (sizes.by_part, sizes.sample(wiki)) == ({WHOLE: 100, BackupPart("/srv"): 100, wiki: 90}, {"9@1"})
     assert (sizes.paths, sizes.kind(wiki.owner), sizes.kind(wiki)) == (["/srv"], DataKind.PATH, DataKind.FILE)
 
 

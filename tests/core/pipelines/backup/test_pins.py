@@ -17,7 +17,7 @@ from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.snapshots.holders import last_with_rows
-from hasteward.pipelines.snapshots.missing_rows import MissingTable
+from hasteward.pipelines.snapshots.missing_rows import TableWithoutRows
 from hasteward.testing import load_engine
 from hasteward_commands.backup.request import LastManifest
 from hasteward_commands.copy.rules import missing_backups
@@ -281,7 +281,7 @@ def test_the_rows_of_an_unread_table_come_from_the_last_backup_that_selected_and
     site.server.unread = ("t",)  # Only the manifest tells.
     site.night()
     site.night(Gap(UNREAD_TABLE, "t is torn", "main.t", missing=True, database="main"))
-    table = MissingTable("main", "t", is_unread=True)
+    table = TableWithoutRows("main", "t", is_unread=True)
 
     assert last_with_rows(site.store, site.entries()[0], [table])[table].id == good.snapshot
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import cached_property
 from typing import NamedTuple
 
-from hasteward.domain.backups.loss_history import Missing
+from hasteward.domain.backups.loss_history import MissingPart
 from hasteward.domain.backups.losses import TABLE_KINDS, TRIVIAL_ROWS_BYTES, Comparison
 from hasteward.domain.backups.new_rows import may_be_queue
 from hasteward.domain.backups.size_check import has_collapsed, has_shrunk
@@ -28,7 +28,7 @@ class Alert(NamedTuple):
 
     subject: BackupPart
     usual: int
-    missing: dict[BackupPart, Missing]
+    missing: dict[BackupPart, MissingPart]
 
 
 def find_alerts(
@@ -89,7 +89,7 @@ class Alerts:
         """
         if not self._suspects:
             return []
-        missing: dict[BackupPart, dict[BackupPart, Missing]] = defaultdict(dict)
+        missing: dict[BackupPart, dict[BackupPart, MissingPart]] = defaultdict(dict)
         for part, loss in (self._suspects | self._pending).items():
             missing[part.owner][part] = loss
         alerts = []
@@ -102,7 +102,7 @@ class Alerts:
                 alerts.append(Alert(container, usual, missing[container]))
         return alerts
 
-    def _has_lost_tables(self, database: BackupPart, missing: dict[BackupPart, Missing]) -> bool:
+    def _has_lost_tables(self, database: BackupPart, missing: dict[BackupPart, MissingPart]) -> bool:
         """Return whether the missing tables held most of the rows, or one that others refer to is emptied."""
         tables = [part for part, loss in missing.items() if loss.kind in TABLE_KINDS]
         if any(map(self._has_lost_old_rows, self._referenced.intersection(tables))):
@@ -113,7 +113,7 @@ class Alerts:
 
     def _has_lost_old_rows(self, table: BackupPart) -> bool:
         """Return whether a table is emptied, and not just of rows that were passing through a queue."""
-        if table not in self._after.of or table in self._known.new_rows:
+        if table not in self._after.by_part or table in self._known.new_rows:
             return False
         usual = self._usual_of_leaves[table]
         rise = self._known.rises.get(table)
@@ -127,7 +127,7 @@ class Alerts:
         return {*self._before.referenced, *self._after.referenced}
 
     @cached_property
-    def _suspects(self) -> dict[BackupPart, Missing]:
+    def _suspects(self) -> dict[BackupPart, MissingPart]:
         """The new losses that are neither ordinary nor named by an open gap."""
         missing = self._comparison.history.missing
         parts = (loss.part for loss in self._comparison.losses if not loss.is_succeeded)
@@ -138,7 +138,7 @@ class Alerts:
         }
 
     @cached_property
-    def _pending(self) -> dict[BackupPart, Missing]:
+    def _pending(self) -> dict[BackupPart, MissingPart]:
         """The unreported losses of the last few backups, which may be earlier steps of the same deletion."""
         families = set(map(family_of, self._suspects))
         pending = {}
@@ -154,7 +154,7 @@ class Alerts:
     def _is_ordinary(self, part: BackupPart) -> bool:
         """Return whether the size of a part is left out of all sums, so that it hides and raises no alert."""
         owner = part.owner
-        is_short_lived = owner in self._known.new_databases and owner not in self._after.of
+        is_short_lived = owner in self._known.new_databases and owner not in self._after.by_part
         if is_short_lived or self._is_silenced(part) or self._is_silenced(owner):
             return True
         # A database that was dropped and made again is judged by its tables, if they are known.
@@ -168,7 +168,7 @@ class Alerts:
         usual = Counter({part: comparison.recent(part).size for part in comparison.leaves})
         for part, loss in self._pending.items():
             # A database that went in an earlier backup counts as a whole, and not by its tables too.
-            is_leaf = part.owner in self._before.of if part.member else not comparison.has_members(part)
+            is_leaf = part.owner in self._before.by_part if part.member else not comparison.has_members(part)
             if is_leaf:
                 usual[part] = max(usual[part], loss.copy.size)
         for part in usual:
@@ -224,7 +224,7 @@ class Alerts:
     def _ordinary_bytes(self) -> Counter[BackupPart]:
         """The bytes of the new backup that are left out, for each database and path and for the whole."""
         ordinary: Counter[BackupPart] = Counter()
-        for part, size in self._after.of.items():
+        for part, size in self._after.by_part.items():
             # A member has to be left out of both backups, or of neither.
             if part.member and self._comparison.has_members(part.owner) and self._is_ordinary(part):
                 ordinary[part.owner] += size

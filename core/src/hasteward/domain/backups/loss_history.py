@@ -54,13 +54,15 @@ class NewRows(NamedTuple):
     sample: frozenset[str]
 
 
-class Missing(NamedTuple):
-    """A part that was lost at the time `since`, `age` backups ago, and is not back.
+class MissingPart(NamedTuple):
+    """What the `History` remembers of a lost part from backup to backup, until the part is back.
 
-    `copy` is the backup from which to restore it, and `left` what the loss has left of it. `sample` is of the
-    data that went. `gap` is the key of the open gap that names the part, and `was_alerted` stays set after
-    that gap was accepted. `steps` counts the backups in which some of the same data has come back.
-    `has_successor` says that the part may have been the first to go in a rotation.
+    The part was lost at the time `since`, `age` backups ago. `copy` is the backup from which to restore the
+    part, and `left` are the bytes that the loss has left.
+
+    `sample` is of the data that went. `gap` is the key of the open gap that names the part, and `was_alerted`
+    stays set after that gap was accepted. `steps` counts the backups in which some of the same data has come
+    back. `has_successor` says that the part may have been the first to go in a rotation.
     """
 
     kind: DataKind
@@ -97,7 +99,7 @@ class History:
 
     peaks: Mapping[BackupPart, Peak] = field(default_factory=dict)
     rises: Mapping[BackupPart, Rise] = field(default_factory=dict)
-    missing: Mapping[BackupPart, Missing] = field(default_factory=dict)
+    missing: Mapping[BackupPart, MissingPart] = field(default_factory=dict)
     regrown: Mapping[BackupPart, int] = field(default_factory=dict)
     recurring: Mapping[BackupPart, int] = field(default_factory=dict)
     thinned: Mapping[BackupPart, int] = field(default_factory=dict)
@@ -125,11 +127,11 @@ class History:
         has_older_peak = any(peak.copy.run != run for peak in self.peaks.values())
         return not has_older_peak and replace(self, peaks={}, rises={}) == History()
 
-    def named_by(self, gap: str) -> dict[BackupPart, Missing]:
+    def named_by(self, gap: str) -> dict[BackupPart, MissingPart]:
         """Return the missing parts of the gap with this key."""
         return {part: missing for part, missing in self.missing.items() if missing.gap == gap}
 
-    def with_missing(self, missing: Mapping[BackupPart, Missing], *, gap: str) -> History:
+    def with_missing(self, missing: Mapping[BackupPart, MissingPart], *, gap: str) -> History:
         """Return the history in which an alert has reported these parts, under the key `gap` if any."""
         reported = {part: loss._replace(gap=gap, was_alerted=True) for part, loss in missing.items()}
         return replace(self, missing={**self.missing, **reported})
@@ -180,7 +182,7 @@ def encode_history(history: History) -> dict[str, list[Any]]:
     return {name: rows[:MAX_ROWS] for name, rows in lists.items() if rows}
 
 
-def _encode_missing(part: BackupPart, loss: Missing) -> list[Any]:
+def _encode_missing(part: BackupPart, loss: MissingPart) -> list[Any]:
     sample = " ".join(sorted(loss.sample))
     state = (loss.age, loss.gap, loss.was_alerted, loss.steps, loss.has_successor)
     return [*part, loss.kind, *loss.copy, loss.left, loss.since, sample, *state]
@@ -213,8 +215,8 @@ def decode_history(lists: Mapping[str, list[Any]] | None) -> History | None:
     return History(peaks, rises, missing, new_rows=new_rows, **numbers)
 
 
-def _decode_missing(row: list[Any]) -> tuple[BackupPart, Missing]:
+def _decode_missing(row: list[Any]) -> tuple[BackupPart, MissingPart]:
     container, member, kind, size, run, time, left, since, sample, *state = row
     copy = Copy(size, run, time)
-    loss = Missing(DataKind(kind), copy, left, since, frozenset(sample.split()), *state)
+    loss = MissingPart(DataKind(kind), copy, left, since, frozenset(sample.split()), *state)
     return BackupPart(container, member), loss

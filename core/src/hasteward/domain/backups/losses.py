@@ -2,6 +2,9 @@
 
 A part is lost if it has gone, or has less than half of its recent size. Nothing here guesses whether that was
 intended; see `loss_alerts` for that.
+
+A comparison finds a `SizeLoss`, which decides the pins. The history then remembers a `MissingPart` until the
+data is back, which decides the alerts. Gaps and results name either as `LostData`.
 """
 
 from __future__ import annotations
@@ -12,7 +15,15 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
-from hasteward.domain.backups.loss_history import RECENT_BACKUPS, Copy, History, Missing, NewRows, Peak, Rise
+from hasteward.domain.backups.loss_history import (
+    RECENT_BACKUPS,
+    Copy,
+    History,
+    MissingPart,
+    NewRows,
+    Peak,
+    Rise,
+)
 from hasteward.domain.backups.new_rows import tables_with_new_rows
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, Sizes
@@ -50,20 +61,23 @@ class Backup(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class SizeLoss:
-    """A part that has less than half of its recent size left. `after` is None if it has gone.
+    """What one `Comparison` finds: a part that has less than half of its recent size left. It is not stored.
 
-    `copies` are the backups to keep: the last that had the part at its recent size, and the previous backup
-    if most of the part went since then. `best` is the copy to restore. The part `is_replaced` if members of
-    its family have had successors before, and `is_in_rotation` if their names also fit a rotation, even for
-    the first time. The loss `recurs` if both hold, or if the part had grown back after a loss of like size.
-    A table that `seems_renamed` keeps its backup, because only its first rows were compared.
+    `after` is None if the part has gone. `copies` are the backups to keep: the last that had the part at its
+    recent size, and the previous backup if most of the part went since then. `copy_to_restore` is one of
+    them.
+
+    The part `is_replaced` if members of its family have had successors before, and `is_in_rotation` if their
+    names also fit a rotation, even for the first time. The loss `recurs` if both hold, or if the part had
+    grown back after a loss of like size. A table that `seems_renamed` keeps its backup, because only its
+    first rows were compared.
     """
 
     part: BackupPart
     kind: DataKind
     after: int | None
     copies: tuple[Copy, ...]
-    best: Copy
+    copy_to_restore: Copy
     recurs: bool = False
     is_replaced: bool = False
     is_in_rotation: bool = False
@@ -106,7 +120,7 @@ class Comparison:
     def leaves(self) -> list[BackupPart]:
         """The parts of the last backup that are compared by themselves, and not by their members."""
         before, after = self.before, self.after
-        members = [part for part in before.of if part.member and after.measures(part)]
+        members = [part for part in before.by_part if part.member and after.measures(part)]
         containers = [part for part in before.containers if not self.has_members(part)]
         return [*members, *containers] if before.containers else [WHOLE]
 
@@ -145,8 +159,8 @@ class Comparison:
     @cached_property
     def _gone(self) -> dict[BackupPart, int]:
         """The sizes of the members that have gone from a database or path that still exists."""
-        gone = (part for part in self._shrunk if part.member and part not in self.after.of)
-        return {part: self.before.size(part) for part in gone if part.owner in self.after.of}
+        gone = (part for part in self._shrunk if part.member and part not in self.after.by_part)
+        return {part: self.before.size(part) for part in gone if part.owner in self.after.by_part}
 
     @cached_property
     def _altered(self) -> dict[BackupPart, BackupPart]:
@@ -160,9 +174,9 @@ class Comparison:
     @cached_property
     def _arrivals(self) -> dict[BackupPart, int]:
         """When each member was first seen that is new, and has not yet taken the place of another."""
-        arrivals = {part: time for part, time in self.known.arrivals.items() if part in self.after.of}
-        for part in self.after.of:
-            if part.member and part not in self.before.of and part not in self.known.missing:
+        arrivals = {part: time for part, time in self.known.arrivals.items() if part in self.after.by_part}
+        for part in self.after.by_part:
+            if part.member and part not in self.before.by_part and part not in self.known.missing:
                 arrivals[part] = self.new.time
         return arrivals
 
@@ -188,7 +202,7 @@ class Comparison:
     def _in_rotation(self) -> set[BackupPart]:
         """The members that are replaced or have a successor, and whose names fit a rotation."""
         members = self._replaced | self.successors.keys()
-        unordered = out_of_sequence(self._gone, self.after.of) if members else set()
+        unordered = out_of_sequence(self._gone, self.after.by_part) if members else set()
         return {part for part in members if family_of(part) not in unordered}
 
     @cached_property
@@ -212,7 +226,7 @@ class Comparison:
 
     def _has_unexplained_loss(self, part: BackupPart, explained: int) -> bool:
         """Return whether `part` has gone, or halved even without the bytes `explained` by its members."""
-        if part not in self.after.of:
+        if part not in self.after.by_part:
             return True
         rest = self.before.size(part) - explained
         # The definitions of a few dropped tables are no loss of their own.
@@ -223,20 +237,20 @@ class Comparison:
         recent = self.recent(part)
         last = self._last_copy(part)
         copies: tuple[Copy, ...] = (recent,)
-        best = recent
+        copy_to_restore = recent
         if recent.run != last.run and has_shrunk(self.after.size(part), last.size):
             copies = (recent, last)
             # The last backup has newer data. It is the worse copy only if it met the deletion half done.
-            best = recent if self.known.peaks[part].is_falling else last
+            copy_to_restore = recent if self.known.peaks[part].is_falling else last
         is_replaced = part in self._replaced
         is_in_rotation = part in self._in_rotation
         has_regrown = part in self.known.regrown and self.comes_and_goes(part)
         return SizeLoss(
             part,
             self.before.kind(part),
-            self.after.of.get(part),
+            self.after.by_part.get(part),
             copies,
-            best,
+            copy_to_restore,
             recurs=(is_replaced and is_in_rotation) or has_regrown,
             is_replaced=is_replaced,
             is_in_rotation=is_in_rotation,
@@ -303,7 +317,7 @@ class Comparison:
             new_rows=self._new_rows(missing),
         )
 
-    def _new_rows(self, missing: Mapping[BackupPart, Missing]) -> dict[BackupPart, NewRows]:
+    def _new_rows(self, missing: Mapping[BackupPart, MissingPart]) -> dict[BackupPart, NewRows]:
         """Return the tables with new rows. One that has lost them stays while that loss is pending."""
         pending = {part for part, loss in missing.items() if loss.is_pending}
         shrunk = {part: rows for part, rows in self.known.new_rows.items() if part in pending}
@@ -323,13 +337,13 @@ class Comparison:
     def _remembered(self, times: Mapping[BackupPart, int]) -> dict[BackupPart, int]:
         return {part: time for part, time in times.items() if self._remembers(time)}
 
-    def _aged(self, part: BackupPart, loss: Missing) -> Missing:
+    def _aged(self, part: BackupPart, loss: MissingPart) -> MissingPart:
         """Return the record of a part that is still missing, one backup later."""
         has_grown = self.after.size(part) > self.before.size(part)
         is_step = has_grown and bool(loss.sample & self.after.sample(part))
         return loss._replace(age=min(loss.age + 1, RECENT_BACKUPS), steps=loss.steps + is_step)
 
-    def _is_back(self, part: BackupPart, loss: Missing) -> bool:
+    def _is_back(self, part: BackupPart, loss: MissingPart) -> bool:
         """Return whether a missing part was restored, or has grown back to half of its size."""
         size = self.after.size(part)
         if loss.sample & self.after.sample(part):
@@ -338,7 +352,7 @@ class Comparison:
         has_grown = size > loss.left and size >= 1.5 * loss.left
         return has_grown and not has_shrunk(size, loss.copy.size)
 
-    def _was_restored(self, part: BackupPart, loss: Missing) -> bool:
+    def _was_restored(self, part: BackupPart, loss: MissingPart) -> bool:
         """Return whether a part that is back has its old data again, as opposed to new data.
 
         The samples show that. Where they do not, a restore is assumed if the lost bytes came back at once.
@@ -356,35 +370,35 @@ class Comparison:
             return loss.was_alerted and part not in self.known.volatile and gained >= 0.8 * lost
         return bool(sample or loss.was_alerted) and 0.8 * lost <= gained <= 1.25 * lost
 
-    def _has_other_data(self, part: BackupPart, loss: Missing) -> bool:
+    def _has_other_data(self, part: BackupPart, loss: MissingPart) -> bool:
         """Return whether the sample of a part has changed, and to another than that of the lost data."""
         sample = self.after.sample(part)
         has_changed = bool(sample) and sample != self.before.sample(part)
         return has_changed and bool(loss.sample) and not loss.sample & sample
 
-    def _late_successors(self, missing: Mapping[BackupPart, Missing]) -> list[BackupPart]:
+    def _late_successors(self, missing: Mapping[BackupPart, MissingPart]) -> list[BackupPart]:
         """Return the `missing` members whose place a later member has taken, as after a weekly clean-up."""
         gone = {
             part: loss.copy.size
             for part, loss in missing.items()
-            if part.member and part not in self.after.of and not loss.has_successor
+            if part.member and part not in self.after.by_part and not loss.has_successor
         }
         taken = set(self.successors.values())
         arrivals = {part: self.after.size(part) for part in self._arrivals if part not in taken}
         successors = match_successors(gone, arrivals)
         # The arrivals wait for the next clean-up, so they count here only when there are enough for all.
         incomplete = {family_of(part) for part in gone if part not in successors}
-        excluded = incomplete | out_of_sequence(successors, self.after.of)
+        excluded = incomplete | out_of_sequence(successors, self.after.by_part)
         return [part for part in successors if family_of(part) not in excluded]
 
-    def _with_new_losses(self, missing: Mapping[BackupPart, Missing]) -> dict[BackupPart, Missing]:
+    def _with_new_losses(self, missing: Mapping[BackupPart, MissingPart]) -> dict[BackupPart, MissingPart]:
         """Add the new losses to the parts that are still `missing`."""
         result = dict(missing)
         for loss in self.losses:
             part = loss.part
             earlier = missing.get(part)
             continues = earlier and (
-                earlier.gap or (earlier.is_pending and earlier.copy.size > loss.best.size)
+                earlier.gap or (earlier.is_pending and earlier.copy.size > loss.copy_to_restore.size)
             )
             has_new_name = loss.seems_renamed and loss.after is None
             if continues or loss.is_replaced or has_new_name:
@@ -393,7 +407,7 @@ class Comparison:
             # Moved rows and the end of a short peak count towards no later alert.
             is_after_peak = part.owner in self.known.rises or WHOLE in self.known.rises
             age = RECENT_BACKUPS if is_after_peak or loss.seems_renamed else 0
-            record = Missing(loss.kind, loss.best, loss.after or 0, self.new.time, sample, age)
+            record = MissingPart(loss.kind, loss.copy_to_restore, loss.after or 0, self.new.time, sample, age)
             result[part] = record._replace(has_successor=loss.is_in_rotation)
         return result
 

@@ -43,7 +43,7 @@ WHOLE = BackupPart("")
 
 @dataclass(frozen=True, slots=True)
 class Sizes:
-    """The size in bytes `of` each part of a backup, including `WHOLE`.
+    """The sizes of a backup. `by_part` has the bytes of each part, including `WHOLE`.
 
     `member_kinds` has the containers whose members were measured, and says what these are. Two `samples` of
     a member overlap if they are of mostly the same data. `referenced` are the tables that other tables refer
@@ -51,7 +51,7 @@ class Sizes:
     checksums of columns.
     """
 
-    of: Mapping[BackupPart, int]
+    by_part: Mapping[BackupPart, int]
     databases: frozenset[str] = frozenset()
     member_kinds: Mapping[str, DataKind] = field(default_factory=dict)
     samples: Mapping[BackupPart, frozenset[str]] = field(default_factory=dict)
@@ -62,7 +62,7 @@ class Sizes:
     @property
     def containers(self) -> list[BackupPart]:
         """The databases and paths."""
-        return [part for part in self.of if part.container and not part.member]
+        return [part for part in self.by_part if part.container and not part.member]
 
     @property
     def paths(self) -> list[str]:
@@ -72,11 +72,11 @@ class Sizes:
     @property
     def fingerprint(self) -> str:
         """A digest of all names and rough sizes. If two backups share it, nothing has gone or shrunk much."""
-        return digest(*(f"{part} {_rounded(size)}" for part, size in sorted(self.of.items())))
+        return digest(*(f"{part} {_rounded(size)}" for part, size in sorted(self.by_part.items())))
 
     def size(self, part: BackupPart) -> int:
         """Return the size of a part; 0 if the backup lacks it."""
-        return self.of.get(part, 0)
+        return self.by_part.get(part, 0)
 
     def sample(self, part: BackupPart) -> frozenset[str]:
         """Return the sample of a part's data, which is empty if there is none."""
@@ -84,7 +84,7 @@ class Sizes:
 
     def measures(self, part: BackupPart) -> bool:
         """Return whether the size of `part` is known. It is not if only its container was measured."""
-        return not part.member or part.container in self.member_kinds or part.owner not in self.of
+        return not part.member or part.container in self.member_kinds or part.owner not in self.by_part
 
     def kind(self, part: BackupPart) -> DataKind:
         """Return what one of the backup's parts is."""
@@ -160,7 +160,7 @@ def comparable_sizes(earlier: Manifest, later: Manifest) -> Sizes:
         if members:
             member_kinds[database.name] = database.member_kind
             estimated |= {BackupPart(database.name, name): size for name, size in members.items()}
-    return replace(sizes, of={**sizes.of, **estimated}, member_kinds=member_kinds)
+    return replace(sizes, by_part={**sizes.by_part, **estimated}, member_kinds=member_kinds)
 
 
 def _estimated_rows(

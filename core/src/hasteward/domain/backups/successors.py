@@ -73,12 +73,12 @@ def renamed_tables(shrunk: Iterable[BackupPart], before: Sizes, after: Sizes) ->
     tables = [part for part in shrunk if before.kind(part) in {DataKind.TABLE, DataKind.COLLECTION}]
     if not tables:
         return {}
-    growth = {part: size - before.size(part) for part, size in after.of.items() if part.member}
+    growth = {part: size - before.size(part) for part, size in after.by_part.items() if part.member}
     gained_by: dict[tuple[str, str], list[BackupPart]] = defaultdict(list)
     for part in growth:
         for checksum in after.sample(part) - before.sample(part):
             gained_by[part.container, checksum].append(part)
-    new_tables = [part for part in growth if part not in before.of]
+    new_tables = [part for part in growth if part not in before.by_part]
     renamed = {}
     for table in tables:
         lost = before.size(table) - after.size(table)

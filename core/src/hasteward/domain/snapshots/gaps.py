@@ -12,9 +12,8 @@ import hashlib
 import json
 import shlex
 from collections.abc import Callable, Container, Iterable, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, astuple, dataclass, replace
 from datetime import UTC, datetime
-from typing import NamedTuple
 
 from hasteward.domain.events import Gap
 from hasteward.domain.lost_connection import SERVER_GONE
@@ -101,31 +100,16 @@ class BackupGap:
         return [shlex.join(["--snapshot", self.last_without[:8], *paths])]
 
 
-class StoredLoss(NamedTuple):
-    """A `LostData` as it is stored in a gap. It names its backup by the `run`, which a copy keeps."""
-
-    kind: str
-    container: str
-    name: str
-    before: int
-    after: int | None
-    run: str
-    in_cycle: bool = False
-
-    def shown(self, snapshot_id: str) -> LostData:
-        """Return the loss for the user, who can restore it from the backup with this id."""
-        return LostData(
-            self.kind, self.container, self.name, self.before, self.after, snapshot_id, self.in_cycle
-        )
-
-
 @dataclass(frozen=True, slots=True)
 class StoredGap:
     """A gap as it is stored in the tag `gaps`.
 
-    `key` is a digest of code and subject, which may themselves be truncated. `good_run` names the last backup
-    without the gap by its run, which stays the same in a copy. Times are seconds since 1970. `usual` is the
-    backup's size before it shrank.
+    `key` is a digest of code and subject, which may themselves be truncated. Times are seconds since 1970.
+    `usual` is the backup's size before it shrank.
+
+    A stored gap names every backup by its run, because a copy keeps the run but gets another id. That holds
+    for `good_run`, the last backup without the gap, and for the `snapshot` of each of the `losses`. `shown`
+    turns the runs into ids.
     """
 
     id: str
@@ -140,7 +124,7 @@ class StoredGap:
     good_run: str = ""
     good_time: int = 0
     usual: int = 0
-    losses: tuple[StoredLoss, ...] = ()
+    losses: tuple[LostData, ...] = ()
     more_losses: int = 0
 
     def shown(
@@ -155,10 +139,10 @@ class StoredGap:
         `accepted` holds the ids of accepted gaps. `good` is the last backup without the gap, if it exists.
         `selection` is the `selection` tag of the backup with the gap. `of_run` finds the backup of each loss.
         """
-        holders = [of_run(loss.run) or good for loss in self.losses]
-        losses = (
-            loss.shown(holder.id if holder else "") for loss, holder in zip(self.losses, holders, strict=True)
-        )
+        losses = []
+        for loss in self.losses:
+            holder = of_run(loss.snapshot) or good
+            losses.append(replace(loss, snapshot=holder.id if holder else ""))
         since = datetime.fromtimestamp(self.since, UTC)
         gap = BackupGap(
             id=self.id,
@@ -210,12 +194,13 @@ def incomplete_gap(database: str) -> Gap:
 
 
 def gaps_tag(gaps: Sequence[StoredGap]) -> str:
-    """Encode gaps as the value of the tag `gaps`: JSON in base64, without empty fields."""
+    """Encode gaps as the value of the tag `gaps`: JSON in base64, without empty fields. A loss is a list."""
     if not gaps:
         return NO_GAPS
     rows = []
     for gap in gaps:
-        rows.append({name: value for name, value in asdict(gap).items() if value})
+        row = asdict(gap) | {"losses": [astuple(loss) for loss in gap.losses]}
+        rows.append({name: value for name, value in row.items() if value})
     text = json.dumps(rows, ensure_ascii=False, separators=(",", ":"))
     return base64.b64encode(text.encode()).decode()
 
@@ -245,7 +230,7 @@ def _decode_tag(tag: str) -> tuple[StoredGap, ...]:
     gaps = []
     for row in json.loads(base64.b64decode(tag)):
         known_fields = {name: row[name] for name in row if name in StoredGap.__slots__}
-        known_fields["losses"] = tuple(StoredLoss(*loss) for loss in row.get("losses", ()))
+        known_fields["losses"] = tuple(LostData(*loss) for loss in row.get("losses", ()))
         gaps.append(StoredGap(**known_fields))
     return tuple(gaps)
 

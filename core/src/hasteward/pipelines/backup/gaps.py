@@ -28,7 +28,6 @@ from hasteward.domain.snapshots.gaps import (
     UNREAD_TABLE,
     BackupGap,
     StoredGap,
-    StoredLoss,
     accepted_ids,
     digest,
     incomplete_gap,
@@ -376,7 +375,7 @@ class BackupComparison:
                 is_lost = event.missing and (good.has_data or self.listed is None)
                 yield replace(gap, lost=is_lost, losses=self._unread_rows(event, good))
 
-    def _unread_rows(self, gap: Gap, good: LastGoodBackup) -> tuple[StoredLoss, ...]:
+    def _unread_rows(self, gap: Gap, good: LastGoodBackup) -> tuple[LostData, ...]:
         """Return the table of an `UNREAD_TABLE` gap as a loss, so that the gap can name its restore."""
         if gap.code != UNREAD_TABLE or good.entry is None or not good.has_data:
             return ()
@@ -384,7 +383,7 @@ class BackupComparison:
         table = BackupPart(gap.database, gap.subject.removeprefix(f"{gap.database}."))
         if not sizes.size(table):
             return ()
-        return (StoredLoss(sizes.kind(table), *table, sizes.size(table), 0, good.entry.snapshot.tags.run),)
+        return (LostData(sizes.kind(table), *table, sizes.size(table), 0, good.entry.snapshot.tags.run),)
 
     def _limit_gaps(self, gaps: Sequence[StoredGap]) -> list[StoredGap]:
         """Keep the 20 most serious gaps, and summarise the rest as one gap, so that all fit into a tag.

@@ -16,14 +16,14 @@ from itertools import pairwise
 
 from hasteward.domain.backups.history import last_compared
 from hasteward.domain.backups.loss_alerts import Alert, Alerts, find_alerts
-from hasteward.domain.backups.loss_history import Copy, History, Missing, decode_history
+from hasteward.domain.backups.loss_history import Copy, History, MissingPart, decode_history
 from hasteward.domain.backups.losses import TABLE_KINDS, Backup, Comparison, SizeLoss
 from hasteward.domain.backups.new_rows import first_history
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, sizes_of
 from hasteward.domain.events import Gap
 from hasteward.domain.snapshots.dump_catalog import DumpCatalog
-from hasteward.domain.snapshots.gaps import SHRUNK, UNREAD_TABLE, StoredGap, StoredLoss, digest, new_gap
+from hasteward.domain.snapshots.gaps import SHRUNK, UNREAD_TABLE, StoredGap, digest, new_gap
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotType
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, DataKind, LostData, MovedTable, describe_losses
 from hasteward.domain.snapshots.manifest import Manifest
@@ -104,13 +104,13 @@ class LossCheck:
         history = history.without_pending(self._excused(history))
         described = tuple(self._described(gap, history.named_by(gap.key)) for gap in gaps.values())
         in_gaps = {part for part, loss in history.missing.items() if loss.gap}
-        unreported = [(loss, table) for loss, table in self._lost_tables() if loss.part not in in_gaps]
+        unreported = [loss for loss in self._lost_tables() if loss.part not in in_gaps]
         return LossFindings(
             history,
             described,
             self._pins(self._comparison, history, [*described, *other_gaps]),
-            losses=tuple(table for loss, table in unreported if not self._recurs(loss)),
-            recurring=tuple(table for loss, table in unreported if self._recurs(loss)),
+            losses=tuple(self._shown_loss(loss) for loss in unreported if not self._recurs(loss)),
+            recurring=tuple(self._shown_loss(loss) for loss in unreported if self._recurs(loss)),
             moved=tuple(self._moved_tables()),
         )
 
@@ -200,10 +200,10 @@ class LossCheck:
         elif has_shrunk(sizes.size(subject), gap.usual):
             kind = DataKind.DATABASE if gap.database else sizes.kind(subject)
             copy = Copy(gap.usual, gap.good_run, gap.good_time)
-            missing = {subject: Missing(kind, copy, left=sizes.size(subject), since=gap.since)}
+            missing = {subject: MissingPart(kind, copy, left=sizes.size(subject), since=gap.since)}
         return history.with_missing(missing, gap=gap.key)
 
-    def _is_still_open(self, gap: StoredGap, missing: Mapping[BackupPart, Missing]) -> bool:
+    def _is_still_open(self, gap: StoredGap, missing: Mapping[BackupPart, MissingPart]) -> bool:
         """Return whether some of the data that a gap names is still missing, and still counts."""
         good = self._earlier.of_run(gap.good_run)
         if good and self._is_of_namesake(good):
@@ -221,7 +221,7 @@ class LossCheck:
         backed up again after this cluster's first backup, the two exist side by side, and their different
         sizes are no sign of a loss.
         """
-        own = self._earlier.own
+        own = self._earlier.of_this_cluster
         if not own or good in own:
             return False
         oldest_own = own[-1]
@@ -231,12 +231,12 @@ class LossCheck:
     def _new_alerts(self) -> list[Alert]:
         """Return the alerts that the new backup raises."""
         earlier = self._earlier
-        if earlier.tags.reason or not self._is_like_last:
+        if earlier.tags.reason or not self._are_sizes_comparable:
             return []
         # One backup does not show that the size of a database or path is usual.
         alerts = find_alerts(self._comparison, self._is_silenced, by_size=len(self._candidates) > 1)
         # A member's capture, or the first backup of a recreated cluster, is judged only as a whole.
-        judges_parts = earlier.tags.type == SnapshotType.BACKUP and bool(earlier.own)
+        judges_parts = earlier.tags.type == SnapshotType.BACKUP and bool(earlier.of_this_cluster)
         return [
             alert
             for alert in alerts
@@ -253,13 +253,13 @@ class LossCheck:
         unread = {gap.subject for gap in self._unaccepted_gaps(UNREAD_TABLE)}
         sizes = self._new.sizes
         for part, loss in self._comparison.history.missing.items():
-            was_unread = f"{part.container}.{part.member}" in unread and part.owner in sizes.of
+            was_unread = f"{part.container}.{part.member}" in unread and part.owner in sizes.by_part
             if was_unread and not (loss.gap or self._is_explained(part) or self._is_silenced(part)):
                 usual = sizes.size(part.owner) - sizes.size(part) + loss.copy.size
                 yield Alert(part.owner, usual, {part: loss})
 
     @cached_property
-    def _is_like_last(self) -> bool:
+    def _are_sizes_comparable(self) -> bool:
         """Whether the sizes of the last backup would be those of the new backup if nothing had changed.
 
         They are not if the new selection leaves out files or rows, whose size is not recorded. Files that
@@ -277,7 +277,9 @@ class LossCheck:
 
     def _excused(self, history: History) -> list[BackupPart]:
         """Return the missing parts that raise no alert now, and so must not count towards a later one."""
-        return [part for part in history.missing if not self._is_like_last or self._is_explained(part)]
+        return [
+            part for part in history.missing if not self._are_sizes_comparable or self._is_explained(part)
+        ]
 
     def _is_explained(self, part: BackupPart) -> bool:
         return part.container in self._explained or f"{part.container}.{part.member}" in self._explained
@@ -289,7 +291,9 @@ class LossCheck:
         if part.container.startswith("/") and part.container not in self._new.sizes.databases:
             patterns = (*self._may_shrink, *exclusions(selection_of(self._earlier.tags.selection)))
             names = (part.container, part.member or part.container)
-            return part.owner not in self._new.sizes.of or any(_matches(name, patterns) for name in names)
+            return part.owner not in self._new.sizes.by_part or any(
+                _matches(name, patterns) for name in names
+            )
         if not self._earlier.selected.holds(part.container) or _matches(part.container, self._may_shrink):
             return True
         if not part.member:
@@ -318,13 +322,13 @@ class LossCheck:
         # A further loss gets a new id, so that accepting the first does not accept it too.
         return replace(open_gap, id=gap.id, since=gap.since)
 
-    def _described(self, gap: StoredGap, missing: Mapping[BackupPart, Missing]) -> StoredGap:
+    def _described(self, gap: StoredGap, missing: Mapping[BackupPart, MissingPart]) -> StoredGap:
         """Return the gap with the names of its `missing` parts, and with a text and hint that fit them."""
         subject = self._subject_of(gap)
         losses = [self._stored_loss(part, missing[part]) for part in self._in_order(missing)]
         named = _first_few(losses)
         more = len(losses) - len(named)
-        inside = [loss.shown("") for loss in named if BackupPart(loss.container, loss.name) != subject]
+        inside = [loss for loss in named if BackupPart(loss.container, loss.name) != subject]
         label = f"database {subject.container}" if gap.database else subject.container or "the backup"
         text = f"{label} has lost data"
         current = self._alerts.current_size(subject)
@@ -340,7 +344,7 @@ class LossCheck:
         worded = new_gap(Gap(SHRUNK, text, hint=hint), self._earlier.tags, self._earlier.time)
         return replace(gap, text=worded.text, hint=worded.hint, losses=tuple(named), more_losses=more)
 
-    def _in_order(self, missing: Mapping[BackupPart, Missing]) -> list[BackupPart]:
+    def _in_order(self, missing: Mapping[BackupPart, MissingPart]) -> list[BackupPart]:
         """Return the parts to name: the largest first, but tables that others refer to before all others.
 
         A database or path that has gone stands for its members.
@@ -348,13 +352,14 @@ class LossCheck:
         sizes = self._new.sizes
         parents_first = dict.fromkeys((*self._comparison.before.referenced, *sizes.referenced))
         ranks = {part: rank for rank, part in enumerate(parents_first)}
-        gone = {part for part in missing if not part.member and part not in sizes.of}
+        gone = {part for part in missing if not part.member and part not in sizes.by_part}
         parts = [part for part in missing if not (part.member and part.owner in gone)]
         return sorted(parts, key=lambda part: (ranks.get(part, len(ranks)), -missing[part].copy.size, part))
 
-    def _stored_loss(self, part: BackupPart, loss: Missing) -> StoredLoss:
-        after = self._new.sizes.of.get(part)
-        return StoredLoss(loss.kind, *part, loss.copy.size, after, loss.copy.run, self._is_in_cycle(part))
+    def _stored_loss(self, part: BackupPart, loss: MissingPart) -> LostData:
+        """Return a missing part as a `StoredGap` has it, which names the backup to restore by its run."""
+        after = self._new.sizes.by_part.get(part)
+        return LostData(loss.kind, *part, loss.copy.size, after, loss.copy.run, self._is_in_cycle(part))
 
     def _is_in_cycle(self, part: BackupPart) -> bool:
         return part in self._new.sizes.cyclic
@@ -362,20 +367,36 @@ class LossCheck:
     def _recurs(self, loss: SizeLoss) -> bool:
         return loss.recurs or self._comparison.comes_and_goes(loss.part)
 
-    def _lost_tables(self) -> Iterator[tuple[SizeLoss, LostData]]:
-        """Yield the tables and collections that this backup has lost from databases that still exist."""
-        if not self._is_like_last or not self._earlier.own:
-            return
-        for loss in self._comparison.losses:
-            part = loss.part
-            is_news = not (loss.seems_renamed or self._is_silenced(part) or self._is_explained(part))
-            if loss.kind in TABLE_KINDS and part.owner in self._new.sizes.of and is_news:
-                holder = holder_of_copy(self._earlier, loss.best)
-                snapshot = holder.snapshot.id if holder else ""
-                yield (
-                    loss,
-                    LostData(loss.kind, *part, loss.best.size, loss.after, snapshot, self._is_in_cycle(part)),
-                )
+    def _lost_tables(self) -> list[SizeLoss]:
+        """Return the tables and collections that the new backup has lost from databases that still exist.
+
+        The first backup of a cluster has lost none, even if it is compared with a cluster of the same name.
+        """
+        has_predecessor = bool(self._earlier.of_this_cluster)
+        if self._are_sizes_comparable and has_predecessor:
+            return [loss for loss in self._comparison.losses if self._is_lost_table(loss)]
+        return []
+
+    def _is_lost_table(self, loss: SizeLoss) -> bool:
+        """Return whether a loss is of a table in an existing database, and nothing else accounts for it."""
+        part = loss.part
+        if loss.seems_renamed or self._is_silenced(part) or self._is_explained(part):
+            return False
+        database_exists = part.owner in self._new.sizes.by_part
+        return loss.kind in TABLE_KINDS and database_exists
+
+    def _shown_loss(self, loss: SizeLoss) -> LostData:
+        """Return a loss for the backup's result, with the id of the backup from which to restore it."""
+        holder = holder_of_copy(self._earlier, loss.copy_to_restore)
+        return LostData(
+            kind=loss.kind,
+            container=loss.part.container,
+            name=loss.part.member,
+            before=loss.copy_to_restore.size,
+            after=loss.after,
+            snapshot=holder.snapshot.id if holder else "",
+            in_cycle=self._is_in_cycle(loss.part),
+        )
 
     def _moved_tables(self) -> Iterator[MovedTable]:
         """Yield the tables and collections whose rows are now in another, the largest first."""
@@ -398,7 +419,7 @@ class LossCheck:
         return tuple(pins_for_losses(self._earlier, compare, history, gaps))
 
 
-def _first_few(losses: Sequence[StoredLoss]) -> list[StoredLoss]:
+def _first_few(losses: Sequence[LostData]) -> list[LostData]:
     """Return as many of the losses as a gap can name. A name is never truncated, as commands need it."""
     named = []
     name_bytes = 0

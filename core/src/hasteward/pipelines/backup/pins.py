@@ -91,7 +91,7 @@ def _pins_for(
 
 def _reason(losses: Sequence[SizeLoss]) -> str:
     largest = losses[0]
-    text = LostData(largest.kind, *largest.part, largest.best.size, largest.after).text
+    text = LostData(largest.kind, *largest.part, largest.copy_to_restore.size, largest.after).text
     reason = truncate_text(text.replace("\n", " "), _MAX_REASON_BYTES)
     if largest.recurs:
         reason += ", as happens regularly"
@@ -138,7 +138,9 @@ def _ids_of_reporting_gaps(loss: SizeLoss, history: History, gaps: Sequence[Stor
     ids = set()
     for gap in gaps:
         if gap.code == SHRUNK:
-            is_reporting = missing is not None and missing.gap == gap.key and missing.copy == loss.best
+            is_reporting = (
+                missing is not None and missing.gap == gap.key and missing.copy == loss.copy_to_restore
+            )
         else:
             is_reporting = gap.good_run in runs and _covers(gap, loss)
         if is_reporting:

@@ -94,8 +94,8 @@ class EarlierBackups:
         self.whole_series = by_selection(own).get(tags.selection, [])
         #: the backups at the same path, including those of other clusters with the same name
         self.named = [entry for entry in proven if was_compared(entry)]
-        #: the backups of this very cluster
-        self.own = [entry for entry in own if was_compared(entry)]
+        #: the backups of the cluster with the new backup's identity
+        self.of_this_cluster = [entry for entry in own if was_compared(entry)]
         #: the backups of this cluster that have the same selection as the new backup
         self.series = [entry for entry in self.whole_series if was_compared(entry)]
         #: the ids by which a person can give up a branch that has backups
@@ -103,9 +103,9 @@ class EarlierBackups:
         self._listed = {snapshot.id: snapshot for snapshot in listed}
         self._manifests = manifests
         # Reading a manifest starts restic, so only the recent ones and a sample of the rest may be read.
-        sizes = [entry.snapshot.size for entry in self.own]
-        sample = [self.own[index] for index in backups_to_probe(sizes)]
-        worth_reading = self.own[:_RECENT_MANIFESTS] + self.series[:1] + sample
+        sizes = [entry.snapshot.size for entry in self.of_this_cluster]
+        sample = [self.of_this_cluster[index] for index in backups_to_probe(sizes)]
+        worth_reading = self.of_this_cluster[:_RECENT_MANIFESTS] + self.series[:1] + sample
         self._manifests_worth_reading = {entry.manifest_id for entry in worth_reading}
 
     @cached_property
@@ -117,11 +117,11 @@ class EarlierBackups:
         """
         selection = self.tags.selection
         if not self.series:
-            for entry in self.own:
+            for entry in self.of_this_cluster:
                 if self._is_continued(entry):
                     selection = entry.snapshot.tags.selection
                     break
-        return by_selection(self.own or self.named).get(selection, [])
+        return by_selection(self.of_this_cluster or self.named).get(selection, [])
 
     def _is_continued(self, entry: SnapshotEntry) -> bool:
         """Return whether the new backup is the successor of `entry`, although it selects different data.
@@ -178,7 +178,7 @@ class EarlierBackups:
         has a more recent backup.
         """
         open_gaps: dict[str, StoredGap] = {}
-        for selection, series in by_selection(self.own).items():
+        for selection, series in by_selection(self.of_this_cluster).items():
             for gap in self.gaps(series[0]) + self.gaps(last_compared(series)):
                 open_gaps[gap.key] = gap
             if selection == self.tags.selection:
@@ -192,7 +192,7 @@ class EarlierBackups:
         gap, and there may be thousands of both.
         """
         newest: dict[Hashable, SnapshotEntry] = {}
-        intact = [entry for entry in self.own if not entry.damaged]
+        intact = [entry for entry in self.of_this_cluster if not entry.damaged]
         for entry in intact:
             tags = self._listed[entry.manifest_id].tags
             # Without the tag `databases`, only the manifest lists them. So a backup whose manifest may be
@@ -237,7 +237,7 @@ class EarlierBackups:
         does not count as the last backup, because nobody reads its warnings.
         """
         names = {gap.database for gap in self.open_gaps().values() if gap.lost and gap.database}
-        for entry in self.series + self.own:
+        for entry in self.series + self.of_this_cluster:
             if entry.snapshot.tags.reason:  # an escrow: the backup that a repair makes first
                 continue
             names.update(self.databases(entry) or ())

@@ -29,7 +29,7 @@ from hasteward.pipelines.snapshots.dump_choice import is_capture
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.holders import last_with_rows
 from hasteward.pipelines.snapshots.manifests import manifest_of, require_format
-from hasteward.pipelines.snapshots.missing_rows import missing_tables
+from hasteward.pipelines.snapshots.missing_rows import tables_without_rows
 from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.ports.comparison import CompareOptions, RowComparison
@@ -253,7 +253,7 @@ class ComparisonRun:
         Raises InvalidInput if ``--table`` names such a table. Otherwise the other tables are compared.
         """
         source, *others = sides
-        missing = missing_tables(source, self._manifest(source))
+        missing = tables_without_rows(source, self._manifest(source))
         unread = [table for table in missing if table.is_unread and table.database == database]
         if self.asked.tables:
             unread = [table for table in unread if any(map(table.is_named, self.asked.tables))]

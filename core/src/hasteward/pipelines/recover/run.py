@@ -46,7 +46,7 @@ from hasteward.pipelines.restore.run import (
 )
 from hasteward.pipelines.snapshots.hold import shared_lock
 from hasteward.pipelines.snapshots.manifests import manifest_of
-from hasteward.pipelines.snapshots.missing_rows import missing_tables
+from hasteward.pipelines.snapshots.missing_rows import tables_without_rows
 from hasteward.ports.context import DumpOptions, DumpProof, RestoreOptions, RestoreOutcome
 from hasteward.ports.lineage import Lineage
 from hasteward.ports.recovery import (
@@ -447,7 +447,7 @@ def _unread_tables(history: ClusterHistory, planned: PlannedRecovery) -> list[Ga
         return []
     base = snapshot_by_id(history.listing, planned.base)
     gaps = []
-    for table in missing_tables(base, manifest_of(history.repository, base)):
+    for table in tables_without_rows(base, manifest_of(history.repository, base)):
         if table.is_unread and (table.database, table.name) in planned.without_rows:
             text = f"table {table} lacks the rows that could not be read for backup {base.snapshot.short_id}"
             gaps.append(Gap(UNREAD_TABLE, text, str(table), missing=True, database=table.database))

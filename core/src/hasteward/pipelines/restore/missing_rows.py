@@ -15,7 +15,7 @@ from hasteward.domain.snapshots.lost_data import NAMED_LOSSES
 from hasteward.domain.suggestion import Flags, Hint, Suggestion, with_flags
 from hasteward.domain.units import some_of
 from hasteward.pipelines.snapshots.holders import last_with_rows
-from hasteward.pipelines.snapshots.missing_rows import MissingTable
+from hasteward.pipelines.snapshots.missing_rows import TableWithoutRows
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.repository import Repository
 
@@ -43,14 +43,14 @@ class MissingRows:
 
     repository: Repository
     entry: SnapshotEntry
-    tables: Sequence[MissingTable]
+    tables: Sequence[TableWithoutRows]
     options: RestoreOptions
     command: str
     plain_command: str
     features: frozenset[Feature]
 
     @cached_property
-    def _holders(self) -> dict[MissingTable, Snapshot]:
+    def _holders(self) -> dict[TableWithoutRows, Snapshot]:
         """The last backup with the rows of each of the first few tables."""
         unread_first = sorted(self.tables, key=lambda table: not table.is_unread)
         return last_with_rows(self.repository, self.entry, unread_first[:NAMED_LOSSES])
@@ -119,7 +119,7 @@ class MissingRows:
         """Return the restores that add the missing rows afterwards, each with its purpose."""
         return list(dict.fromkeys(self._follow_up(table, older) for table, older in self._holders.items()))
 
-    def _follow_up(self, table: MissingTable, older: Snapshot) -> str:
+    def _follow_up(self, table: TableWithoutRows, older: Snapshot) -> str:
         """Return the narrowest restore of `table` from the `older` backup, with its purpose."""
         date = f"{older.time:%Y-%m-%d %H:%M} UTC"
         words = ["--snapshot", older.short_id, "--database", table.database]

@@ -43,7 +43,7 @@ from hasteward.pipelines.snapshots.dump_choice import choose_point, is_capture
 from hasteward.pipelines.snapshots.gap_notes import gap_note
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.manifests import manifest_of, require_format, require_proven
-from hasteward.pipelines.snapshots.missing_rows import MissingTable, missing_tables
+from hasteward.pipelines.snapshots.missing_rows import TableWithoutRows, tables_without_rows
 from hasteward.pipelines.snapshots.ownership import identify_while_opening, if_identifying
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
@@ -387,7 +387,7 @@ class _RestoreRun:
     def _require_table_rows(self, entry: SnapshotEntry, manifest: Manifest) -> None:
         """Raise InvalidInput if the table that ``--table`` names could not be read for this backup."""
         options = self.request.options
-        named = self._missing_tables(entry, manifest) if options.table else []
+        named = self._tables_without_rows(entry, manifest) if options.table else []
         if unread := [table for table in named if table.is_unread]:
             raise self._missing_rows(entry, unread).not_in_backup()
 
@@ -396,7 +396,7 @@ class _RestoreRun:
         options = self.request.options
         if options.only_adds or (self.identity and self.identity.empty):
             return ()
-        missing = self._missing_tables(entry, manifest)
+        missing = self._tables_without_rows(entry, manifest)
         emptied = [table for table in missing if plan.gives_up or not table.is_unread]
         if not emptied:
             return ()
@@ -409,21 +409,21 @@ class _RestoreRun:
 
     def report_unread_tables(self, entry: SnapshotEntry, manifest: Manifest) -> UnrestoredRows:
         """Warn of the restored tables that lack their rows though nobody excluded them, and return these."""
-        unread = [table for table in self._missing_tables(entry, manifest) if table.is_unread]
+        unread = [table for table in self._tables_without_rows(entry, manifest) if table.is_unread]
         if not unread:
             return UnrestoredRows()
         rows = self._missing_rows(entry, unread)
         self.context.reporter.emit(rows.warning())
         return rows.unrestored()
 
-    def _missing_tables(self, entry: SnapshotEntry, manifest: Manifest) -> list[MissingTable]:
+    def _tables_without_rows(self, entry: SnapshotEntry, manifest: Manifest) -> list[TableWithoutRows]:
         """Return those of the tables to restore whose rows are not in the backup."""
         options = self.request.options
         restored = Selection(options.databases)
-        tables = [table for table in missing_tables(entry, manifest) if restored.holds(table.database)]
+        tables = [table for table in tables_without_rows(entry, manifest) if restored.holds(table.database)]
         return [table for table in tables if not options.table or table.is_named(options.table)]
 
-    def _missing_rows(self, entry: SnapshotEntry, tables: Sequence[MissingTable]) -> MissingRows:
+    def _missing_rows(self, entry: SnapshotEntry, tables: Sequence[TableWithoutRows]) -> MissingRows:
         request = self.request
         return MissingRows(
             self.repository,

@@ -35,7 +35,7 @@ from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import selection_of
 from hasteward.pipelines.snapshots.manifests import ManifestReader, read_manifest
-from hasteward.pipelines.snapshots.missing_rows import MissingTable, missing_tables
+from hasteward.pipelines.snapshots.missing_rows import TableWithoutRows, tables_without_rows
 from hasteward.ports.repository import Repository
 
 if TYPE_CHECKING:
@@ -73,7 +73,7 @@ def _is_unread(entry: SnapshotEntry, manifest: Manifest, database: str, table: s
     """Return whether the rows of `table` could not be read for the backup; False if `table` is ""."""
     if not table:
         return False
-    unread = (missing for missing in missing_tables(entry, manifest) if missing.is_unread)
+    unread = (missing for missing in tables_without_rows(entry, manifest) if missing.is_unread)
     return any(missing.database == database and missing.is_named(table) for missing in unread)
 
 
@@ -84,7 +84,7 @@ def _is_listed_as_unread(entry: SnapshotEntry, database: str, table: str) -> boo
     prefix = f"{database}."
     for gap in entry.gaps:
         if gap.code == UNREAD_TABLE and gap.subject.startswith(prefix):
-            unread = MissingTable(database, gap.subject.removeprefix(prefix), is_unread=True)
+            unread = TableWithoutRows(database, gap.subject.removeprefix(prefix), is_unread=True)
             if unread.is_named(table):
                 return True
     return False
@@ -170,8 +170,8 @@ def _prefetch_manifests(repository: Repository, backups: Sequence[SnapshotEntry]
 
 
 def last_with_rows(
-    repository: Repository, lacking: SnapshotEntry, tables: Sequence[MissingTable]
-) -> dict[MissingTable, Snapshot]:
+    repository: Repository, lacking: SnapshotEntry, tables: Sequence[TableWithoutRows]
+) -> dict[TableWithoutRows, Snapshot]:
     """Return, for each table that has one, the last backup with its rows from before the backup `lacking`."""
     snapshot = lacking.snapshot
     tags = snapshot.tags
@@ -193,7 +193,7 @@ def last_with_rows(
     return holders
 
 
-def _may_have_rows(entry: SnapshotEntry, table: MissingTable, lacking: SnapshotEntry) -> bool:
+def _may_have_rows(entry: SnapshotEntry, table: TableWithoutRows, lacking: SnapshotEntry) -> bool:
     """Return whether a backup may have the table's rows, as far as its tags tell."""
     snapshot = entry.snapshot
     is_selected = Selection.of(snapshot.selection).holds(table.database)
@@ -208,7 +208,7 @@ def _may_have_rows(entry: SnapshotEntry, table: MissingTable, lacking: SnapshotE
     return not any(gap.id in summaries for gap in entry.gaps)
 
 
-def _has_rows(manifests: ManifestReader, table: MissingTable, entry: SnapshotEntry) -> bool:
+def _has_rows(manifests: ManifestReader, table: TableWithoutRows, entry: SnapshotEntry) -> bool:
     manifest = manifests.read(entry)
     if manifest is None:
         return False

@@ -13,8 +13,11 @@ from hasteward.domain.snapshots.manifest import Manifest
 
 
 @dataclass(frozen=True, slots=True)
-class MissingTable:
-    """A table or collection whose rows are not in a backup. Unless it `is_unread`, the user excluded them."""
+class TableWithoutRows:
+    """A table or collection whose rows a backup has left out. This is no loss: the server may have the rows.
+
+    `is_unread` is True if the rows could not be read, and False if the user has excluded them.
+    """
 
     database: str
     name: str
@@ -30,7 +33,7 @@ class MissingTable:
         return name.replace('"', "") in {with_schema, without_schema}
 
 
-def missing_tables(entry: SnapshotEntry, manifest: Manifest) -> list[MissingTable]:
+def tables_without_rows(entry: SnapshotEntry, manifest: Manifest) -> list[TableWithoutRows]:
     """Return the tables whose rows the backup lacks, because they were excluded or could not be read.
 
     The catalog lists both kinds together, and the backup's gaps tell which of the tables could not be read.
@@ -48,18 +51,18 @@ def missing_tables(entry: SnapshotEntry, manifest: Manifest) -> list[MissingTabl
                 is_unread = not may_lack_rows(entry.snapshot, name)
             else:
                 is_unread = False
-            tables.append(MissingTable(database, name, is_unread))
+            tables.append(TableWithoutRows(database, name, is_unread))
     # Earlier releases recorded an unread table only as a gap.
     only_in_gaps = unread_names - {str(table) for table in tables}
     return tables + _unread_tables(only_in_gaps, catalog.databases or ())
 
 
-def _unread_tables(full_names: Collection[str], databases: Collection[str]) -> list[MissingTable]:
+def _unread_tables(full_names: Collection[str], databases: Collection[str]) -> list[TableWithoutRows]:
     """Return the table that each ``DATABASE.TABLE`` names in one of the `databases`, as unread."""
     tables = []
     for full_name in sorted(full_names):
         for database in sorted(databases):
             prefix = f"{database}."
             if full_name.startswith(prefix):
-                tables.append(MissingTable(database, full_name.removeprefix(prefix), is_unread=True))
+                tables.append(TableWithoutRows(database, full_name.removeprefix(prefix), is_unread=True))
     return tables
