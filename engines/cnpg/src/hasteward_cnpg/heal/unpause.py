@@ -14,15 +14,20 @@ def has_paused(record: Record) -> bool:
 
 
 def can_fail_over(record: Record) -> bool:
-    """Return whether the operator may have the cluster for as long as it needs to restore a primary.
+    """Return whether this unfinished repair may resume reconciliation, so that a lost primary is replaced.
 
-    It may recreate the pod of a fenced member meanwhile, which rewinds a former primary. So the stopped
-    member must have been compared with the primary, and all captures must be complete. A promotion has done
-    both when it has started the new primary.
+    During a failover, the operator may recreate the pod of a fenced member, and that rewinds a former
+    primary. The rewind would destroy the commits that only this member has. So the repair must have compared
+    the stopped member with the primary (VERIFY), and must have saved every member that it captures (CAPTURE).
+    In a promotion, the start of the new primary (START) comes after the comparison.
     """
-    milestones = [entry for entry in record.entries if entry.act.kind in {StepKind.VERIFY, StepKind.START}]
+    comparisons = [entry for entry in record.entries if entry.act.kind in {StepKind.VERIFY, StepKind.START}]
+    if not comparisons:
+        return False
     captures = [entry for entry in record.entries if entry.act.kind == StepKind.CAPTURE]
-    return bool(milestones) and all(entry.state is ActState.DONE for entry in milestones + captures)
+    is_compared = all(entry.state is ActState.DONE for entry in comparisons)
+    is_captured = all(entry.state is ActState.DONE for entry in captures)
+    return is_compared and is_captured
 
 
 def can_unpause(record: Record) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from hasteward.app.output.report import as_hasteward_error
 from hasteward.app.world import is_out_of_reach
@@ -28,6 +28,13 @@ _LEAST_KEPT = timedelta(hours=1)
 _ADD_A_JOB = (
     'add [jobs.logs] with command = "backup" and method = "logs", or logsSchedule to the BackupPolicy'
 )
+
+
+class _SavedLogs(NamedTuple):
+    """A cluster's `chains` of saved logs, newest first. They are unknown unless the repository `was_read`."""
+
+    chains: Sequence[LogChain]
+    was_read: bool
 
 
 def has_logs(run: Execution, request: ClusterRequest) -> bool:
@@ -58,7 +65,8 @@ def check_saved_logs(
     checks: list[Check] = []
     try:
         if has_logs(run, request):
-            for check in _checks(run, request, own_jobs[0].repository if own_jobs else repository, own_jobs):
+            logs_repository = own_jobs[0].repository if own_jobs else repository
+            for check in _check_cluster(run, request, logs_repository, own_jobs):
                 checks.append(check)  # noqa: PERF402  an error must not discard the checks before it
     except Exception as failure:  # noqa: BLE001  it must not stop the checks of other clusters
         if own_jobs:
@@ -68,23 +76,33 @@ def check_saved_logs(
     return checks
 
 
-def _checks(
+def _check_cluster(
     run: Execution, request: ClusterRequest, repository: RepositoryRequest | None, jobs: Sequence[LogJob]
 ) -> Iterator[Check]:
-    chains = _read_chains(run, request, repository)
-    if chains:
-        yield _describe_chain(chains[0], request, jobs)
+    """Yield the checks of the logs in `repository`, of the cluster's log `jobs`, and of its server."""
+    saved = _read_saved_logs(run, request, repository)
+    if saved.chains:
+        yield _describe_chain(saved.chains[0], request, jobs)
     source = read_logs(run, request)
-    if not (jobs or chains):
-        # In Kubernetes, a policy may save them to a repository that cannot be read here.
-        if chains is not None or request.via is not None:
+    if saved.chains:
+        yield from _check_jobs(source, jobs)
+    elif jobs:
+        if saved.was_read:
+            text = f"no logs are saved yet; job {jobs[0].name} starts with the next backup or run"
+            yield Check("logs", text)
+        yield from _check_jobs(source, jobs)
+    else:
+        # In Kubernetes, a policy may save the logs to a repository that cannot be read here.
+        is_on_host = request.via is not None
+        if saved.was_read or is_on_host:
             text = "the server writes logs, but no job saves them: its loss costs all writes since a backup"
             yield Check("logs", text, remedy=_ADD_A_JOB)
         if provides(source, LogAdvice):
             yield from source.checks(timedelta())
-        return
-    if chains == []:
-        yield Check("logs", f"no logs are saved yet; job {jobs[0].name} starts with the next backup or run")
+
+
+def _check_jobs(source: LogSource, jobs: Sequence[LogJob]) -> Iterator[Check]:
+    """Yield a problem for each job that may not save the logs, and the checks of the server's settings."""
     for job in jobs:
         if names := unallowed(job.selection, job.may_contain, source.databases):
             text = f"job {job.name} cannot save the logs: {exclusion_error(names).message}"
@@ -93,18 +111,18 @@ def _checks(
     yield from check_settings(source, min((job.period for job in jobs if job.period), default=timedelta()))
 
 
-def _read_chains(
+def _read_saved_logs(
     run: Execution, request: ClusterRequest, repository: RepositoryRequest | None
-) -> list[LogChain] | None:
-    """Return the cluster's chains, newest first; None if no repository can be read."""
+) -> _SavedLogs:
+    """Read the cluster's chains of saved logs, if there is a repository that can be read."""
     if repository is None or is_out_of_reach(repository):
-        return None
+        return _SavedLogs((), was_read=False)
     try:
         opened = run.repository(repository)
         opened.open()
-        return log_chains(opened.snapshots(), str(request.cluster))
+        return _SavedLogs(log_chains(opened.snapshots(), str(request.cluster)), was_read=True)
     except HastewardError:
-        return None  # the check of the repository says why
+        return _SavedLogs((), was_read=False)  # the check of the repository says why
 
 
 def _describe_chain(chain: LogChain, request: ClusterRequest, jobs: Sequence[LogJob]) -> Check:

@@ -295,9 +295,10 @@ class _Comparison:
         # A privilege that needs SET ROLE afterwards is lost to an application that did not need it before.
         views = [self._acting(role, set_role=False), self._acting(role, set_role=True)]
         for change, subjects in self._changes.items():
-            losses = (_lost(change, earlier, later, of_public=role == PUBLIC) for earlier, later in views)
-            if lost := next(filter(None, losses), ""):
-                subjects_by_loss[lost] += subjects
+            for earlier, later in views:
+                if lost := _describe_loss(change, earlier, later, is_public=role == PUBLIC):
+                    subjects_by_loss[lost] += subjects
+                    break
         earlier, later = views[-1]
         if not subjects_by_loss and not later & (self.after.roles | _PREDEFINED.keys()):
             objects = self.before.objects or {}
@@ -328,26 +329,37 @@ class _Comparison:
         return next((role for role, count in counts.items() if 2 * count > len(owned)), "")
 
 
-def _lost(change: _Change, earlier: set[str], later: set[str], *, of_public: bool) -> str:
-    """Name what is lost on an object by a role that acts as the roles `earlier` before and `later` after.
+def _describe_loss(change: _Change, roles_before: set[str], roles_after: set[str], *, is_public: bool) -> str:
+    """Describe what a role loses on an object: ``ownership of``, ``INSERT, SELECT on``, or "" for nothing.
 
-    What was granted to PUBLIC counts only for the losses `of_public`.
+    The role has the privileges of `roles_before` before the `change`, and those of `roles_after` after it.
+    `is_public` says that the role is PUBLIC. A lost grant to PUBLIC is reported for PUBLIC alone, and not
+    again for every role.
     """
-    if change.after.owner in later:
+    owns_afterwards = change.after.owner in roles_after
+    if owns_afterwards:
         return ""
-    if change.before.owner in earlier:
+    owned_before = change.before.owner in roles_before
+    if owned_before:
         return _OWNERSHIP
-    kept = {
-        (name, column) for role, name, column in change.after.privileges if role == PUBLIC or role in later
-    }
-    for role in later & _PREDEFINED.keys():
-        kept.update((name, "") for name in _PREDEFINED[role].get(change.kind, ()))
-    grantees = {PUBLIC} if of_public else earlier
+    grantees = {PUBLIC} if is_public else roles_before
+    held = {(name, column) for role, name, column in change.before.privileges if role in grantees}
+    kept = _privileges_after(change, roles_after)
     lost = set()
-    for role, name, column in change.before.privileges:
-        if role in grantees and kept.isdisjoint({(name, column), (name, "")}):
+    for name, column in held - kept:
+        is_kept_on_whole_object = (name, "") in kept
+        if not is_kept_on_whole_object:
             lost.add(f"{name} ({column})" if column else name)
     return f"{', '.join(sorted(lost))} on" if lost else ""
+
+
+def _privileges_after(change: _Change, roles: set[str]) -> set[tuple[str, str]]:
+    """Return name and column of each privilege that the `roles` have after the change; "" is all columns."""
+    grantees = roles | {PUBLIC}
+    privileges = {(name, column) for role, name, column in change.after.privileges if role in grantees}
+    for role in roles & _PREDEFINED.keys():
+        privileges.update((name, "") for name in _PREDEFINED[role].get(change.kind, ()))
+    return privileges
 
 
 def _describe_subject(subject: str) -> str:

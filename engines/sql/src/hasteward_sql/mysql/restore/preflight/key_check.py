@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -58,34 +59,36 @@ def doubts_of_parents(
     source: RestoreSource,
     dumped_schema: str,
 ) -> KeyDoubts:
-    """Return the doubts about the keys of other tables of `live` to which `table` in `source` refers."""
-    name = f"{live.name}.{table}"
-    read_child = partial(_Sides(context, server, live, table).read_dumped, source, dumped_schema)
+    """Return the doubts about the parents of `table`: the other tables to which its foreign keys refer.
+
+    The restore takes the rows of `table` from `source`, but leaves its parents in the schema `live` as they
+    are. If a parent's key stands for another row by now, the restored rows get the wrong parent.
+    """
+    child_name = f"{live.name}.{table}"
+    child_sides = _Sides(context, server, live, table)
+    read_child = partial(child_sides.read_dumped, source, dumped_schema)
     try:
-        child, _ = read_child(lambda _columns, _lines: None)
+        child, _ = read_child(_ignore_rows)
     except RunFailed as error:
-        return not_checked(f"the parents of {name}", error)
-    children: dict[str, list[Referrer]] = {}
+        return not_checked(f"the parents of {child_name}", error)
+    keys_by_parent: dict[str, list[Referrer]] = defaultdict(list)
     for key in child.foreign_keys:
         (parent,) = key.parent
-        if key.parent != child.name and parent in live.tables:
-            children.setdefault(parent, []).append(
-                Referrer(name, key.columns, key.parent_columns, read_child)
-            )
-    found = []
-    for parent, referrers in children.items():
-        sides = _Sides(context, server, live, parent)
-        dumped = partial(sides.read_backup, source, dumped_schema)
-        found.append(
-            find_parent_doubts(
-                f"{live.name}.{parent}",
-                sides.describe,
-                dumped=dumped,
-                live=sides.read_live,
-                children=referrers,
-            )
+        is_other_table = key.parent != child.name
+        if is_other_table and parent in live.tables:
+            keys_by_parent[parent].append(Referrer(child_name, key.columns, key.parent_columns, read_child))
+    doubts = []
+    for parent, foreign_keys in keys_by_parent.items():
+        parent_sides = _Sides(context, server, live, parent)
+        parent_doubts = find_parent_doubts(
+            f"{live.name}.{parent}",
+            parent_sides.describe,
+            dumped=partial(parent_sides.read_backup, source, dumped_schema),
+            live=parent_sides.read_live,
+            children=foreign_keys,
         )
-    return KeyDoubts().including(found)
+        doubts.append(parent_doubts)
+    return KeyDoubts().including(doubts)
 
 
 def doubts_of_undo(
@@ -133,7 +136,7 @@ class _Sides:
         """Return the definition of the live table."""
         place = (self.schema.name, self.table)
         options = definitions_options(self.server, self.schema.name, [self.table])
-        return self._dump(place, options, lambda _columns, _lines: None)
+        return self._dump(place, options, _ignore_rows)
 
     def read_live(self, take: TakeLines) -> RowSetFacts:
         """Pass on the live rows, and return the table's counters and the foreign keys into it."""
@@ -218,6 +221,10 @@ class _Sides:
 
     def _folded(self, name: str) -> str:
         return name.lower() if self.server.lower_case else name
+
+
+def _ignore_rows(_columns: Sequence[str], _lines: bytes) -> None:
+    """Take the rows of a table of which only the definition is needed."""
 
 
 def _blank_catalog(schema: str) -> dict[str, object]:

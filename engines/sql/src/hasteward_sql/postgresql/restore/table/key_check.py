@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
@@ -77,34 +78,50 @@ def doubts_of_restore(
 def doubts_of_parents(
     context: EngineContext, login: Login, database: str, whole: WholeTable | None, source: RestoreSource
 ) -> KeyDoubts:
-    """Return the doubts about the keys of other tables to which the rows of `whole` in `source` refer.
+    """Return the doubts about the parents of a table: the other tables to which its foreign keys refer.
 
-    A copy has no `whole`, and no foreign keys.
+    The restore takes the rows of the table `whole` from `source`, but leaves its parents as they are. If a
+    parent's key stands for another row by now, the restored rows get the wrong parent.
+
+    `whole` is None if the table is restored as a copy, which has no foreign keys.
     """
     if whole is None:
         return KeyDoubts()
-    children: dict[QualifiedName, list[Referrer]] = {}
-    for link in whole.links:
-        if link.columns and link.table in whole.objects and link.other not in whole.objects:
-            own, referred = zip(*link.columns, strict=True)
-            read = partial(_read_dumped, source, database, tuple(link.table))
-            children.setdefault(link.other, []).append(Referrer(str(link.table), own, referred, read))
-    found = []
-    for name, referrers in children.items():
+    doubts = []
+    for parent_name, foreign_keys in _keys_by_parent(whole, source, database).items():
         try:
-            parent = read_existing(context, login, database, name)
+            live_parent = read_existing(context, login, database, parent_name)
         except RunFailed as error:
-            found.append(not_checked(str(name), error))
+            doubts.append(not_checked(str(parent_name), error))
             continue
-        if parent:
-            sides = _Sides(context, login, parent)
-            dumped = partial(sides.read_backup, source)
-            found.append(
-                find_parent_doubts(
-                    str(name), sides.describe, dumped=dumped, live=sides.read_live, children=referrers
-                )
+        if live_parent:
+            parent_sides = _Sides(context, login, live_parent)
+            parent_doubts = find_parent_doubts(
+                str(parent_name),
+                parent_sides.describe,
+                dumped=partial(parent_sides.read_backup, source),
+                live=parent_sides.read_live,
+                children=foreign_keys,
             )
-    return KeyDoubts(tuple(printable(KeyDoubts().including(found).notes)))
+            doubts.append(parent_doubts)
+    notes = KeyDoubts().including(doubts).notes
+    return KeyDoubts(tuple(printable(notes)))
+
+
+def _keys_by_parent(
+    whole: WholeTable, source: RestoreSource, database: str
+) -> dict[QualifiedName, list[Referrer]]:
+    """Return the foreign keys from a restored table and its partitions into other tables, by their parent."""
+    keys_by_parent: dict[QualifiedName, list[Referrer]] = defaultdict(list)
+    for link in whole.links:
+        child, parent = link.table, link.other
+        is_foreign_key = bool(link.columns)
+        leads_outside = child in whole.objects and parent not in whole.objects
+        if is_foreign_key and leads_outside:
+            child_columns, parent_columns = zip(*link.columns, strict=True)
+            read_child = partial(_read_dumped, source, database, tuple(child))
+            keys_by_parent[parent].append(Referrer(str(child), child_columns, parent_columns, read_child))
+    return keys_by_parent
 
 
 def doubts_of_undo(
