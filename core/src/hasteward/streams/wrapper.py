@@ -37,6 +37,7 @@ reset its parent's trap. So the watcher repeats it before its KILL, late enough 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import Literal
 
@@ -47,28 +48,51 @@ STREAM_MARK = "hasteward-stream"
 #: marks a short read, or a stream of a run without a Lease; it is never treated as an orphan
 READ_MARK = "hasteward-read"
 
-#: tee(1) copies every byte three times, 8 KiB at a time. This uses the system calls tee and splice, which
-#: pass on pages, as many as a pipe holds. Descriptor 5 leads to the digest. If one end is not a pipe, or the
-#: numbers of the system calls are not known for this architecture, it runs tee(1). Dump programs write 4 KiB
-#: at a time, and each write would wake every process behind it; so after a small piece it pauses for 3 ms, if
-#: the pipes could be made large enough for that. The script is sent in the URL of the request, whose length
-#: is limited, so it is as short as possible.
-_BRANCH = """use Config;
-$^F = 9;
-$_ = $Config{archname};
-($t, $s) = /^x86_64-/ ? (276, 275) : /^aarch64-/ ? (77, 76) : ();
-open D, ">&=5";
-$w = grep fcntl($_, 1031, 1e6), *STDIN, *STDOUT, *D;
-$n = $t && -p STDIN && -p STDOUT ? syscall $t, 0, 5, 1e6, 0 : -1;
-exec "tee", "/dev/fd/5" if $n < 0;
-while ($n) {
-  select $u, $u, $u, .003 if $w > 2 && $n < 1e5;
-  $m = syscall $s, 0, 0, 1, 0, $n, 0;
-  die $! if $m < 1;
-  $n = $n - $m || syscall $t, 0, 5, 1e6, 0;
-  die $! if $n < 0;
-}
+# The constants of the Perl below. Python fills them in, so their names take no room in the URL.
+#: Linux's numbers of the system calls tee and splice
+_X86_64_CALLS = (276, 275)
+_AARCH64_CALLS = (77, 76)
+_F_SETPIPE_SZ = 1031
+_NO_FLAGS = _NO_OFFSET = 0
+_INPUT_FD, _OUTPUT_FD, _DIGEST_FD = 0, 1, 5
+_HIGHEST_FD = 9
+_PIPE_BYTES = "1e6"
+_SMALL_PIECE_BYTES = "1e5"
+_PAUSE_SECONDS = ".003"
+
+#: Copies its input to its output and to the digest. tee(1) copies every byte three times, 8 KiB at a time.
+#: This uses the system calls tee and splice, which pass on pages, as many as a pipe holds.
+#: It is sent between single quotes, so only its comments may contain one.
+_BRANCH_SOURCE = f"""
+use Config;
+# Descriptors up to this number stay open in tee(1).
+$^F = {_HIGHEST_FD};
+$_ = $Config{{archname}};
+($tee, $splice) = /^x86_64-/ ? {_X86_64_CALLS} : /^aarch64-/ ? {_AARCH64_CALLS} : ();
+open DIGEST, ">&={_DIGEST_FD}";
+# Enlarge the three pipes, and count those that allow it.
+$large = grep fcntl($_, {_F_SETPIPE_SZ}, {_PIPE_BYTES}), *STDIN, *STDOUT, *DIGEST;
+
+# tee gives a piece to the digest, but leaves it in the input. $left is what the output still lacks of it.
+$left = $tee && -p STDIN && -p STDOUT ? syscall $tee, {_INPUT_FD}, {_DIGEST_FD}, {_PIPE_BYTES}, {_NO_FLAGS}
+  : -1;
+# The architecture is unknown, one end is not a pipe, or the system call is refused.
+exec "tee", "/dev/fd/{_DIGEST_FD}" if $left < 0;
+
+while ($left) {{
+  # Dump programs write 4 KiB at a time, and each write would wake every process behind this one.
+  # So pause after a small piece, if all three pipes can hold what arrives meanwhile.
+  select undef, undef, undef, {_PAUSE_SECONDS} if $large > 2 && $left < {_SMALL_PIECE_BYTES};
+  $moved = syscall $splice, {_INPUT_FD}, {_NO_OFFSET}, {_OUTPUT_FD}, {_NO_OFFSET}, $left, {_NO_FLAGS};
+  die $! if $moved < 1;
+  # Take the next piece when this one has been moved. At the end of the input, tee returns 0.
+  $left = $left - $moved || syscall $tee, {_INPUT_FD}, {_DIGEST_FD}, {_PIPE_BYTES}, {_NO_FLAGS};
+  die $! if $left < 0;
+}}
 """
+#: The script is sent in the URL of the request, whose length is limited. So it loses its comments, its
+#: indentation, its line breaks, and the spaces after its commas.
+_BRANCH = re.sub(r"\n *(#.*)?|(?<=,) ", "", _BRANCH_SOURCE)
 
 #: $a is the algorithm; ``auto`` becomes the one that long streams from this place should use.
 _START = r"""t=
@@ -89,6 +113,7 @@ _SHORT = "elif ! command -v sha256sum >/dev/null 2>&1; then d='openssl dgst -sha
 _LONG = f"""elif openssl dgst -sha256 -r </dev/null >/dev/null 2>&1; then d='openssl dgst -sha256 -r'; fi
 if LC_ALL=C perl -e 1 >/dev/null 2>&1; then c='env LC_ALL=C PERL5OPT= perl -e' p='{_BRANCH}'; fi
 """
+# shellcheck disable=SC3045  # dash, bash and busybox all have `ulimit -v`
 _LIMITS = """n=; if command -v nice >/dev/null 2>&1; then n='nice -n 5'; fi
 [ "$m" = 0 ] || ulimit -v "$m"
 """
@@ -123,6 +148,7 @@ _END = """
 exit "$r"
 """
 
+# shellcheck disable=SC3045  # status 2 shows that this shell lacks `read -t`
 #: The trailer is written in the background, and killed here if nobody reads it. A dead kubelet closes
 #: nothing, so the wait for the end of the input is limited to an hour; dash is the only shell whose read has
 #: no timeout.

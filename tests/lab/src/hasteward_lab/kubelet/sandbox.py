@@ -165,12 +165,14 @@ def command(container: Container, status_descriptor: int) -> list[str]:
 
 #: Only a child enters the container's PID namespace, so fork. The parent closes its copies of the pipes, so
 #: that a close by the command takes effect, and then exits as the command does.
-_FORK_SCRIPT = """$p = fork // die $!;
-exec { $ARGV[0] } @ARGV or exit 127 if !$p;
+_FORK_SCRIPT = """($NOT_FOUND, $SIGNAL_BITS, $STATUS_SHIFT) = (127, 0x7f, 8);
+$child = fork // die $!;
+exec { $ARGV[0] } @ARGV or exit $NOT_FOUND if !$child;
 close $_ for *STDIN, *STDOUT, *STDERR;
-waitpid $p, 0;
-kill $? & 127, $$ if $? & 127;
-exit $? >> 8;
+waitpid $child, 0;
+$signal = $? & $SIGNAL_BITS;
+kill $signal, $$ if $signal;
+exit $? >> $STATUS_SHIFT;
 """
 
 
