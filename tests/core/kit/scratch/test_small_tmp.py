@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from hasteward.kit.scratch.folder import _GUARD
 from hasteward_lab.repository import write_repository
 
 SCRIPT = """
@@ -34,3 +35,21 @@ def test_a_small_backup_is_verified_in_a_small_var_tmp(tmp_path: Path) -> None:
     done = subprocess.run(argv, env=environment, capture_output=True, text=True, check=False)
 
     assert done.returncode == 0, done.stderr
+
+
+FULL_TMP = """#!/bin/sh
+echo 'Filesystem 1024-blocks Used Available Capacity Mounted on'
+case $3 in /tmp) echo "$DEVICE 1000 990 10 99% /tmp" ;; *) echo "$DEVICE 1000 10 990 1% /var/my tmp" ;; esac
+"""
+
+
+@pytest.mark.parametrize("device", ["tmpfs", "pool/my data"])
+def test_a_full_tmp_is_avoided_whatever_its_device_is_called(tmp_path: Path, device: str) -> None:
+    (tmp_path / "df").write_text(FULL_TMP)
+    (tmp_path / "df").chmod(0o755)
+    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "DEVICE": device}
+
+    argv = ["sh", "-c", _GUARD, "sh", "", "500"]
+    done = subprocess.run(argv, env=environment, input="", capture_output=True, text=True, check=True)
+
+    assert Path(done.stdout.strip()).parent == Path("/var/tmp")

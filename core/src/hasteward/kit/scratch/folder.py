@@ -32,12 +32,14 @@ from hasteward.ports.kubernetes import Channel, ExecStream, ExitStatus, Output
 
 #: $1 is a folder to search for programs first, or ""
 _WITH_PATH = 'cd / && PATH=${1:+$1:}$PATH && export PATH && shift && exec "$@"'
+#: Finds the available KiB in the output of df, before the percentage. The name of a device may have spaces.
+_FREE_KIB = r"2s/.* \([0-9][0-9]*\)  *[0-9]*[-%] .*/\1/p"
 #: The guard: creates the folder, prints its path, and removes it when standard input ends.
 #: $1 is set for a recovery. $2 is the KiB that are needed: /tmp is often a small tmpfs.
 _GUARD = f"""umask 077
 trap '' TERM HUP PIPE
 l=/tmp n={TEMPLATE} needed=$2
-fits() {{ set -- $(df -P -k "$1" | tail -n 1); [ "$4" -ge "$needed" ]; }} 2>/dev/null
+fits() {{ [ "$(df -P -k "$1" | sed -n '{_FREE_KIB}')" -ge "$needed" ]; }} 2>/dev/null
 if [ -z "$TMPDIR" ] && ! fits /tmp && [ -w /var/tmp ] && fits /var/tmp; then l=/var/tmp; fi
 [ -z "$1" ] || {{ n={RECOVERY_PREFIX}XXXXXXXX; [ ! -w /var/tmp ] || l=/var/tmp; }}
 d=$(cd "${{TMPDIR:-$l}}" && mktemp -d "${{PWD%/}}/$n") || exit 1
