@@ -69,7 +69,7 @@ lint: setup-lint  ## style, imports between the rooms, syntax of the scripts
 	@ruff format --check $(PYTHON)
 	@lint-imports --no-cache --config import-contracts.toml
 	@for script in $(SCRIPTS); do sh -n "$$script"; done; for script in $(CI_SCRIPTS); do bash -n "$$script"; done
-	@if command -v shellcheck >/dev/null; then shellcheck $(SCRIPTS) $(CI_SCRIPTS); fi
+	@shellcheck $(SCRIPTS) $(CI_SCRIPTS)
 
 type: setup-type  ## mypy, strict
 	@mypy $(SOURCES)

@@ -19,6 +19,7 @@ from hasteward.ports.context import (
 )
 from hasteward.simple.definition import EngineDefinition
 
+# shellcheck disable=SC2209  # $s is the name of a shell, not its output
 #: Without pipefail, ``dump | gzip`` would succeed with half a dump. An older dash lacks that option.
 _STRICT_SHELL = 's=sh; sh -o pipefail -c : 2>/dev/null || s=bash; exec $s -e -o pipefail -c "$@"'
 #: ``report LOG PROGRAM...`` prints the exit status and the last output of a program. Its dots keep a long,

@@ -87,6 +87,7 @@ trap 'finish 1' TERM HUP PIPE
 [ -z "$t" ] || finish 1
 """
 
+# shellcheck disable=SC2154  # each request assigns $_data and $_nonce
 #: An upload's output is the data that its command has taken. The command reads the feed from descriptor 7.
 _RUN = r"""run() {
   trap : TERM PIPE

@@ -20,6 +20,7 @@ from hasteward.ports.host import Place
 # $0 of our wrappers is "<mark>:<run>:<nonce>". Field 5 of /proc/PID/stat is the process group, which is the
 # exec's own. POSIX sh and /proc only: not every image has ps and pkill. A process in another PID namespace is
 # visible only from a host; it is a stream in some container and not ours.
+# shellcheck disable=SC2013,SC2086  # paths in /proc have no spaces, and the fields of stat are to be split
 _KILL_OTHER_STREAMS = r"""trap 'exit 143' TERM
 n=$(exec readlink /proc/self/ns/pid 2>/dev/null)
 for f in $(exec grep -ls "$1[-:]" /proc/[0-9]*/cmdline); do

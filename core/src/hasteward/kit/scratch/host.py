@@ -20,6 +20,7 @@ from hasteward.ports.host import HostRef
 RECOVERY_PREFIX = "hasteward-scratch.at-"
 #: a folder with this file stays
 KEPT_FILE = ".kept"
+# shellcheck disable=SC2046,SC2086,SC2115  # lists of process ids and their files; the first line checks $d
 #: Stops the server of the folder $d and all else that was started there, and deletes it. A live server that
 #: is process 1 of a container restarts if an orphan dies of a signal, so there helpers first get time to end.
 REMOVE_SCRIPT = rf"""

@@ -59,6 +59,7 @@ from hasteward_cnpg.facts.objects import helper_facts, mapping, parse_volumes
 from hasteward_cnpg.facts.wal import parse_wal
 from hasteward_cnpg.resources import BOOTSTRAP_CONTAINER, CONTAINER, DATA_DIRECTORY, pod_of
 
+# shellcheck disable=SC2046  # splitting puts the numbers on one line
 #: $1 data directory, if PGDATA is not set. A slot's state file is the only source while the server is down.
 WAL = r"""
 d=${1:-${PGDATA:-/var/lib/postgresql/data/pgdata}}

@@ -150,6 +150,7 @@ def end_sessions(cluster: ClusterRef, member: str, role: str, *, idle: bool) -> 
     # anchored at the end, because "idle in transaction" begins the same
     state_pattern = " idle *$" if idle else ""
     pattern = rf"^postgres: ([^ ]+: )?{escaped_role} [^ ]+ (\[local]|[^ ]+\([0-9]+\))" + state_pattern
+    # shellcheck disable=SC2046  # a list of process ids
     script = 'kill $(grep -lszE "$1" /proc/[0-9]*/cmdline | cut -d/ -f3)'
     return _exec_command(cluster, member, "sh", "-c", script, "sh", pattern)
 

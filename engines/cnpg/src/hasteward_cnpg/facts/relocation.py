@@ -63,6 +63,7 @@ fi
 sync
 """
 )
+# shellcheck disable=SC2086  # $new is a list of options
 #: Recovers the server without starting it for clients, and makes checkpoints, at which PostgreSQL removes the
 #: WAL that nobody needs. $5 wal_keep_size in MB, $6 archive_mode, then SQL statements. The configured limits
 #: must not invalidate a slot here. A killed attempt leaves the postmaster.pid of a pod that is gone.

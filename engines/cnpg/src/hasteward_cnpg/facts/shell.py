@@ -137,7 +137,7 @@ for x do swap "$x"; done
 for l in "$n"/pg_tblspc/*; do
   [ -h "$l" ] || continue
   t=$(readlink "$l")
-  case $t in *".hasteward-new-$s") ln -sfn "${t%.hasteward-new-$s}" "$l" ;; esac
+  case $t in *".hasteward-new-$s") ln -sfn "${t%.hasteward-new-"$s"}" "$l" ;; esac
 done
 if [ -n "$w" ]; then
   swap "$w"

@@ -36,6 +36,7 @@ _ADD_ACCOUNT: Final = f"""
 REPLACE INTO mysql.global_priv VALUES ('localhost', '{RECOVERING}', JSON_OBJECT('access', ~0));
 FLUSH PRIVILEGES;
 """  # noqa: S608 - constants
+# shellcheck disable=SC2086  # $layout is a list of options
 #: $1 the folder with the data directory, $2 SQL to run at the start, then the server's options
 _START: Final = (
     r"""

@@ -25,6 +25,7 @@ SELECT 'member', node_uuid, node_name FROM mysql.wsrep_cluster_members;
 SET STATEMENT lock_wait_timeout = 1 FOR SELECT 'hasteward_events', COUNT(*) FROM mysql.event;
 """
 
+# shellcheck disable=SC2086  # $5 is one option or none
 #: $1 data directory, $2 configuration directory, $3 SQL statements, $4 not empty to run du even if the
 #: server answers, $5 another option of the client; stdin: an option file, or nothing
 STATUS: Final = (
@@ -115,6 +116,7 @@ done
 layout="--innodb-page-size=$((b ? 512 << b : 16384)) ${parts:+--innodb-data-file-path=$parts:autoextend}"
 """
 
+# shellcheck disable=SC2086  # $layout is a list of options
 #: $1 data directory (not written to), $2 scratch directory, $3 limit for the copy in KiB, $4 Galera library.
 #: Position and last view are in the system tablespace, the redo log and the schema mysql. Without the
 #: provider and binlog_format=ROW, the server refuses or skips the recovery.

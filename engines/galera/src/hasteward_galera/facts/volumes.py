@@ -58,6 +58,7 @@ rm -f "$1/{BOOTSTRAP_FILE}"
 if [ -n "$3" ]; then printf '%s\\n' "$3" >"$1/$2.new"; mv "$1/$2.new" "$1/$2"; fi
 sync
 """
+# shellcheck disable=SC2115  # $1 is a constant, and $2 is checked
 #: $1 data directory, $2 folder of the old data or "", $3 configuration directory, $4 name of the donor's
 #: file, $5 SQL; stdin: an option file, or nothing
 TIDY: Final = (

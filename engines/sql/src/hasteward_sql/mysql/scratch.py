@@ -74,6 +74,7 @@ until [ -S "$d/s" ] && [ -s "$d/pid" ]; do
 done
 """
 )
+# shellcheck disable=SC2086  # $o is a list of options
 #: Arguments: the folder, the flavour, the server program, the options with which the data directory is
 #: created as one word, the server's options. Clients find the socket through the option file in HOME, which
 #: overrides those of the machine. Without symbolic links, MariaDB ignores a DATA DIRECTORY. MySQL does not

@@ -174,6 +174,7 @@ FORGET = r"""
 exec rm -f "$1"
 """
 
+# shellcheck disable=SC2086  # $1 is one option or none
 #: standard input is a snapshot; $1 is ``-force`` or empty
 RESTORE = (
     _PROGRAM

@@ -13,6 +13,8 @@ if TYPE_CHECKING:
 
 # The scripts speak typer's protocol. Typer's own scripts offer file names whenever nothing else matches, even
 # for a cluster or an engine.
+# shellcheck shell=bash
+# shellcheck disable=SC2207  # IFS is a line break, and bash 3 lacks mapfile
 _BASH = r"""
 _hasteward_completion() {
     local IFS=$'\n' word words=() current=${COMP_WORDS[COMP_CWORD]#=}

@@ -79,9 +79,10 @@ class Alarm:
             "PATH": f"{search_path}:/usr/bin:/bin:{_SBIN}",
         }
         head = "".join(f"{name}={shlex.quote(value)}\n" for name, value in variables.items())
-        self._write_if_changed(
-            SCRIPT, f"{head}\n{Path(__file__).with_name(SCRIPT).read_text(encoding='utf-8')}"
-        )
+        # shellcheck shell=sh
+        # shellcheck disable=SC2154,SC2238  # `head` assigns the variables, and `jobs` is a file
+        script = f"{head}\n{Path(__file__).with_name(SCRIPT).read_text(encoding='utf-8')}"
+        self._write_if_changed(SCRIPT, script)
         self._write_if_changed("config", str(config))
         # clear the recorded failure, and make `set_addresses` write the routes again
         for name in ("broken", "addresses"):

@@ -63,6 +63,6 @@ def _show_standby_failure(stage: Stage, name: str) -> None:
 
 def _bao(stage: Stage, name: str, command: str) -> str:
     """Run a shell command in bao-0 with the root token, which is passed on stdin."""
-    script = f"export BAO_TOKEN=$(cat); {command}"
+    script = f"BAO_TOKEN=$(cat); export BAO_TOKEN; {command}"
     argv = ("hasteward", "lab", "exec", "--name", name, "bao-0", "--", "sh", "-c", script)
     return stage.run(*argv, stdin=stage.folder / "root-token")

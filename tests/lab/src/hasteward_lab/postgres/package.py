@@ -50,7 +50,9 @@ def build(scratch: Path, python: str) -> bytes:
                 )
                 archive.write(target, f"instance/{path.stem}.pyc")
                 target.unlink()
-    return _STUB.format(python=python, archive=ARCHIVE_LINK).encode() + packed.getvalue()
+    # shellcheck shell=sh
+    stub = _STUB.format(python=python, archive=ARCHIVE_LINK)
+    return stub.encode() + packed.getvalue()
 
 
 def _has_same_bytecode(python: str) -> bool:

@@ -52,6 +52,8 @@ _HARMLESS = (
     "*auto?rehash",
 )
 
+# shellcheck disable=SC2018,SC2019,SC2086  # names are ASCII, and `echo $1` trims the name of a group
+# shellcheck disable=SC2088,SC2094  # the tilde is a pattern, and no file is written
 #: Defines the shell function ``login_options CLIENT``, which prints the allowed options of the files and
 #: groups that the client's --help lists, and of the dump program's groups. Each option takes three lines:
 #:

@@ -35,6 +35,7 @@ from hasteward_sql.mysql.recovery.tolerance import ReplayTolerance
 
 _CHUNK_BYTES = 1024 * 1024
 _ALTER_EVENT = re.compile(rb"(?is)(?>(?:\s|/\*.*?\*/|(?:--\s|#)[^\n]*)*)ALTER(?=\s+EVENT\b)")
+# shellcheck disable=SC2086  # $p is one of two fixed names
 #: Takes the arguments q and p. Leaves in p and o the program that prints events as SQL, and its options.
 _PRELUDE = r"""cd "$TMPDIR" || exit
 q=$1 p=$2 o= c=; shift 2
@@ -43,10 +44,12 @@ q=$1 p=$2 o= c=; shift 2
 command -v $p >/dev/null || p=mysqlbinlog
 case $($p --no-defaults --help) in *gtid-strict-mode*) o="$o --skip-gtid-strict-mode" ;; esac
 """
+# shellcheck disable=SC2086  # $o is a list of options
 #: Prints the heading, with the time, of the event whose SQL is in line q.
 _LOCATE = r"""TZ=UTC $p --no-defaults $o --local-load="$TMPDIR/tmp" - <replayed 2>/dev/null | head -n "$q" |
   tr -d '\0' | LC_ALL=C sed -n 's/^#\([0-9]\{6\} [ 0-9:]\{8\}\) server id .*/\1/p' | tail -n 1
 """
+# shellcheck disable=SC2086  # $o is a list of options
 #: The SQL q follows the events, if they could all be printed.
 #: A second session reports progress while the server answers.
 _REPLAY = r"""exec 5<replay && mv replay replayed || exit

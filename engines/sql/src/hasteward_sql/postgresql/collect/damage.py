@@ -11,11 +11,13 @@ from hasteward_sql.postgresql.facts.damage import Damage, damage_in, has_lost_co
 from hasteward_sql.postgresql.facts.encoding import codec_of
 from hasteward_sql.postgresql.facts.excluded_rows import Name
 
+# shellcheck shell=sh
+_DISCARD_ROWS = 'while [ "$(head -c 16777216 | wc -c)" -gt 0 ]; do echo; done'
 #: The rows are not converted, since that can fail for a sound table. A line is printed for every 16 MiB of
 #: them, so that a large table is not taken for a stall.
-_SETUP = r"""SET statement_timeout = 0; SET lock_timeout = '2s'; SET row_security = off;
+_SETUP = rf"""SET statement_timeout = 0; SET lock_timeout = '2s'; SET row_security = off;
 SET client_min_messages = error;
-\o |while [ "$(head -c 16777216 | wc -c)" -gt 0 ]; do echo; done
+\o |{_DISCARD_ROWS}
 SELECT set_config('client_encoding', current_setting('server_encoding'), false);
 \echo <encoding :ENCODING >
 \set VERBOSITY verbose

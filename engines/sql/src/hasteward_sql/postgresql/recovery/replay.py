@@ -63,6 +63,7 @@ END
 pg_ctl -D "$1/data" -l "$1/log" -w -t 30 start >/dev/null 2>&1 || :
 head -n 1 postmaster.pid >../pid 2>/dev/null || :
 """
+# shellcheck disable=SC2086  # $s is a fixed word
 #: Waits up to a second. Prints the state, the KiB free, the segments restored, and the size of the log.
 _WATCH = f"""trap 'exit 143' TERM
 {FREE}cd "$1" || exit

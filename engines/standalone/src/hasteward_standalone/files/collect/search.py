@@ -24,6 +24,7 @@ from hasteward_standalone.files.collect.shell import (
 
 BOOT_ID_FILE = "/proc/sys/kernel/random/boot_id"
 _RESTIC_ENTRIES = ("config", "data", "index", "keys", "locks", "snapshots")
+# shellcheck shell=sh
 #: prints what each path is, and the path
 _LOOK = rf"""for p; do
   d=${{p%/*}}

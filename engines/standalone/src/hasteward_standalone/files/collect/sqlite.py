@@ -22,6 +22,7 @@ from hasteward_standalone.files.collect.shell import PREFIX, filter_paths
 #: the size of every database is a multiple of this
 _PAGE = 512
 _AT_ONCE = 500
+# shellcheck disable=SC2046  # splitting removes the padding of od
 #: how a database, a WAL and a hot journal begin; a file that cannot be read may be one
 _MAGIC = """for f in "./$p" "./$p-wal" "./$p-journal"; do
   [ -f "$f" ] || continue
@@ -66,6 +67,7 @@ try:
 except (OSError, sqlite3.Error) as error:
     sys.exit(str(error))
 """
+# shellcheck disable=SC2046  # splitting removes the padding of od
 #: Prints a copy of the database $1, or fails before it prints anything. $2 is a Python, $3 the code for it,
 #: $4 the database as a URI.
 #: The folder's name has the process id, so that a later run can remove what a killed one has left.

@@ -37,6 +37,7 @@ from hasteward_standalone.files.collect.shell import (
 from hasteward_standalone.files.collect.traces import HELD, RelatedTraces, lock_held, read_traces
 from hasteward_standalone.files.facts import Traces
 
+# shellcheck disable=SC2094  # the file is opened to be locked, and only its name is passed on
 #: Arguments: "holds:" and the name of the file, then the directories. Answers each line with "held", "lost",
 #: or the lock that was there first. Where no file can be made, no other run can restore either. A shell has
 #: few descriptors, so each directory gets a nested call, whose caller saves and keeps its own.

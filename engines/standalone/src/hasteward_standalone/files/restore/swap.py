@@ -73,6 +73,7 @@ _MISSING = f"""{_COUNT}read -r kept 2>/dev/null <"$1/.hasteward-count"
 case $kept in '' | *[!0-9]*) echo 0 ;; *) echo $((kept - $(count "$1"))) ;; esac"""
 # The marker says "out" before the first old entry moves and "in" after the last one, so it tells where every
 # entry belongs. A move is a rename on one volume and is atomic. Prints what the user has to be told.
+# shellcheck disable=SC2086  # $x and $c are lists of options
 _MOVES = r"""
 cd -- "$1" || exit 9
 stay=/
@@ -368,6 +369,7 @@ def _run_script(context: EngineContext, where: Place, script: str, *words: str) 
     that nothing runs if only a part arrives.
     """
     context.check_lease()
+    # shellcheck shell=sh
     feed = f"{{\n{SHELL}{WIPE}{NEXT_PATH}{STORE}{_COUNT}{_MOVES}{script}}}"
     return capture(context, where, changing_argv('eval "$(cat)"; exit 9', *words), feed=feed)
 

@@ -10,6 +10,7 @@ from hasteward_standalone.files.collect.scripts import changing_argv
 from hasteward_standalone.files.collect.shell import WIPE, run_restore_command, wipe_command
 from hasteward_standalone.files.collect.tar import SHELL
 
+# shellcheck disable=SC2086  # $x and $c are lists of options
 #: $1 the extracted folder, $2 its destination, $3 "volume" if that is on another volume
 _SPREAD = (
     SHELL

@@ -20,6 +20,7 @@ from hasteward_standalone.mongo.collect.archive import ArchiveWriter, Collection
 from hasteward_standalone.mongo.collect.client import Client, insert, oplog_archive
 from hasteward_standalone.mongo.collect.journal import lock_in
 
+# shellcheck disable=SC2059  # the documents are given as formats
 #: Arguments: the document, two beats and the release, as formats of printf; the commands for the document and
 #: for the others, in quotes; the options.
 #: A new child of a shell that traps TERM can lose that signal, so the heartbeat is started without the trap.

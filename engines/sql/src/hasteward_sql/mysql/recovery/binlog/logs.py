@@ -40,6 +40,7 @@ from hasteward_sql.mysql.recovery.binlog.reader import (
 )
 from hasteward_sql.mysql.recovery.replay_settings import ReplaySettings, read_replay_settings
 
+# shellcheck disable=SC2086  # $p is one of two fixed names
 #: Prints the log $1 with the program $2. With --raw that writes only to a file of that name, which is a link.
 #: The input is its option file.
 #: Unless $3 is 0, only so many bytes are printed. The program then fails if it has more, which is no error.
