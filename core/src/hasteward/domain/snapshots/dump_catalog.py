@@ -99,7 +99,7 @@ class DumpCatalog:
 
     @property
     def _databases_key(self) -> str:
-        """The key of the databases. The dumps of MariaDB and MySQL call them schemas."""
+        """The key of the databases. Some engines call them schemas."""
         return "databases" if "databases" in self.stored else "schemas"
 
     @property
