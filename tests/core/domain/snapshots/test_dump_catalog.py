@@ -150,6 +150,14 @@ def test_a_statistic_is_found_under_any_key() -> None:
     assert catalog.table_sizes("shop") == {"orders": 5, "users": 6}
 
 
+def test_an_event_with_the_name_of_a_statistic_is_no_statistic() -> None:
+    catalog = DumpCatalog(
+        {"schemas": {"shop": {"counts": {"events": 1}}}, "events": {"shop": {"counts": "on"}}}
+    )
+
+    assert catalog.statistic("counts") == {("shop", "events"): 1}
+
+
 def test_a_measurement_has_a_size_a_sample_and_columns() -> None:
     rows = {"orders": "5120 a b |c,d", "users": "7 a", "tags": "3 |c |d", "log": "0"}
 

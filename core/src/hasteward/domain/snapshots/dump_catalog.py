@@ -211,8 +211,14 @@ class DumpCatalog:
 
 
 def _numbers(entry: Mapping[str, Any], statistic: Statistic) -> dict[str, int]:
-    """Return a statistic of a database's entry. An engine stores null if it could not count."""
-    stored = entry.get(statistic) or {}
+    """Return a statistic of a database's entry.
+
+    An engine stores null if it could not count. In a list of a schema's events or sequences, the word can be
+    the name of an object.
+    """
+    stored = entry.get(statistic)
+    if not isinstance(stored, Mapping):
+        return {}
     return {name: int(number) for name, number in stored.items()}
 
 
