@@ -96,6 +96,25 @@ def test_a_fenced_primary_freezes_the_loop(site: Any) -> None:
     site.until(lambda: "pg-3" in site.lab.pods)
 
 
+def test_a_primary_is_not_replaced_while_it_starts_after_its_fence(site: Any) -> None:
+    """pkg/management/postgres/instance.go, RequestAndWaitFencingOff: it reports mightBeUnavailable until its
+    server has started.
+    """
+    file = "$PGDATA/pg_logical/replorigin_checkpoint"
+    site.lab.fence("pg-1")
+    site.until(lambda: site.status["readyInstances"] == 2 and not site.server_runs("pg-1"))
+    # The start waits for the content of this file.
+    site.shell("pg-1", f"mv {file} {file}.kept && mkfifo {file}")
+    site.lab.unfence("pg-1")
+    try:
+        site.until(lambda: site.server_runs("pg-1"))
+        site.stays(lambda: site.status["targetPrimary"] == "pg-1", 3.0)
+    finally:
+        site.shell("pg-1", f"exec 3>{file} 4<{file}.kept && mv {file}.kept {file} && cat <&4 >&3")
+    site.healthy()
+    assert site.lab.primary == "pg-1"
+
+
 def test_all_fenced_and_annotations_that_cannot_be_read(site: Any) -> None:
     """pkg/utils/fencing.go: `*` fences all, a single name cannot be removed from it, invalid JSON fences
     none.

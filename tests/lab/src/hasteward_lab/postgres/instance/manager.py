@@ -344,6 +344,8 @@ class Manager:
             if not disk.has_room(self.settings.pgdata):
                 self._stay_stuck()
             self._start()
+            # The real manager reports mightBeUnavailable until then, so the operator does not fail over.
+            self.server.wait_accepting(_UNFENCE_PAUSE)
             self.fenced = False
             self._pause_scaled(_UNFENCE_PAUSE)
             while self._logins_fail():  # the real manager waits for a login, and sees no new fence meanwhile
@@ -351,7 +353,6 @@ class Manager:
 
     def _logins_fail(self) -> bool:
         """Whether the server, once it has started, refuses logins for a missing file."""
-        self.server.wait_accepting(_UNFENCE_PAUSE)
         try:
             self.server.sql("SELECT 1")
         except (OSError, wire.ServerError) as error:

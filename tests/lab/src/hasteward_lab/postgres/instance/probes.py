@@ -104,12 +104,13 @@ class Probes:
         """Answer the operator's status poll. A fenced instance answers 200 although its server is down."""
         manager = self._manager
         settings = self._manager.settings
+        was_fenced = manager.fenced
         base: dict[str, Any] = {
             "pod": {"metadata": {"name": settings.pod, "namespace": settings.namespace}},
             "isPodReady": self._ready,
             "isPrimary": settings.holds_primary(),
             "isPgRewindRunning": manager.rewinding,
-            "mightBeUnavailable": manager.fenced or is_fenced(manager.cluster, settings.pod),
+            "mightBeUnavailable": was_fenced or is_fenced(manager.cluster, settings.pod),
             "sessionID": self._session,
             "executableHash": manager.told.get("hash", ""),
             VERSION_FIELD: manager.told.get("version", ""),
@@ -120,7 +121,8 @@ class Probes:
         try:
             return 200, {**base, **report.ask(settings)}
         except (OSError, wire.ServerError, ValueError) as error:
-            if not manager.fenced:
+            # The fence may have begun or ended during the query.
+            if not was_fenced and not manager.fenced:
                 return 500, f"error while getting the instance status: {error}"
             return 200, {**base, "mightBeUnavailableMaskedError": str(error)}
 
