@@ -21,7 +21,14 @@ def stage() -> Stage:
 
 
 @pytest.fixture(scope="package")
-def bao() -> Iterator[Bao]:
-    """Three real servers for the folder; every test leaves them healthy."""
+def shared_bao() -> Iterator[Bao]:
+    """Three real servers for the folder."""
     with Lab.up(part="openbao", cluster="bao", namespace="vault", volume_size="256Mi") as lab:
         yield real.Bao(lab)
+
+
+@pytest.fixture
+def bao(shared_bao: Bao) -> Bao:
+    """The folder's servers, healthy whatever test ran before. Any of them may lead."""
+    shared_bao.reset()
+    return shared_bao

@@ -37,10 +37,9 @@ def health(report: TriageReport) -> list[Health]:
 
 
 def test_triage_backup_and_restore_by_content_with_the_shipped_roles_and_policies(bao: Bao) -> None:
-    # Triage reports the pre-restore copies that other tests have left.
-    discard(load_engine(plugin), bao.context(), CLUSTER, Unwanted())
+    leader = bao.leader()
     bao.lab.clear_audit()
-    bao.put("kept", "old")
+    bao.put("kept", "old", leader)
     store = FakeRepository()
     report = bao.triage(token="secret:hasteward-vault/backup", role="backup")
     assert (report.healthy, report.diagnoses) == (True, ())
@@ -48,17 +47,17 @@ def test_triage_backup_and_restore_by_content_with_the_shipped_roles_and_policie
     result = bao.backup(store, token="secret:hasteward-vault/backup", role="backup")
 
     assert result.member == report.details["leader"]
-    bao.put("kept", "new")
-    bao.put("added", "later")
+    bao.put("kept", "new", leader)
+    bao.put("added", "later", leader)
     with pytest.raises(RunFailed, match="permission denied") as caught:
         bao.restore(store, token="secret:hasteward-vault/backup")
     assert "deploy/vault/repair.hcl" in caught.value.hint
     assert caught.value.message.endswith("the old data is still live")
-    assert bao.get("kept") == "new"
+    assert bao.get("kept", leader) == "new"
 
     outcome = bao.restore(store, token="secret:hasteward-vault/repair").outcome
 
-    assert (bao.get("kept"), bao.get("added")) == ("old", None)
+    assert (bao.get("kept", leader), bao.get("added", leader)) == ("old", None)
     assert bao.triage().authority is Authority.PROVABLE
     path = outcome.kept[0].partition(":")[2]
     (kept,) = plugin.kept(bao.context(), CLUSTER)
@@ -68,7 +67,9 @@ def test_triage_backup_and_restore_by_content_with_the_shipped_roles_and_policie
     undone = bao.lab.exec(result.member, back, base64.b64decode(root))
     assert undone.returncode == 0, undone.stderr
     bao.until(lambda found: found.healthy)
-    assert (bao.get("kept"), bao.get("added")) == ("new", "later"), "what the restore replaced comes back"
+    assert (bao.get("kept", leader), bao.get("added", leader)) == ("new", "later"), (
+        "what the restore replaced comes back"
+    )
     discarded = discard(load_engine(plugin), bao.context(), CLUSTER, Unwanted(outcome.kept))
     assert [bool(data.run and data.size) for data in discarded] == [True]
     assert bao.lab.exec(result.member, ["test", "-e", path]).returncode == 1

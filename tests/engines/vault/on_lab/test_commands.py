@@ -21,13 +21,11 @@ WHERE = ("-e", "vault", "-c", "bao", "-n", "vault")
 
 @pytest.fixture
 def tool(bao: Bao, tmp_path: Path) -> Iterator[Hasteward]:
-    """The command line with an initialized repository; data kept by restores is removed afterwards."""
+    """The command line with an initialized repository."""
     word = f"canary-{secrets.token_hex(8)}"
     with Hasteward.on(bao.lab, tmp_path, context="repair", password=word) as made:
         cheap_repository(made.repository, word)
         yield made
-    for pod in bao.lab.pods:
-        bao.lab.exec(pod, ["sh", "-c", "rm -f /openbao/data/hasteward-kept-*"])
 
 
 def token_of(bao: Bao, key: str) -> str:

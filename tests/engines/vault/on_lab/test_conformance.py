@@ -60,8 +60,7 @@ class BaoSite(Site):
         self.bao.until(lambda found: found.healthy, seconds=120)
 
     def tidy(self) -> None:
-        for pod in self.lab.pods:
-            self.lab.exec(pod, ["sh", "-c", "rm -f /openbao/data/hasteward-kept-*"])
+        self.bao.remove_kept_data()
 
 
 @contextmanager
@@ -100,9 +99,10 @@ class TestVault(LabConformance):
 
     @pytest.fixture(scope="class")
     @classmethod
-    def site(cls, bao: Bao) -> BaoSite:
+    def site(cls, shared_bao: Bao) -> BaoSite:
         """The folder's cluster."""
-        made = BaoSite(bao)
+        shared_bao.reset()
+        made = BaoSite(shared_bao)
         made.settle()
         made.fill()
         return made

@@ -88,19 +88,16 @@ def test_two_of_three_down_is_told_and_what_is_left_can_be_saved(bao: Bao) -> No
 def test_with_the_majority_lost_for_good_a_survivor_goes_on_by_force_and_the_others_join_it(bao: Bao) -> None:
     """Two of three are lost: first only down, which decides nothing; then their claims are deleted."""
     leader = bao.leader()
-    others = [f"bao-{number}" for number in range(3) if f"bao-{number}" != leader]
     ordinal = int(leader[-1])
     bao.put("committed", "yes", leader)
-    bao.lab.stop(others[0])
-    lose(bao, others[1])
+    others = bao.stop_standbys()
+    bao.lose(others[1])
     report = bao.until(lambda found: any(d.id == "vault-may-return" for d in found.diagnoses))
     assert report.authority is Authority.UNDETERMINABLE
     with pytest.raises(Refused, match="cannot tell which member has the latest data"):
         bao.repair(FakeRepository(), instance=ordinal, force=True)
-    bao.lab.start(others[0])
-    lose(bao, others[0])
-    # An empty server that tries to join members without a leader may not answer for over a minute.
-    report = bao.until(lambda found: found.authority is Authority.MAJORITY_LOST, seconds=180)
+    bao.lose(others[0])
+    report = bao.until(lambda found: found.authority is Authority.MAJORITY_LOST, seconds=120)
     assert [(d.id, d.severity) for d in report.diagnoses if d.id == "vault-majority-lost"]
     with pytest.raises(Refused, match="name the member to continue with"):
         bao.repair(FakeRepository(), instance=ordinal)
@@ -115,12 +112,6 @@ def test_with_the_majority_lost_for_good_a_survivor_goes_on_by_force_and_the_oth
     report = bao.until(lambda found: found.healthy, seconds=120)
     assert report.details["quorum"]["reached"] == 3
     assert bao.get("committed", leader) == "yes"
-
-
-def lose(bao: Bao, name: str) -> None:
-    """Its claim is deleted with all that it held; it comes back empty."""
-    bao.lab.client.call("DELETE", f"/api/v1/namespaces/vault/persistentvolumeclaims/data-{name}")
-    bao.lab.delete_pod(name)
 
 
 def test_a_full_disk_is_told_before_it_stops_the_server(bao: Bao) -> None:

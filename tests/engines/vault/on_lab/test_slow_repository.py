@@ -30,5 +30,3 @@ def test_backup_and_restore_outlast_the_timeouts_of_a_request(bao: Bao) -> None:
         leader = bao.leader()
         for number in range(40):
             bao.call("DELETE", f"kv/bulk-{number}", None, leader)
-        for pod in bao.lab.pods:
-            bao.lab.exec(pod, ["sh", "-c", "rm -f /openbao/data/hasteward-kept-*"])

@@ -57,17 +57,8 @@ def dead_peer(bao: Bao) -> None:
 
 
 def majority_lost(bao: Bao) -> None:
-    lost = standbys(bao)
-    for name in lost:
-        bao.lab.stop(name)
-    bao.until(lambda report: not report.details["leader"])
-    bao.lab.operator_down()  # so that they cannot be unsealed before their claims are gone
-    for name in lost:
-        bao.lab.start(name)
-    for name in lost:
-        bao.lab.client.call("DELETE", f"/api/v1/namespaces/vault/persistentvolumeclaims/data-{name}")
-        bao.lab.delete_pod(name)
-    bao.lab.operator_up()
+    for name in bao.stop_standbys():
+        bao.lose(name)
     bao.until(lambda report: report.authority is Authority.MAJORITY_LOST, seconds=120)
 
 

@@ -19,9 +19,15 @@ from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward.testing.repository import FakeRepository
 from hasteward_lab.lab import Lab
+from hasteward_vault.analyse.leadership import claims_to_lead
+from hasteward_vault.evidence import Evidence
 from hasteward_vault.plugin import plugin
 
 from tests.engines.vault.support.vault_kit import CLUSTER, ENGINE
+
+
+def _all_vote(report: TriageReport) -> bool:
+    return all(member.details.get("voter") for member in report.assessments)
 
 
 class Bao:
@@ -37,11 +43,11 @@ class Bao:
         asked = {"pod": pod, "method": method, "path": path, "body": body}
         return self.lab.client.lab("POST", "openbao", asked)
 
-    def put(self, key: str, value: str, pod: str = "bao-0") -> None:
+    def put(self, key: str, value: str, pod: str) -> None:
         answer = self.call("POST", f"kv/{key}", {"value": value}, pod)
         assert answer == {}, answer
 
-    def get(self, key: str, pod: str = "bao-0") -> str | None:
+    def get(self, key: str, pod: str) -> str | None:
         answer = self.call("GET", f"kv/{key}", None, pod)
         return None if "404" in answer.get("lab_error", "") else str(answer["data"]["value"])
 
@@ -77,10 +83,37 @@ class Bao:
             clock.sleep(0.5)
         return report
 
+    def reset(self) -> None:
+        """Remove the data that restores have kept, and wait until all members are healthy and vote."""
+        self.lab.operator_up()
+        self.remove_kept_data()
+        self.until(lambda found: found.healthy and _all_vote(found), seconds=120)
+
+    def remove_kept_data(self) -> None:
+        for pod in self.lab.pods:
+            self.lab.exec(pod, ["sh", "-c", "rm -f /openbao/data/hasteward-kept-*"])
+
+    def stop_standbys(self) -> list[str]:
+        """Stop all standbys, and return their names once the leader has stepped down."""
+        standbys = sorted(set(self.lab.pods) - {self.leader()})
+        for name in standbys:
+            self.lab.stop(name)
+        self.until(lambda found: not any(map(claims_to_lead, found.evidence_as(Evidence).members)))
+        return standbys
+
+    def lose(self, name: str) -> None:
+        """Delete a member's PVC and pod, so that it comes back empty.
+
+        No leader may be about to step down. An empty server that has begun to join a leader answers no
+        request from the moment it is unsealed until a leader has accepted it.
+        """
+        self.lab.client.call("DELETE", f"/api/v1/namespaces/vault/persistentvolumeclaims/data-{name}")
+        self.lab.delete_pod(name)
+
     def take_out(self, stray: str) -> None:
         """Remove a standby from the peers, and leave it running."""
         # autopilot would bring back one that it is about to give a vote
-        self.until(lambda found: all(one.details.get("voter") for one in found.assessments), seconds=120)
+        self.until(_all_vote, seconds=120)
         self.call("POST", "sys/storage/raft/remove-peer", {"server_id": stray}, self.leader())
         self.until(lambda found: any(one.member == stray for one in found.diagnoses))
 
