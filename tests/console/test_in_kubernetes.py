@@ -104,13 +104,14 @@ def test_a_restore_that_has_not_started_is_pending_and_kubectl_cancels_it(tmp_pa
     assert "PostgreSQL · db" in pages[2]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def lab() -> Iterator[Lab]:
+    """A new lab for each test, because the tests stop members, change CRDs and count runs."""
     with archived_lab(members=2, volume_size="2Gi") as running:
         yield running
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def console(lab: Lab) -> Iterator[Console]:
     own, port = ("-n", "hasteward"), free_port()
     kubectl(lab, "create", "namespace", "hasteward")

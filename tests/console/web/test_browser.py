@@ -52,13 +52,32 @@ def browsing(fleet: demo.Fleet) -> Iterator[Page]:
     assert errors == []
 
 
+def new_fleet(folders: pytest.TempPathFactory) -> contextlib.AbstractContextManager[demo.Fleet]:
+    return demo.fleet(folders.mktemp("browser"), f"t{secrets.token_hex(4)}", (3,), ())
+
+
 @pytest.fixture(scope="module")
-def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[demo.Fleet]:
-    with demo.fleet(tmp_path_factory.mktemp("browser"), f"t{secrets.token_hex(4)}", (3,), ()) as made:
+def shared_fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[demo.Fleet]:
+    """For tests that need only the split brain of `billing`, and add only backups and rows to `shop`."""
+    with new_fleet(tmp_path_factory) as made:
         yield made
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
+def shared_page(shared_fleet: demo.Fleet) -> Iterator[Page]:
+    """A thread can have only one Playwright at a time, so no browser outlives its test."""
+    with browsing(shared_fleet) as opened:
+        yield opened
+
+
+@pytest.fixture
+def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[demo.Fleet]:
+    """For tests that need the first backups to be the latest, or leave gaps and repaired members."""
+    with new_fleet(tmp_path_factory) as made:
+        yield made
+
+
+@pytest.fixture
 def page(fleet: demo.Fleet) -> Iterator[Page]:
     with browsing(fleet) as opened:
         yield opened
@@ -98,7 +117,7 @@ def carry_out(page: Page, name: str = "", state: str = "Done") -> None:
 
 @pytest.mark.long
 def test_the_picture_of_the_readme(tmp_path: Path) -> None:
-    """WRITE_PICTURE=1 replaces the one in the manual. It comes first: a thread has only one Playwright."""
+    """WRITE_PICTURE=1 replaces the one in the manual."""
     picture = PICTURE if os.environ.get("WRITE_PICTURE") else tmp_path / PICTURE.name
     with demo.fleet(tmp_path, f"t{secrets.token_hex(4)}", (3, 2, 1, 0), ()) as fleet:
         # at its usual place, no command on the page has to name the file
@@ -151,41 +170,43 @@ def test_the_drawing_of_a_split_brain_says_what_triage_says(page: Page, fleet: d
     assert "cnpg-diverged" in page.locator(".findings h3 code").all_inner_texts()
 
 
-def test_a_split_brain_is_not_repaired_by_a_click(page: Page) -> None:
+def test_a_split_brain_is_not_repaired_by_a_click(shared_page: Page) -> None:
     fields = {"command": "repair", "cluster": "billing"}
 
-    answer = page.request.post("/plans", form=fields, headers={"Sec-Fetch-Site": "same-origin"})
+    answer = shared_page.request.post("/plans", form=fields, headers={"Sec-Fetch-Site": "same-origin"})
 
     assert answer.status == 409
     assert "--force" in answer.text()
 
 
-def test_after_an_accident_clicks_restore_the_rows_and_undo_that(page: Page, fleet: demo.Fleet) -> None:
+def test_after_an_accident_clicks_restore_the_rows_and_undo_that(
+    shared_page: Page, shared_fleet: demo.Fleet
+) -> None:
     table = HOSTILE.replace('"', '""')
-    sql(fleet, f'CREATE TABLE "{table}" AS SELECT generate_series(1, 50000); ANALYZE')
-    before = sql(fleet, ROWS)
-    page.goto("/cluster?name=shop")
-    page.get_by_role("button", name="Back up now").click()
-    carry_out(page)
-    sql(fleet, "DELETE FROM orders WHERE id % 2 = 0")
-    damaged = sql(fleet, ROWS)
+    sql(shared_fleet, f'CREATE TABLE "{table}" AS SELECT generate_series(1, 50000); ANALYZE')
+    before = sql(shared_fleet, ROWS)
+    shared_page.goto("/cluster?name=shop")
+    shared_page.get_by_role("button", name="Back up now").click()
+    carry_out(shared_page)
+    sql(shared_fleet, "DELETE FROM orders WHERE id % 2 = 0")
+    damaged = sql(shared_fleet, ROWS)
 
-    page.get_by_role("link", name="Show the cluster").click()
-    expect(page.locator(".growth")).to_contain_text("<img src=x onerror=alert(1)>")
-    inspect(page)
-    page.get_by_role("link", name="Restore", exact=True).click()
-    inspect(page)
-    page.get_by_label("Only this database").press("Enter")
-    expect(page.locator(".replaces")).to_contain_text("app")
-    inspect(page)
-    assert sql(fleet, ROWS) == damaged != before
-    carry_out(page, "shop")
-    assert sql(fleet, ROWS) == before
-    inspect(page)
+    shared_page.get_by_role("link", name="Show the cluster").click()
+    expect(shared_page.locator(".growth")).to_contain_text("<img src=x onerror=alert(1)>")
+    inspect(shared_page)
+    shared_page.get_by_role("link", name="Restore", exact=True).click()
+    inspect(shared_page)
+    shared_page.get_by_label("Only this database").press("Enter")
+    expect(shared_page.locator(".replaces")).to_contain_text("app")
+    inspect(shared_page)
+    assert sql(shared_fleet, ROWS) == damaged != before
+    carry_out(shared_page, "shop")
+    assert sql(shared_fleet, ROWS) == before
+    inspect(shared_page)
 
-    page.get_by_role("button", name="Undo this restore").click()
-    carry_out(page, "shop")
-    assert sql(fleet, ROWS) == damaged
+    shared_page.get_by_role("button", name="Undo this restore").click()
+    carry_out(shared_page, "shop")
+    assert sql(shared_fleet, ROWS) == damaged
 
 
 def restore_by_clicks(page: Page, name: str) -> None:
@@ -432,7 +453,7 @@ def test_a_run_has_failed_only_on_the_page_of_the_cluster_that_failed(page: Page
 
 
 @pytest.mark.parametrize("path", ["/runs", "/repositories", "/login"])
-def test_the_other_pages_have_no_fault(page: Page, path: str) -> None:
-    page.goto(path)
+def test_the_other_pages_have_no_fault(shared_page: Page, path: str) -> None:
+    shared_page.goto(path)
 
-    inspect(page)
+    inspect(shared_page)

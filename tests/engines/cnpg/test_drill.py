@@ -55,10 +55,11 @@ def test_the_pod_has_its_policy_as_owner_and_the_pull_secret_that_was_named(clus
 
 
 def test_without_network_policy_enforcement_nothing_is_loaded(cluster: Drills) -> None:
-    policy = cluster.lab.client.call("GET", f"{POLICIES}/hasteward-scratch")
-    cluster.lab.client.call(
-        "PUT", f"{POLICIES}/hasteward-scratch", {**policy, "spec": {**policy["spec"], "egress": [{}]}}
-    )
+    # A drill uses the policy of this name if there is one, and leaves it behind.
+    if cluster.lab.client.call("GET", POLICIES)["items"]:
+        cluster.lab.client.call("DELETE", f"{POLICIES}/hasteward-scratch")
+    spec = {"podSelector": {}, "policyTypes": ["Egress"], "egress": [{}]}
+    cluster.lab.client.call("POST", POLICIES, {"metadata": {"name": "hasteward-scratch"}, "spec": spec})
 
     (error,) = cluster.verify(status=21)["errors"]
 

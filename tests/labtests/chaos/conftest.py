@@ -31,7 +31,8 @@ def chaos_lab() -> Iterator[Lab]:
 
 @pytest.fixture
 def lab(chaos_lab: Lab) -> Iterator[Lab]:
-    """The lab, with all faults undone after each test."""
+    """The lab with all members ready. All faults are undone after each test."""
+    chaos_lab.wait_ready(timeout=60)
     yield chaos_lab
     chaos_lab.clear_faults()
     chaos_lab.chaos.heal()

@@ -25,6 +25,7 @@ def others(site: Any) -> list[str]:
 def test_the_most_advanced_replica_wins(site: Any) -> None:
     """internal/controller/replicas.go, pkg/postgres/status.go: ranked by received WAL, polled live."""
     old = site.lab.primary
+    timeline = site.status["timelineID"]
     behind, ahead = others(site)
     site.lab.chaos.partition(behind, old)
     receiver = "SELECT count(*) FROM pg_stat_wal_receiver"
@@ -51,7 +52,7 @@ def test_the_most_advanced_replica_wins(site: Any) -> None:
     assert site.lab.psql(ahead, "SELECT count(*) FROM won") == "1000"
     site.lab.start(old)
     site.healthy()
-    assert site.status["timelineID"] == 2
+    assert site.status["timelineID"] == timeline + 1
 
 
 def test_an_old_primary_is_rewound_before_its_fence_is_seen(site: Any) -> None:

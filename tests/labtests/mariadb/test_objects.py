@@ -100,6 +100,9 @@ def test_a_scaled_set_is_put_back_unless_the_operator_is_suspended(site: Any) ->
     assert site.stateful_set()["replicas"] == 4
     hand.suspend(lab, on=False)
     lab.wait(lambda: set(lab.pods) == {"db-0", "db-1", "db-2"}, 60)
+    for claim in ("storage-db-3", "galera-db-3"):
+        lab.client.call("DELETE", f"{CORE}/persistentvolumeclaims/{claim}")
+    lab.wait(lambda: len(names(site, "persistentvolumeclaims")) == 6)
 
 
 def test_the_status_tells_what_a_healthy_cluster_is(site: Any) -> None:

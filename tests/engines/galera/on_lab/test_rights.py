@@ -20,6 +20,7 @@ TRIED = {("get", "secrets"), ("get", "configmaps"), ("get", "pods/log")}
 @pytest.fixture
 def site(galera_lab: Site, tmp_path: Path) -> Site:
     found = Site(galera_lab.lab, tmp_path)
+    found.settle()
     found.hasteward("init")
     return found
 

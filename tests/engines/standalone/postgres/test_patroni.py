@@ -19,8 +19,9 @@ MEMBERS = ",".join(ADDRESSES.values())
 BY_LIST = ("-c", SCOPE, "--db-host", MEMBERS)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Node]]:
+    """A new cluster for each test, because the tests need an empty repository and jobs that never ran."""
     with patroni_cluster(tmp_path_factory.mktemp("patroni")) as members:
         primary, _ = by_role(members)
         primary.sql("CREATE DATABASE app")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import gzip
 import json
 import os
@@ -40,8 +41,8 @@ def declare(lab: Lab, name: str) -> None:
         kubectl(lab, "apply", "-n", "hasteward", "-f", "-", stdin=text.replace("restic/local", name))
 
 
-@pytest.fixture(scope="module")
-def lab() -> Iterator[Lab]:
+@contextlib.contextmanager
+def new_lab() -> Iterator[Lab]:
     with Lab.up(members=1) as lab:
         objects = kubectl(lab, "kustomize", str(DEPLOY / "operator")).replace("replicas: 2", "replicas: 0")
         kubectl(lab, "apply", "--server-side", "-f", "-", stdin=objects)
@@ -53,11 +54,25 @@ def lab() -> Iterator[Lab]:
         yield lab
 
 
+@contextlib.contextmanager
+def workstation(lab: Lab, folder: Path, repository: str) -> Iterator[Hasteward]:
+    """The command line, after it has initialized a declared repository."""
+    with Hasteward.on(lab, folder) as tool:
+        tool.environment["HASTEWARD_BACKUPS_PATH"] = f"kubernetes:{repository}"
+        tool.told("init")
+        yield tool
+
+
+@pytest.fixture(scope="module")
+def lab() -> Iterator[Lab]:
+    with new_lab() as lab:
+        yield lab
+
+
 @pytest.fixture(scope="module")
 def tool(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hasteward]:
-    with Hasteward.on(lab, tmp_path_factory.mktemp("workstation")) as tool:
-        tool.environment["HASTEWARD_BACKUPS_PATH"] = "kubernetes:near"
-        tool.told("init")
+    """Its repository gets no other backup than that of `backup`."""
+    with workstation(lab, tmp_path_factory.mktemp("workstation"), "near") as tool:
         yield tool
 
 
@@ -266,15 +281,18 @@ def test_every_command_works(tool: Hasteward, backup: list[Any], command: str, s
 
 
 @pytest.mark.long
-def test_passwords_are_changed_where_the_user_keeps_them(lab: Lab, tool: Hasteward, backup: object) -> None:
-    tool.told("key", "add", "--new-password-file", "second")
-    tool.told("key", "rotate", "--yes")
+def test_passwords_are_changed_where_the_user_keeps_them(tmp_path: Path) -> None:
+    """It has a lab of its own, because the repositories of the other tests share the Secret."""
+    with new_lab() as lab, workstation(lab, tmp_path, "near") as tool:
+        tool.told("backup", *PG)
+        tool.told("key", "add", "--new-password-file", "second")
+        tool.told("key", "rotate", "--yes")
 
-    stored = lab.client.call("GET", "/api/v1/namespaces/hasteward/secrets/restic-password")["data"]
-    assert base64.b64decode(stored["password"]).decode() != PASSWORD
-    keys = tool.told("key", "list", "--restic-password-file", "second", "--output", "json")[0]
-    assert len(json.loads(keys)["data"]["keys"]) == 2
-    tool.told("key", "list", "--restic-password-file", "password", status=12)
+        stored = lab.client.call("GET", "/api/v1/namespaces/hasteward/secrets/restic-password")["data"]
+        assert base64.b64decode(stored["password"]).decode() != PASSWORD
+        keys = tool.told("key", "list", "--restic-password-file", "second", "--output", "json")[0]
+        assert len(json.loads(keys)["data"]["keys"]) == 2
+        tool.told("key", "list", "--restic-password-file", "password", status=12)
 
 
 @pytest.mark.long
@@ -304,16 +322,20 @@ def test_a_gap_is_accepted_in_a_job(lab: Lab, tool: Hasteward) -> None:
 
 
 @pytest.mark.long
-def test_rows_are_compared_in_the_job_and_the_script_is_written_here(lab: Lab, tool: Hasteward) -> None:
-    lab.psql(
-        lab.primary, "CREATE TABLE keyed (word text PRIMARY KEY); INSERT INTO keyed VALUES ('lost')", "app"
-    )
-    tool.told("backup", *PG)
-    lab.psql(lab.primary, "DELETE FROM keyed", "app")
-    file = tool.folder / "back.sql"
+def test_rows_are_compared_in_the_job_and_the_script_is_written_here(lab: Lab, tmp_path: Path) -> None:
+    declare(lab, "rows")
+    with workstation(lab, tmp_path, "rows") as tool:
+        lab.psql(
+            lab.primary,
+            "CREATE TABLE keyed (word text PRIMARY KEY); INSERT INTO keyed VALUES ('lost')",
+            "app",
+        )
+        tool.told("backup", *PG)
+        lab.psql(lab.primary, "DELETE FROM keyed", "app")
+        file = tool.folder / "back.sql"
 
-    (database,) = tool.json("diff", "--rows", *PG, "--database", "app", "-o", str(file))["databases"]
+        (database,) = tool.json("diff", "--rows", *PG, "--database", "app", "-o", str(file))["databases"]
 
-    assert (file.stat().st_mode & 0o777, jobs(lab)) == (0o600, [])
-    subprocess.run(["sh", "-c", database["commands"]["apply"]], env=tool.environment, check=True)
-    assert lab.psql(lab.primary, "TABLE keyed", "app") == "lost"
+        assert (file.stat().st_mode & 0o777, jobs(lab)) == (0o600, [])
+        subprocess.run(["sh", "-c", database["commands"]["apply"]], env=tool.environment, check=True)
+        assert lab.psql(lab.primary, "TABLE keyed", "app") == "lost"

@@ -41,8 +41,9 @@ MOUNT = [
 ]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def lab() -> Iterator[Lab]:
+    """A new lab for each test, because the tests read its whole audit log, or replace the operator."""
     with Lab.up(members=2) as lab:
         yield lab
 
@@ -120,7 +121,7 @@ def test_hasteward_is_a_plugin_of_kubectl(lab: Lab) -> None:
     assert [(row["cluster"]["name"], row["state"]) for row in rows] == [(lab.cluster, "healthy")]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def installed(lab: Lab) -> None:
     """The operator as the manual installs it, and a policy for the database."""
     password = ["secret", "generic", "restic-password", "-n", "hasteward", "--from-literal=password=x"]
@@ -147,6 +148,7 @@ def test_a_database_that_names_a_policy_is_backed_up_and_triaged(lab: Lab, insta
 @pytest.mark.long
 def test_the_operator_may_read_the_lease_and_the_journal_of_a_cluster(lab: Lab, installed: None) -> None:
     """A role may grant a right only in another namespace than that of the database."""
+    lab.wait(lambda: f"{OURS}last-backup" in annotations(lab), 400)
     replica = next(pod for pod in lab.pods if pod != lab.primary)
     # The Lease is not read while one of the operator's own backups holds it.
     annotate(lab, "backup-schedule=never")
@@ -171,7 +173,8 @@ def read_there(lab: Lab) -> list[dict[str, Any]]:
     ]
 
 
-def test_the_operator_also_works_without_jobs(lab: Lab) -> None:
+def test_the_operator_also_works_without_jobs(lab: Lab, installed: None) -> None:
+    lab.wait(lambda: f"{OURS}last-backup" in annotations(lab), 400)
     # It does not see its predecessor's Jobs; next to one, its backup would fail and wait ten minutes.
     annotate(lab, "backup-schedule=never")
     # The volume is ReadWriteOnce: a late Job or a second replica on another node would never get it.

@@ -94,6 +94,7 @@ def tenant() -> Iterator[Tenant]:
 @pytest.mark.denied("hasteward-view", "update databaserestores/status")
 def test_a_tenant_restores_after_an_accident_and_kubectl_shows_it(tenant: Tenant) -> None:
     here = ("-n", tenant.lab.namespace)
+    earlier_swaps = tenant.swaps()
     tenant.sql("DELETE FROM orders")
 
     tenant.create("DatabaseRestore", "back", databases=["app"])
@@ -102,7 +103,7 @@ def test_a_tenant_restores_after_an_accident_and_kubectl_shows_it(tenant: Tenant
     tenant.confirm("back")
     done = tenant.until("back", "Succeeded")
 
-    assert (tenant.sql("SELECT count(*) FROM orders"), tenant.swaps()) == ("3", 1)
+    assert (tenant.sql("SELECT count(*) FROM orders"), tenant.swaps()) == ("3", earlier_swaps + 1)
     assert tenant.admin("get", *here, "dbb", "--no-headers").split()[2:4] == ["Succeeded", done["snapshot"]]
     assert "AwaitingConfirmation" in tenant.admin("get", *here, "events")
     assert (

@@ -54,7 +54,7 @@ class GaleraTenant(Tenant):
         self.lab.wait(has_saved, 400)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def tenant() -> Iterator[GaleraTenant]:
     """The backup has row 1, and the saved logs have row 2 and its deletion."""
     with hand.well(

@@ -231,9 +231,10 @@ def test_a_change_is_noticed_within_90_seconds_although_all_watches_are_silent(s
     # The watches that are already open stay silent.
     stage.lab.clear_faults()
 
+    problems = stage.events()["PolicyProblem"]
     stage.annotate(heal_timeout="soon")
 
-    stage.until(lambda: "PolicyProblem" in stage.events(), 95)
+    stage.until(lambda: stage.events()["PolicyProblem"] > problems, 95)
     stage.annotate(heal_timeout=None)
     stage.goes_on()
 
