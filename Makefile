@@ -64,7 +64,7 @@ costs: setup  ## time the new tests, and update tests/costs.tsv (PYTEST_ARGS=PAT
 	  $(PYTEST) -m "not long" --stopwatch="$$run" $(or $(PYTEST_ARGS),--part=new) || status=$$?; \
 	  python tests/support/record_costs.py "$$run"; [ $$status = 5 ] || exit $$status
 
-lint: setup-lint  ## style, imports between the rooms, syntax of the scripts
+lint: setup-lint  ## style, imports between the rooms, ShellCheck on the tools
 	@ruff check $(PYTHON)
 	@ruff format --check $(PYTHON)
 	@lint-imports --no-cache --config import-contracts.toml

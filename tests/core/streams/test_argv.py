@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import hashlib
 import itertools
+import os
 import subprocess
 from collections.abc import Callable
+from functools import partial
+from pathlib import Path
 from urllib.parse import urlencode
 
 import pytest
@@ -136,6 +139,56 @@ def test_on_this_machine_nothing_is_fed_unless_that_is_asked_for() -> None:
     plain = wrapper.local_argv(["x"], "download", run="r", nonce="n")
 
     assert plain == wrapper.local_argv(["x"], "download", run="r", nonce="n", fed=False)
+
+
+def local_trailer(word: str = wrapper.NO_DIGEST) -> bytes:
+    return f"n sha256        0 {word:>64}\n".encode()
+
+
+@pytest.mark.parametrize(("size", "uses_head"), [(1999, False), (2000, True)])
+@pytest.mark.parametrize(
+    "make",
+    [wrapper.download_argv, partial(wrapper.local_argv, direction="download")],
+    ids=["distant", "local"],
+)
+def test_a_long_feed_is_read_at_once(make: Callable[..., list[str]], size: int, uses_head: bool) -> None:
+    text = b"x" * (size - len(b"\n.\n")) + b"\n"
+    argv = make(["cat"], run="r", nonce="n", algorithm="sha256", fed=True, feed_bytes=size)
+
+    answer = spoken(argv, text + b".\n", close=False)
+
+    assert answer in {text + trailer(text, 0), text + local_trailer()}
+    assert (f"head -c {size}" in argv[2]) == uses_head
+
+
+def test_a_short_local_producer_ends_after_its_background_processes() -> None:
+    program = ["sh", "-c", "(sleep .2; echo late) & echo early"]
+    argv = wrapper.local_argv(program, "download", run="r", nonce="n", short=True)
+
+    assert spoken(argv, b"", close=False) == b"early\nlate\n" + local_trailer()
+
+
+def test_a_long_local_producer_writes_into_our_own_pipe() -> None:
+    argv = wrapper.local_argv(["readlink", "/proc/self/fd/1"], "download", run="r", nonce="n")
+
+    with subprocess.Popen(
+        argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True
+    ) as child:
+        assert child.stdout is not None
+        our_pipe = Path(f"/proc/self/fd/{child.stdout.fileno()}").readlink()
+        assert child.stdout.read() == os.fsencode(f"{our_pipe}\n") + local_trailer()
+
+
+@pytest.mark.parametrize(
+    ("program", "short", "word"),
+    [("true", True, wrapper.UNREAD), ("sh", True, wrapper.NO_DIGEST), ("true", False, wrapper.NO_DIGEST)],
+)
+def test_only_a_short_local_consumer_reports_unread_input(program: str, short: bool, word: str) -> None:
+    argv = wrapper.local_argv([program], "upload", run="r", nonce="n", short=short)
+
+    done = subprocess.run(argv, input=b"# data\n", capture_output=True, check=True, start_new_session=True)
+
+    assert done.stdout == local_trailer(word)
 
 
 def test_a_consumer_of_a_known_length_ends_although_its_input_stays_open() -> None:

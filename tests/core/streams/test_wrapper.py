@@ -311,6 +311,21 @@ def test_without_perl_a_stream_is_proven_all_the_same(shell: list[str], tmp_path
     assert err.strip() == b"3000000"
 
 
+def test_with_perl_a_stream_needs_no_tee(tmp_path: Path) -> None:
+    """The Perl falls back on tee(1), which would hide a wrong number of a system call."""
+    path = an_image_without_perl(tmp_path)
+    (tmp_path / "tee").unlink()
+    (tmp_path / "perl").symlink_to("/usr/bin/perl")
+    data = os.urandom(3_000_000)
+    argv = upload_argv(["sha256sum"], run="r", nonce=NONCE, algorithm="sha256")
+    out, err = start(["/bin/sh"], argv, path).communicate(data, timeout=20)
+
+    digest = hashlib.sha256(data).hexdigest()
+    trailer = parse_trailer(out, NONCE)
+    assert trailer is not None
+    assert (trailer.exit_status, trailer.digest, err) == (0, digest, f"{digest}  -\n".encode())
+
+
 def test_a_stream_that_is_not_a_pipe_is_still_copied(tmp_path: Path) -> None:
     data, given, answer = os.urandom(3_000_000), tmp_path / "given", tmp_path / "answer"
     given.write_bytes(data)
