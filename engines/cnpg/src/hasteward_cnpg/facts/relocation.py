@@ -52,7 +52,7 @@ MOVE_BACK: Final = (
 if [ -h "$p" ]; then
   rm -rf "$o" "$n" "$n.part"
   need=$(du -sk "$s/pg_wal" | cut -f 1)
-  free=$(df -Pk "${p%/*}" | awk 'NR == 2 { print $4 }')
+  free=$(df -Pk "${p%/*}" | awk 'NR == 2 { sub(/ +[0-9]*[-%] .*/, ""); print $NF }')
   [ "$free" -ge "$need" ] || { echo "$need KiB of WAL, $free KiB free" >&2; exit 7; }
   copy "$s/pg_wal" "$n"
   rm "$p"
@@ -90,7 +90,7 @@ d=${PGDATA:-$1}
 for f in "$d"/pg_wal/*.backup; do
   [ ! -f "$d/pg_wal/archive_status/${f##*/}.done" ] || rm -f "$f"
 done
-df -Pk "$d/pg_wal/." | awk 'NR == 2 { print $4 }'
+df -Pk "$d/pg_wal/." | awk 'NR == 2 { sub(/ +[0-9]*[-%] .*/, ""); print $NF }'
 """
 #: Marks segments as archived, so that PostgreSQL removes them. $1 data directory if PGDATA is not set, $2 the
 #: last segment that has been saved.

@@ -31,7 +31,7 @@ BATCH = 4
 #: bytes that are read twice, for a record that has begun in the batch before
 OVERLAP = 64 * MIB
 #: a shell function: the KiB that are free in the current directory
-FREE = "free() { df -Pk . | awk 'NR == 2 { print $4 }'; }\n"
+FREE = """free() { df -Pk . | awk 'NR == 2 { sub(/ +[0-9]*[-%] .*/, ""); print $NF }'; }\n"""
 #: All files are named as of timeline 1, because pg_waldump follows no fork. They stay for the replay, but
 #: with less than $5 KiB free the older segment $4 goes, and is fetched again then.
 _FETCH = f"""trap 'exit 143' TERM
