@@ -27,6 +27,8 @@ class Case:
     #: the seconds of the shared fixtures that started or stopped during this case
     fixture_seconds: dict[str, float] = field(default_factory=dict)
     outcome: str = "passed"
+    #: why the case has failed or was skipped; pytest prints that only at its end, which may never come
+    reason: str = ""
 
 
 class Stopwatch:
@@ -58,6 +60,7 @@ class Stopwatch:
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if not report.passed:
             self._case.outcome = report.outcome
+            self._case.reason += report.longreprtext
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_teardown(self, item: pytest.Function) -> None:
