@@ -144,12 +144,19 @@ def test_a_backup_that_leaves_out_a_schema_serves_for_the_others(mysql: bool) ->
         as_rows = ("--at", moment())
         site.sql("SET binlog_format = STATEMENT; INSERT INTO b.t VALUES (3, '')")
 
-        assert "leaves out schemas" in site.refusal(*as_rows)
+        assert "leaves out schemas" in site.refusal(*as_rows, "--database", "b")
         assert "statements have used b.t" in site.refusal("--at", moment(), "--database", "a")
         said = site.said("restore", *as_rows, "--database", "a", "--as", "c", "--yes")
 
         assert site.numbers("c.t") == "1,2"
         assert "the backup lacks b, so" in said
+
+        # Without --database, the schemas of the backup are restored, and the excluded one stays as it is.
+        said = site.said("restore", *as_rows, "--yes")
+
+        assert (site.numbers("a.t"), site.numbers("b.t")) == ("1,2", "2,3")
+        assert "the backup leaves out database b" in said
+        assert "matches nothing" not in said
 
 
 def test_what_a_function_of_a_schema_that_the_backup_lacks_has_written_is_not_lost_silently() -> None:

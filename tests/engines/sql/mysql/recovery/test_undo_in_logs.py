@@ -76,5 +76,5 @@ def test_a_restore_gets_a_backup_only_if_the_backups_leave_its_database_out() ->
         site.sql("INSERT INTO a.t VALUES (2, '')")
         site.save_logs(*allowed)
         site.replace_server()
-        site.said("restore", "--at", "latest", "--yes")
+        assert "matches nothing" not in site.said("restore", "--at", "latest", "--yes")
         assert site.numbers() == "1,2"

@@ -36,7 +36,7 @@ from hasteward_sql.mysql.dump.gaps import table_gaps
 from hasteward_sql.mysql.dump.lock_diagnosis import naming_locks
 from hasteward_sql.mysql.dump.position_report import report_position
 from hasteward_sql.mysql.dump.section_writer import ACCOUNTS_NOT_DUMPED, write_grants
-from hasteward_sql.mysql.dump.selection import warn_of_selection
+from hasteward_sql.mysql.dump.selection import warn_of_keys, warn_of_unmatched
 from hasteward_sql.mysql.dump.source import DumpSource, read_source, why_separately
 from hasteward_sql.mysql.facts.manifest import Catalog, SchemaEntry
 from hasteward_sql.table_rows import SIZED, cyclic_tables, manifest_rows, referenced_tables
@@ -55,18 +55,22 @@ def dump(
     flag_incomplete: SchemasCallback = None,
     announce: SchemasCallback = None,
     binlog_lock: bool = False,
+    is_recovered: bool = False,
 ) -> DumpProof:
     """Show the plan, then write every section of a server's dump to `sink`, holding the server's lock.
 
     `binlog_lock` allows a short pause of writes, to find the binary log position. `announce` is called with
     the schemas to dump, and `flag_incomplete` with the schemas that a restore has left incomplete.
+    `is_recovered` means that the server was loaded from a backup, so it may lack what `selection` excludes.
     """
     selection = selection or Selection()
     with naming_locks(context, server), locked(context, server, reading=True) as locked_context:
         check_backup_privileges(locked_context, server, selection)
         check_program(locked_context, server)
         source = read_source(locked_context, server, selection)
-        warn_of_selection(locked_context, server, source.available, selection)
+        if not is_recovered:
+            warn_of_unmatched(locked_context, source.available, selection)
+        warn_of_keys(locked_context, server, source.available, selection)
         if not locked_context.approve(_plan(cluster, server, source)):
             return DumpProof(server.where, server.version, (), planned_only=True)
         if announce:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
 from hasteward import EngineContext, InvalidInput, Selection, Warned, some_of
@@ -39,20 +39,16 @@ def select_schemas(
     return chosen, without_rows
 
 
-def warn_of_selection(
-    context: EngineContext, server: Server, schemas: Sequence[Schema], selection: Selection
-) -> None:
-    """Warn of exclusions that match nothing, and of foreign keys to rows that are left out."""
+def warn_of_unmatched(context: EngineContext, schemas: Sequence[Schema], selection: Selection) -> None:
+    """Warn of exclusions that match nothing."""
     names = [schema.name for schema in schemas]
-    chosen, without_rows = select_schemas(schemas, selection)
+    chosen, _ = select_schemas(schemas, selection)
     unmatched = [f"--exclude-database {name}" for name in selection.exclude_databases if name not in names]
     for pattern in selection.exclude_table_data:
         if not matching_tables(chosen, pattern, unread=True):
             unmatched.append(f"--exclude-table-data {pattern}")
     for option in unmatched:
         context.reporter.emit(Warned("dump.unmatched", f"{option} matches nothing"))
-    if selection:
-        _warn_of_keys(context, server, [schema.name for schema in chosen], without_rows)
 
 
 def matching_tables(schemas: Sequence[Schema], pattern: str, *, unread: bool = False) -> set[tuple[str, str]]:
@@ -82,16 +78,17 @@ def _matches_table(pattern: str, schema: str, table: str) -> bool:
     return any(name == pattern or fnmatchcase(name, pattern) for name in (table, f"{schema}.{table}"))
 
 
-def _warn_of_keys(
-    context: EngineContext, server: Server, chosen: Sequence[str], empty: Mapping[str, Sequence[str]]
+def warn_of_keys(
+    context: EngineContext, server: Server, schemas: Sequence[Schema], selection: Selection
 ) -> None:
-    """Warn of each foreign key from a table whose rows are dumped to a table whose rows are not.
-
-    `chosen` names the dumped schemas. `empty` has the tables whose rows are left out, by schema.
-    """
+    """Warn of each foreign key from a table whose rows are dumped to a table whose rows are not."""
+    if not selection:
+        return
+    chosen, without_rows = select_schemas(schemas, selection)
+    dumped = {schema.name for schema in chosen}
 
     def dumps_rows(schema: str, table: str) -> bool:
-        return schema in chosen and table not in empty.get(schema, ())
+        return schema in dumped and table not in without_rows.get(schema, ())
 
     for (schema, table, key), (parent_schema, parent) in read_parents(context, server).items():
         if dumps_rows(schema, table) and not dumps_rows(parent_schema, parent):

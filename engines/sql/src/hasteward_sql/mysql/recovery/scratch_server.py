@@ -154,7 +154,13 @@ class RecoveredMariadb:
         """Dump the recovered server, recording its source's time zone and the tables in doubt."""
         scratch, server = self.scratch, replace(self.scratch.server, zone=self.zone)
         proof = dump(
-            scratch.context, scratch.cluster, server, sink, options.selection, announce=options.announce
+            scratch.context,
+            scratch.cluster,
+            server,
+            sink,
+            options.selection,
+            announce=options.announce,
+            is_recovered=True,
         )
         if self.events:
             events = {
