@@ -76,6 +76,8 @@ class MariaDB:
     options: tuple[str, ...] = ()
     #: options for initializing the data directory
     fixed: tuple[str, ...] = ()
+    #: how long the statements of one call of `sql` may take, in seconds
+    patience: float = 60
 
     @property
     def socket(self) -> Path:
@@ -144,7 +146,7 @@ class MariaDB:
             errors="surrogateescape",
             env=environment,
             check=False,
-            timeout=60,
+            timeout=self.patience,
         )
         assert done.returncode == 0, done.stderr
         return done.stdout

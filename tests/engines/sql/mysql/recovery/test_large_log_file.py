@@ -12,6 +12,7 @@ from hasteward_sql.mysql.recovery.binlog.log_events import FORMAT, HEADER, MAGIC
 from hasteward_sql.mysql.recovery.binlog.reader import parse_events, skip_to
 
 from tests.engines.sql.mysql.support.binlog_kit import logged_site
+from tests.engines.standalone.support.standalone_kit import MariaDB
 
 GIB_4 = 2**32
 LENGTH = 40
@@ -45,7 +46,8 @@ def test_events_are_skipped_up_to_an_offset_at_which_one_begins() -> None:
 def test_a_transaction_over_4_gib_is_saved_and_replayed() -> None:
     """Each UPDATE logs 20 MB, because both images of a row have the blob. It needs 15 GB of free space."""
     with logged_site("--binlog-format=ROW") as site:
-        site.tool.patience = 1800
+        assert isinstance(site.server, MariaDB)
+        site.tool.patience = site.server.patience = 1800
         site.sql("USE a; CREATE TABLE wide SELECT seq, 0 AS n, REPEAT('x', 100000) AS x FROM seq_1_to_100")
         site.sql("ALTER TABLE a.wide ADD PRIMARY KEY (seq)")
         site.said("backup")

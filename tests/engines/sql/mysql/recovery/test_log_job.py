@@ -231,7 +231,10 @@ def test_doctor_names_what_the_log_job_lacks() -> None:
 @needs_mysql
 def test_doctor_asks_a_busy_mysql_for_binlog_lock() -> None:
     with logged_site(mysql=True) as site, ThreadPoolExecutor(1) as pool:
-        assert "binlog_lock" not in log_checks(site, LOG_JOB)
+        # The configuration has no prefix, so the host's own programs must be MySQL's.
+        assert isinstance(site.server, MySQL)
+        site.tool.environment["PATH"] = f"{site.server.path}:{site.tool.environment['PATH']}"
+        assert not re.search("binlog_lock|problem", log_checks(site, LOG_JOB))
         write = "UPDATE a.t SET x = UUID(); DO SLEEP(0.1)"
         loop = f"WHILE NOT EXISTS (SELECT 1 FROM b.t WHERE n = 0) DO {write}; END WHILE"  # noqa: S608 - the test's own
         site.sql(f"DELIMITER //\nCREATE PROCEDURE a.churn() {loop}//")
