@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from local_servers import mariadb_11_8
 
 from tests.engines.sql.mysql.support.binlog_kit import CONTENT, LOGGING, LoggedSite, logged_site, moment
 from tests.engines.sql.mysql.support.mysql_kit import needs_mysql
@@ -290,7 +291,10 @@ def test_pieces_are_cut_between_events_and_equal_the_servers_file(site: LoggedSi
 def test_encrypted_logs_without_checksums_come_back_in_the_lost_servers_zone(tmp_path: Path) -> None:
     (tmp_path / "keys").write_text("1;" + "ab" * 32)
     keys = ("--plugin-load-add=file_key_management", f"--file-key-management-filename={tmp_path}/keys")
-    with logged_site(*keys, "--encrypt-binlog", "--binlog-checksum=NONE", zone="Asia/Kolkata") as site:
+    options = (*keys, "--encrypt-binlog", "--binlog-checksum=NONE")
+    # Of the servers that tools/setup installs, only 11.8 has its plugins.
+    with mariadb_11_8(), logged_site(*options, zone="Asia/Kolkata") as site:
+        site.tool.environment["HASTEWARD_PROGRAMS"] = site.tool.environment["PATH"].partition(":")[0]
         site.said("backup")
         site.save_logs()
         site.sql("CREATE TABLE a.times (at DATETIME); INSERT INTO a.times VALUES (NOW()); FLUSH BINARY LOGS")
