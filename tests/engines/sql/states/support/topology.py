@@ -137,6 +137,7 @@ def _start(stack: ExitStack, kind: str, *options: str) -> Server:
     server: MariaDB | mysql_kit.MySQL
     if kind == "mysql":
         server = mysql_kit.MySQL(_folder(stack))
+        server.folder.chmod(0o755)  # The user of a scratch server looks for MySQL's programs there.
         stack.callback(server.stop)
         server.start("--gtid-mode=ON", "--enforce-gtid-consistency=ON", *options)
     else:
