@@ -151,7 +151,8 @@ def play(shop: Shop, seed: int) -> None:
     snapshots = [shop.backup()]
     story.have_accident()
     if story.has_second_backup:
-        snapshots.append(shop.backup())
+        # A cascade can delete most rows of the database, which a backup reports with status 5.
+        snapshots.append(shop.backup(f"--may-shrink={DATABASE}"))
     story.run(story.later_writes(), DATABASE, SPARE_DATABASE)
     expected = story.content(SPARE_DATABASE)
     assert story.content(DATABASE) != expected

@@ -138,9 +138,9 @@ class Shop:
         assert code == status, output + errors
         return Done(code, output, errors)
 
-    def backup(self) -> str:
+    def backup(self, *arguments: str) -> str:
         """Make a backup, and return its id."""
-        return str(self.hasteward("backup", "--output=json").data["snapshot"])
+        return str(self.hasteward("backup", *arguments, "--output=json").data["snapshot"])
 
     def diff(self, *arguments: str) -> Report:
         """Compare, and write `script`."""
