@@ -45,6 +45,8 @@ _THERE_BEFORE = re.compile(r'^(?:psql:.*)?ERROR:  role "postgres" already exists
 _SUPERUSER = re.compile(r"^(?:CREATE|ALTER) ROLE postgres(?:;| WITH .*)$")
 _SETTING = re.compile(r"^ALTER ROLE .* IN DATABASE .* SET ")
 _KEY = re.compile(r"^\\(?:un)?restrict ")
+#: the serial column of each table whose rows the regression suite numbers itself; emp1 is new in 18
+_COLLIDING = {"transition_table_level1": "level1_no", "transition_table_level2": "level2_no", "emp1": "id"}
 
 
 @dataclass
@@ -146,12 +148,11 @@ class Oracle:
 
 
 def advance_colliding(server: Postgres) -> None:
-    """Move the two sequences of the regression database whose next number violates a primary key."""
+    """Move the sequences of the regression database whose next number violates a primary key."""
     if "regression" not in server.names():
         return
-    for level in ("level1", "level2"):
-        table, column = f"transition_table_{level}", f"{level}_no"
-        if server.psql(f"SELECT to_regclass('{table}')", "regression"):
+    for table, column in _COLLIDING.items():
+        if server.psql(f"SELECT to_regclass('{table}_{column}_seq')", "regression"):
             statement = f"SELECT setval('{table}_{column}_seq', max({column})) FROM {table}"  # noqa: S608
             server.psql(statement, "regression")
 
