@@ -90,19 +90,19 @@ class Stopwatch:
 
 
 class Resume:
-    """Leaves out the cases that an earlier run has passed or skipped, as its stopwatch's `file` says."""
+    """Leaves out the cases that an earlier run has passed, as its stopwatch's `file` says."""
 
     def __init__(self, file: Path) -> None:
         outcomes = last_outcomes(read_cases(file))
-        self._finished = {node_id for node_id, outcome in outcomes.items() if outcome != "failed"}
+        self._passed = {node_id for node_id, outcome in outcomes.items() if outcome == "passed"}
 
     @pytest.hookimpl(wrapper=True)
     def pytest_collection_modifyitems(
         self, config: pytest.Config, items: list[pytest.Item]
     ) -> Generator[None, None, None]:
         yield  # A sweep's sample is chosen first, so that it is the sample of the earlier run.
-        config.hook.pytest_deselected(items=[item for item in items if item.nodeid in self._finished])
-        items[:] = [item for item in items if item.nodeid not in self._finished]
+        config.hook.pytest_deselected(items=[item for item in items if item.nodeid in self._passed])
+        items[:] = [item for item in items if item.nodeid not in self._passed]
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         """It is no error if no case is left."""
