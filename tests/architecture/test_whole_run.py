@@ -169,7 +169,7 @@ def test_no_run_begins_while_a_test_of_a_killed_run_still_uses_the_clone(project
     process.communicate()
     try:
         assert "is still running" in project.run(status=2)
-        assert row(project.run("--table", status=1), "shard-1") == ["interrupted", commit]
+        assert row(project.run("--table", status=1), "shard-1") == ["running or killed", commit]
     finally:
         os.kill(test_process, signal.SIGKILL)
 
@@ -193,6 +193,45 @@ def test_an_unknown_stage_is_refused_before_anything_is_forgotten(project: Proje
 
     assert "no stage is called 'shard-2'" in project.run("--again", "demo", "shard-2", status=2)
     assert row(project.run("--table", "demo"), "demo-only") == ["passed", commit]
+
+
+def test_a_damaged_record_is_refused_and_no_case_counts_once_it_is_deleted(project: Project) -> None:
+    project.commit("pass")
+    project.run("shard")
+    broken = project.commit("fail")
+    record = project.root / ".make/all/record.json"
+    record.write_text("")
+
+    refusal = project.run("shard", status=2)
+    record.unlink()
+    output = project.run("shard", status=1)
+
+    assert "delete it to begin anew" in refusal
+    assert row(output, "shard-1") == ["failed", broken, "1 failed, 2 passed"]
+
+
+def test_a_case_that_was_noted_only_in_part_runs_again(project: Project) -> None:
+    project.commit("fail")
+    project.run("shard", status=1)
+    cases = project.root / ".make/all/shard-1.cases"
+    cases.write_text(cases.read_text()[:-10])
+    project.commit("pass")
+
+    output = project.run("shard")
+
+    assert row(output, "shard-1")[-1] == "2 passed, 1 passed after failing"
+    assert project.cases_run() == ["first", "second", "third", "second", "third"]
+
+
+def test_a_failed_case_that_was_removed_stays_in_the_table(project: Project) -> None:
+    broken = project.commit("fail")
+    project.run("shard", status=1)
+    (project.root / "tests/core/test_it.py").write_text(TESTS.replace('"second", ', ""))
+    removed = project.commit("fail")
+
+    output = project.run("shard")
+
+    assert row(output, "shard-1") == ["passed", f"{broken} {removed}", "1 gone after failing, 2 passed"]
 
 
 def test_every_test_file_is_in_exactly_one_stage_of_the_sweep() -> None:

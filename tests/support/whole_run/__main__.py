@@ -17,13 +17,20 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO
 
-from whole_run.record import Record, Result
+from whole_run.record import DamagedRecordError, Record, Result
 from whole_run.stages import Stage, all_stages
 
 #: the lines of a failed stage's log that are printed; pytest's summary is at the end
 SHOWN_LINES = 30
 #: These would select fewer or other tests than the table says.
-NARROWING_VARIABLES = ("PYTEST_ADDOPTS", "PYTEST_ARGS", "SWEEP", "MAKEFLAGS", "PYTHONPATH")
+NARROWING_VARIABLES = (
+    "PYTEST_ADDOPTS",
+    "PYTEST_ARGS",
+    "SWEEP",
+    "SEQUENCE_PROGRAM",
+    "MAKEFLAGS",
+    "PYTHONPATH",
+)
 
 
 class RefusalError(Exception):
@@ -31,7 +38,10 @@ class RefusalError(Exception):
 
 
 def git(folder: Path, *arguments: str) -> str:
-    return subprocess.check_output(["git", *arguments], cwd=folder, text=True).strip()
+    try:
+        return subprocess.check_output(["git", *arguments], cwd=folder, text=True).strip()
+    except subprocess.CalledProcessError as error:
+        raise RefusalError(f"`git {arguments[0]}` has failed in {folder}") from error
 
 
 class Runner:
@@ -60,13 +70,17 @@ class Runner:
                 os.killpg(self._process.pid, signal.SIGINT)
 
     def attempt(self, stage: Stage, record: Record) -> None:
+        if record.progress(stage.name).result == Result.NOT_RUN:
+            # Cases that have outlived their record would count as passed at this commit, with this sample.
+            record.forget(stage.name)
+        record.drop_unfinished_line(stage.name)
         progress = record.progress(stage.name)
         if stage.pytest_arguments is None:
             progress.commits = []
             progress.seconds = 0
         if self.commit not in progress.commits:
             progress.commits.append(self.commit)
-        progress.result = Result.INTERRUPTED  # in case that this process is killed
+        progress.result = Result.BEGUN
         record.save()
 
         started = time.monotonic()
@@ -74,7 +88,9 @@ class Runner:
             commands = (["tools/setup"], stage.argv(record.cases_file(stage.name)))
             has_passed = all(self._succeeds(argv, log) for argv in commands)
         progress.seconds += time.monotonic() - started
-        if not self.is_interrupted:
+        if self.is_interrupted:
+            progress.result = Result.INTERRUPTED
+        else:
             progress.result = Result.PASSED if has_passed else Result.FAILED
         record.count_cases(stage.name)
         record.save()
@@ -136,13 +152,12 @@ def run(runner: Runner, record: Record, stages: list[Stage]) -> None:
     if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # as it is under nohup
         signal.signal(signal.SIGHUP, runner.interrupt)
     for stage in stages:
-        progress = record.progress(stage.name)
-        if runner.is_interrupted or progress.result == Result.PASSED:
+        if runner.is_interrupted or record.progress(stage.name).result == Result.PASSED:
             continue
         log_file = record.log_file(stage.name)
         print(f"== {stage.name} at {runner.commit}; its output goes to {log_file}", flush=True)
         runner.attempt(stage, record)
-        if progress.result == Result.FAILED:
+        if record.progress(stage.name).result == Result.FAILED:
             lines = log_file.read_text(encoding="utf-8", errors="replace").splitlines()
             print(*lines[-SHOWN_LINES:], sep="\n", flush=True)
 
@@ -202,6 +217,6 @@ def main() -> int:
 if __name__ == "__main__":
     try:
         sys.exit(main())
-    except RefusalError as error:
+    except (RefusalError, DamagedRecordError) as error:
         print(f"test-all: {error}", file=sys.stderr)
         sys.exit(2)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
@@ -12,8 +13,14 @@ from pathlib import Path
 from stopwatch import last_outcomes, read_cases
 
 
+class DamagedRecordError(Exception):
+    """The record's file cannot be understood."""
+
+
 class Result(StrEnum):
     NOT_RUN = "not run"
+    #: A run that is killed cannot record its end.
+    BEGUN = "running or killed"
     INTERRUPTED = "interrupted"
     FAILED = "failed"
     PASSED = "passed"
@@ -35,10 +42,19 @@ class Record:
     def __init__(self, folder: Path) -> None:
         self._folder = folder
         self._file = folder / "record.json"
-        stored = json.loads(self._file.read_text(encoding="utf-8")) if self._file.exists() else {}
         #: chooses the sweep's sample, which must not change between the attempts
-        self.seed: int | None = stored.get("seed")
-        self._stages = {name: Progress(**values) for name, values in stored.get("stages", {}).items()}
+        self.seed: int | None = None
+        self._stages: dict[str, Progress] = {}
+        if self._file.exists():
+            self._load()
+
+    def _load(self) -> None:
+        try:
+            stored = json.loads(self._file.read_text(encoding="utf-8"))
+            self.seed = stored["seed"]
+            self._stages = {name: Progress(**values) for name, values in stored["stages"].items()}
+        except (ValueError, KeyError, TypeError) as error:
+            raise DamagedRecordError(f"{self._file} is damaged ({error}); delete it to begin anew") from error
 
     def progress(self, stage: str) -> Progress:
         return self._stages.setdefault(stage, Progress())
@@ -55,14 +71,25 @@ class Record:
         self._stages.pop(stage, None)
         self.save()
 
+    def drop_unfinished_line(self, stage: str) -> None:
+        """A full disk or a power cut can leave half a line. Its case counts as not run."""
+        file = self.cases_file(stage)
+        if file.exists():
+            os.truncate(file, file.read_bytes().rfind(b"\n") + 1)
+
     def count_cases(self, stage: str) -> None:
         """A failure stays visible after its case has passed: without a fix in between, it was by chance."""
+        self.drop_unfinished_line(stage)
         cases = read_cases(self.cases_file(stage))
         has_failed = {case.node_id for case in cases if case.outcome == "failed"}
         counts: Counter[str] = Counter()
         for node_id, outcome in last_outcomes(cases).items():
             counts["passed after failing" if outcome == "passed" and node_id in has_failed else outcome] += 1
-        self.progress(stage).cases = dict(sorted(counts.items()))
+        progress = self.progress(stage)
+        if progress.result == Result.PASSED and "failed" in counts:
+            # A failed case would have run again, so it has been renamed or removed.
+            counts["gone after failing"] = counts.pop("failed")
+        progress.cases = dict(sorted(counts.items()))
 
     def save(self) -> None:
         stages = {name: asdict(progress) for name, progress in self._stages.items()}
