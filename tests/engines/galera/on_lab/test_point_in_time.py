@@ -229,7 +229,9 @@ def test_an_installer_on_new_volumes_is_not_taken_for_the_saved_data(site: Logge
     site.lab.chaos.put("db-0", BOOTSTRAP, '[galera]\nwsrep_new_cluster="ON"\n')
     for pod in MEMBERS:
         site.lab.chaos.lose_pvc(pod)
-    site.lab.wait(lambda: hand.told(site.lab, "db-0").startswith("Synced"), 120)
+    # An operator that came back during the state transfers would start a recovery, and restart the members.
+    site.lab.wait(lambda: all(hand.told(site.lab, pod) == "Synced 3" for pod in MEMBERS), 300)
+    site.lab.exec("db-0", ["rm", BOOTSTRAP])
     site.sql("db-0", LEDGER)
     site.count = 0
     while site.count <= saved + 20:
