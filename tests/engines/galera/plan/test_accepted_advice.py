@@ -19,7 +19,7 @@ from hasteward.pipelines.repair.gates import decide
 from hasteward.ports.context import Depth, EngineContext
 from hasteward_galera.analyse import analyse, is_full
 from hasteward_galera.diagnose import report
-from hasteward_galera.evidence import Condition, Evidence
+from hasteward_galera.evidence import Condition, Evidence, MemberEvidence
 from hasteward_galera.plan import repair_plan
 
 from tests.engines.galera.plan.test_hidden_truth import Seen, check
@@ -64,6 +64,11 @@ def refusal_of(context: EngineContext, evidence: Evidence, request: RepairReques
     return "", ""
 
 
+def can_start(member: MemberEvidence) -> bool:
+    """The most advanced member is no choice if its volume is full, or no server can open its files."""
+    return not is_full(member) and not member.damaged
+
+
 def check_advice(context: EngineContext, printed_from: Evidence, read_by_repair: Evidence) -> int:
     """Assert that every printed repair is accepted, and return their number."""
     advised = with_advice(ENGINE, context, report(CLUSTER, printed_from))
@@ -75,7 +80,7 @@ def check_advice(context: EngineContext, printed_from: Evidence, read_by_repair:
     promotions = [request_of(command).promote for command in commands if " --promote " in command]
     if promotions and advised.illegible and advised.newest:
         offered = {f"db-{ordinal}" for ordinal in promotions}
-        usable = {name for name in advised.newest if not is_full(printed_from.member(name))}
+        usable = {name for name in advised.newest if can_start(printed_from.member(name))}
         assert offered & usable or advised.newest[0] not in usable, "the best whole member is no choice"
     repairs = 0
     for (_, above), (label, command) in pairwise(lines):
@@ -92,6 +97,30 @@ def check_advice(context: EngineContext, printed_from: Evidence, read_by_repair:
         else:
             assert not message, f"{command}: {message}"
     return repairs
+
+
+@pytest.mark.parametrize(
+    ("events", "advice"),
+    [
+        pytest.param(
+            "cut 1, force 1, write 1, write 0, down 0, fill 0, fill 1, fill 2",
+            "kubectl patch mariadb",
+            id="every-branch-is-on-a-full-volume",
+        ),
+        pytest.param(
+            "write 0, down 0, wipe 0, strip 1, abort 2", "hasteward get backups", id="only-grastate-is-left"
+        ),
+        pytest.param("write 0, down 0, wipe 0, wait 0", "kubectl logs db-0", id="a-server-has-no-position"),
+    ],
+)
+def test_an_outage_that_no_repair_can_end_gets_other_advice(events: str, advice: str) -> None:
+    steps = [event.split() for event in events.split(", ")]
+    evidence = shown(play((3, [(kind, int(member), 1) for kind, member in steps])), SEEN)
+    context = Stage().context(Depth.DEEP)
+
+    assert check_advice(context, evidence, evidence) == 0
+    _, hint = refusal_of(context, evidence, RepairRequest())
+    assert advice in hint
 
 
 @pytest.mark.parametrize(

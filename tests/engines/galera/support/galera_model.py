@@ -359,7 +359,9 @@ def unread(world: World, evidence: Evidence) -> Evidence:
     """Return what a triage without --deep sees: the logs of the stopped members, but not their files."""
     members = []
     for node, seen in zip(world.nodes, evidence.members, strict=True):
-        by_log = replace(seen, files=Unread(BY_HELPER), recovered=Unread(BY_HELPER), logs_damage=node.damaged)
+        # A server that may not open its files does not get to see their damage.
+        logs_damage = node.damaged and node.volume != "deny"
+        by_log = replace(seen, files=Unread(BY_HELPER), recovered=Unread(BY_HELPER), logs_damage=logs_damage)
         members.append(seen if node.up else by_log)
     return replace(evidence, members=tuple(members))
 

@@ -13,7 +13,7 @@ from hasteward_galera.analyse.authority import AuthorityDecision
 from hasteward_galera.analyse.questions import Uncertainty
 from hasteward_galera.analyse.space import is_full
 from hasteward_galera.analyse.standing import DataKind, MemberContents, Reference, Standing, compare_all
-from hasteward_galera.evidence import ClusterFacts, Evidence, Position
+from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence, Position
 from hasteward_galera.facts.formatting import listed
 
 #: A reference that contains nothing. In a comparison with it, a member's data counts as contained only if a
@@ -82,6 +82,15 @@ def choose_bootstrap_member(
     return BootstrapChoice(
         member=name, position=data.position, captures=captures, reason=reason, contested=contested
     )
+
+
+def startable_members(evidence: Evidence, decision: AuthorityDecision) -> list[MemberEvidence]:
+    """Return the members on whose data a cluster could be started, however old that data is."""
+    return [
+        member
+        for member in evidence.members
+        if not isinstance(_usable_data(evidence, decision, member.name), NoChoice)
+    ]
 
 
 def _usable_data(evidence: Evidence, decision: AuthorityDecision, name: str) -> MemberContents | NoChoice:

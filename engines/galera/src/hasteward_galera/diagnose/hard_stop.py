@@ -1,12 +1,24 @@
-"""What a person can do where no repair is allowed: a volume cannot be read, or none has data. Pure."""
+"""What a person can do where no repair is allowed: a member cannot be read, or none has data. Pure."""
 
 from __future__ import annotations
 
 import re
 
 from hasteward import Authority, ClusterRef, Diagnosis, Hint, Known, Severity, Suggestion, kubectl
-from hasteward_galera.analyse import Analysis, Standing, Uncertainty
-from hasteward_galera.diagnose.commands import delete_volumes_command, gate_command, suspend_command
+from hasteward_galera.analyse import (
+    Analysis,
+    RecoveryStatus,
+    Standing,
+    Uncertainty,
+    server_of,
+)
+from hasteward_galera.analyse.bootstrap import startable_members
+from hasteward_galera.diagnose.commands import (
+    delete_volumes_command,
+    gate_command,
+    logs_command,
+    suspend_command,
+)
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.resources import MOUNT, claim_of
 
@@ -29,11 +41,40 @@ def about_unreadable(cluster: ClusterRef, evidence: Evidence, analysis: Analysis
 
 
 def hard_stop_advice(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> str:
-    """Return what a person can do if a volume cannot be read, or none has data; otherwise ""."""
-    if any(question.kind is Uncertainty.NO_DATA for question in analysis.verdict.questions):
+    """Return what a person can do if a member cannot be read, or none has data; otherwise ""."""
+    if _nobody_has_data(evidence, analysis):
         return _no_data_advice(cluster, evidence)
-    member = _first_unreadable(evidence, analysis)
-    return "" if member is None else _unreadable_advice(cluster, evidence, analysis, member)
+    if unreadable := _first_unreadable(evidence, analysis):
+        return _unreadable_advice(cluster, evidence, analysis, unreadable)
+    if waiting := _first_server_without_position(evidence, analysis):
+        why = f"{waiting.name} reports no position, and its files are not read while its server answers"
+        return Hint(f"{why}; its log says what it waits for: ", logs_command(cluster, waiting.name))
+    return ""
+
+
+def _nobody_has_data(evidence: Evidence, analysis: Analysis) -> bool:
+    """Tell whether all volumes were read, and a cluster can be started on none of them."""
+    verdict = analysis.verdict
+    if any(question.kind is Uncertainty.NO_DATA for question in verdict.questions):
+        return True
+    # A member that has lost all but Galera's own files is illegible, because grastate.dat has a position.
+    return (
+        analysis.outage is not None and bool(verdict.illegible) and not startable_members(evidence, verdict)
+    )
+
+
+def _first_server_without_position(evidence: Evidence, analysis: Analysis) -> MemberEvidence | None:
+    """Return the first member whose server answers without a position, in an outage that nobody is ending."""
+    outage = analysis.outage
+    if outage is None or outage.recovery.course is RecoveryStatus.UNDER_WAY:
+        return None
+    if analysis.authority is not Authority.UNDETERMINABLE:
+        return None
+    for member in evidence.members:
+        server = server_of(member)
+        if server is not None and not server.primary and server.position is None:
+            return member
+    return None
 
 
 def _no_data_advice(cluster: ClusterRef, evidence: Evidence) -> str:

@@ -24,6 +24,7 @@ from hasteward_galera.analyse import (
     server_of,
     work_of,
 )
+from hasteward_galera.analyse.bootstrap import startable_members
 from hasteward_galera.analyse.components import may_run
 from hasteward_galera.analyse.members import awaits_deep_read
 from hasteward_galera.diagnose.commands import (
@@ -110,12 +111,14 @@ def _repair_advice(
     first = evidence.member(start.member if isinstance(start, BootstrapChoice) else analysis.verdict.leader)
     if first is not None and is_full(first):  # its server could not start
         return space_advice(cluster, evidence, analysis, first)
-    if (
-        isinstance(start, BootstrapChoice)
-        or analysis.authority is Authority.DIVERGED
-        or analysis.verdict.illegible
-    ):
-        return repair  # where a person must decide, it names the choices
+    if isinstance(start, BootstrapChoice):
+        return repair
+    if analysis.authority is Authority.DIVERGED or analysis.verdict.illegible:
+        choices = _members_to_choose_from(evidence, analysis)
+        all_were_read = not any(map(awaits_deep_read, evidence.members))
+        if all_were_read and choices and all(map(is_full, choices)):
+            return space_advice(cluster, evidence, analysis, choices[0])
+        return repair  # a person must decide, and it names the choices
     if analysis.authority is Authority.PROVABLE:
         standings = analysis.verdict.standings
         leader = next(
@@ -134,6 +137,12 @@ def _repair_advice(
     unknown = (question.member for question in analysis.verdict.questions if question.member)
     name = next(unknown, "")
     return kubectl(f"describe pvc {claim_of(name)} -n {cluster.namespace}") if name else repair
+
+
+def _members_to_choose_from(evidence: Evidence, analysis: Analysis) -> list[MemberEvidence]:
+    """Return the members whose data a person may keep: it is usable, and not known to be behind."""
+    behind = {assessment.member for assessment in analysis.assessments if assessment.behind}
+    return [member for member in startable_members(evidence, analysis.verdict) if member.name not in behind]
 
 
 def _why_no_answer(member: MemberEvidence) -> str:

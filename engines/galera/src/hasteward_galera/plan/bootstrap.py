@@ -45,7 +45,7 @@ from hasteward_galera.analyse import (
 from hasteward_galera.analyse.components import primary_servers
 from hasteward_galera.analyse.fence_release import evidence_against_operator
 from hasteward_galera.diagnose.commands import logs_command, patch_command, repair_command
-from hasteward_galera.diagnose.outage import await_recovery
+from hasteward_galera.diagnose.outage import await_recovery, next_command
 from hasteward_galera.diagnose.space import space_advice
 from hasteward_galera.evidence import BY_STOP, Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import listed
@@ -70,7 +70,7 @@ def plan_bootstrap(
         if isinstance(start, NoChoice):
             raise Refused(
                 f"the cluster is not started from {target.member}: {start.reason}",
-                hint=repair_command(cluster),
+                hint=next_command(cluster, evidence, analysis),
                 code="plan.no_start",
             )
     member = evidence.member(target.member)
