@@ -97,6 +97,9 @@ class DumpConformance(Conformance):
 
         assert problems == []
         assert failed, "no fault was felt"
+        if fault["kind"] == "false-success":
+            # A dead runtime never closes the stream's input, so only the next run can end that stream.
+            hasteward.json("backup", *site.where)
         hasteward.leaves_nothing_running(site.lab)
         hasteward.json("backup", *site.where)
 
