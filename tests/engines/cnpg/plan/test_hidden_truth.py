@@ -24,7 +24,7 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.reading import Known
 from hasteward.domain.repair import CAPTURE, RepairPlan, RepairRequest, Target, Treatment
 from hasteward.domain.report import Authority, Remediation
-from hasteward.pipelines.repair.decision import GateRefusal
+from hasteward.pipelines.repair.decision import GateRefusal, GateRule
 from hasteward.pipelines.repair.gates import decide
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.analyse.authority import AuthorityDecision, Standing, decide_authority
@@ -208,11 +208,16 @@ def assert_no_escalation(less: Evidence, full: Evidence, request: RepairRequest)
     if request.force or not request.escrow or request.discard_branch is not None:
         return  # with these flags, fuller evidence can stop a run by revealing a loss
     wanted = {one.target.member: one for one in planned(full, request).treatments}
-    overwritten = {one.member for one in report(CLUSTER, full).assessments if one.remediation.overwrites}
+    full_report = report(CLUSTER, full)
+    needed = {assessment.member: assessment.remediation for assessment in full_report.assessments}
+    decision = decide(full_report, request)
+    lacks_donor = isinstance(decision, GateRefusal) and decision.rule is GateRule.NO_DONOR
     for treatment in planned(less, request).treatments:
         name, remediation = treatment.target.member, treatment.target.remediation
-        if remediation is Remediation.RESTART and name in overwritten:
+        if remediation is Remediation.RESTART and needed[name].overwrites:
             continue  # less than it needs, although that may be refused for lack of a donor
+        if remediation is Remediation.RESTART and needed[name] is Remediation.RESTART and lacks_donor:
+            continue  # just what it needs; the whole run is refused because another member has no donor
         assert name in wanted, f"{name} is treated because less is known"
         assert STRENGTH.index(remediation) <= STRENGTH.index(wanted[name].target.remediation)
         assert not gives_up(treatment) or gives_up(wanted[name]), f"{name} is left to be deleted unread"
