@@ -10,6 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Protocol
 
+from fault_sweep.rest_server import Sender
 from hasteward_lab.state import LabError
 
 _TIMEOUT_SECONDS = 30.0
@@ -33,9 +34,9 @@ class Gate(Protocol):
 class StoreGate:
     """Holds a restic request without answering it."""
 
-    def __init__(self, backend: Any, *steps: tuple[str, str, int]) -> None:
+    def __init__(self, backend: Any, *steps: tuple[str, str, int], sender: Sender | None = None) -> None:
         self._backend = backend
-        self._accident = backend.strike(*steps)
+        self._accident = backend.strike(*steps, sender=sender)
 
     def reached(self) -> None:
         assert self._accident.reached.wait(_TIMEOUT_SECONDS), "restic never asked for it"
@@ -127,6 +128,18 @@ class ApiProxy:
             with contextlib.suppress(OSError):
                 connection.shutdown(socket.SHUT_RDWR)
             connection.close()
+
+
+def has_port(pid: int, port: int) -> bool:
+    """Whether a process has a TCP connection with this local port."""
+    rows = (line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:])
+    sockets = {f"socket:[{row[9]}]" for row in rows if row[1].endswith(f":{port:04X}")}
+    with contextlib.suppress(OSError):  # the process has ended
+        for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+            with contextlib.suppress(OSError):  # the descriptor was closed
+                if str(descriptor.readlink()) in sockets:
+                    return True
+    return False
 
 
 def processes(url: str) -> dict[int, list[str]]:

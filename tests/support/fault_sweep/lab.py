@@ -5,6 +5,7 @@ from __future__ import annotations
 import gzip
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -16,7 +17,8 @@ from pathlib import Path
 from typing import Any
 
 from fault_sweep import points as table
-from fault_sweep.gates import ApiProxy, Gate, LockGate, StoreGate, StreamGate, processes, wait_for
+from fault_sweep.gates import ApiProxy, Gate, LockGate, StoreGate, StreamGate, has_port, processes, wait_for
+from fault_sweep.rest_server import Sender
 from hasteward.adapters.restic.known_repositories import default_state_file
 
 WHERE = ("-e", "cnpg", "-c", "pg", "-n", "db")
@@ -45,9 +47,15 @@ STEPS: dict[tuple[str, str], tuple[tuple[str, str, int], ...]] = {
     ("backup", "manifest"): (("POST", "snapshots", 1),),
     ("backup", "commit"): (("POST", "snapshots", 2),),
     ("restore", "open"): (("GET", "config", 1),),
-    ("restore", "snapshots"): (("GET", "config", 2),),
-    ("restore", "manifest"): (("GET", "config", 3),),
-    ("restore", "read"): (("GET", "config", 4), ("GET", "data", 1)),
+    ("restore", "snapshots"): (("GET", "config", 1),),
+    ("restore", "manifest"): (("GET", "config", 1),),
+    ("restore", "read"): (("GET", "data", 1),),
+}
+#: The restic that makes each call, by its command line. A reader runs several at once, in no fixed order.
+READERS = {
+    ("restore", "snapshots"): re.compile(r" snapshots "),
+    ("restore", "manifest"): re.compile(r" dump .*\.manifest\.json "),
+    ("restore", "read"): re.compile(r" dump .*\.sql "),
 }
 STATUS = {"500": 500, "403": 403, "full": 507}
 STALL_SECONDS = "4"
@@ -153,7 +161,7 @@ class LabWorld:
         cluster_flags = () if verb == "get backups" else WHERE
         argv = [*verb.split(), *cluster_flags, *VERBS.get(verb, ()), *extra]
         if self.backend.accident is not None:
-            # `STEPS` count the starts of restic on a machine that remembers no snapshot.
+            # A machine that remembers a snapshot would open the repository by listing it.
             state = default_state_file(self.environment)
             assert state is not None
             shutil.rmtree(state.with_name("witnesses"), ignore_errors=True)
@@ -293,11 +301,13 @@ class LabWorld:
         elif trouble == "locked":
             self._lock_repository()
         elif trouble == "killed":
-            self.gate = StoreGate(self.backend, *STEPS[verb, call])
-            self.act = lambda _pid: self._signal_restic(signal.SIGKILL, manifest=call == "manifest")
+            self.gate = self._gate_at(verb, call)
+            self.act = lambda _pid: self._signal_restic(signal.SIGKILL, verb, call)
         else:
             # Code 0 means no response, which causes a timeout.
-            self.backend.strike(*STEPS[verb, call], code=STATUS.get(trouble, 0))
+            self.backend.strike(
+                *STEPS[verb, call], code=STATUS.get(trouble, 0), sender=self._sender(verb, call)
+            )
 
     def _corrupt_largest_pack(self, damage: str) -> None:
         pack = max(self.backend.names("data"), key=lambda path: path.stat().st_size)
@@ -333,16 +343,26 @@ class LabWorld:
         running = processes(self.backend.url)
         return {pid: arguments for pid, arguments in running.items() if arguments[0].endswith("restic")}
 
-    def _signal_restic(self, number: int, *, manifest: bool = False) -> None:
-        """Signal the running restic; if there are two, `manifest` selects the one that saves the manifest."""
+    def _restics_at(self, verb: str, call: str) -> set[int]:
+        """Return the running restics that make this call."""
         restics = self._restics()
+        if reader := READERS.get((verb, call)):
+            return {pid for pid, arguments in restics.items() if reader.search(" ".join(arguments))}
         saving_manifest = {
             pid
             for pid, arguments in restics.items()
             if any("manifest.json" in argument for argument in arguments)
         }
-        preferred = saving_manifest if manifest else set(restics) - saving_manifest
-        chosen = preferred or set(restics)
+        preferred = saving_manifest if call == "manifest" else set(restics) - saving_manifest
+        return preferred or set(restics)
+
+    def _sender(self, verb: str, call: str) -> Sender | None:
+        if (verb, call) not in READERS:
+            return None
+        return lambda port: any(has_port(pid, port) for pid in self._restics_at(verb, call))
+
+    def _signal_restic(self, number: int, verb: str, call: str) -> None:
+        chosen = self._restics_at(verb, call)
         assert chosen, "no restic is at work"
         for pid in chosen:
             os.kill(pid, number)
@@ -384,7 +404,7 @@ class LabWorld:
             case "swap":
                 return StreamGate(self.lab, command=MATCH["swap"], stream="stdin")
             case _:
-                return StoreGate(self.backend, *STEPS[verb, moment])
+                return StoreGate(self.backend, *STEPS[verb, moment], sender=self._sender(verb, moment))
 
     def _arm_signal(self, verb: str, point: table.Signal) -> None:
         number = signal.Signals[point.signal]
@@ -395,7 +415,7 @@ class LabWorld:
             case "hasteward":
                 self.act = lambda pid: os.kill(pid, number)
             case "restic":
-                self.act = lambda _pid: self._signal_restic(number)
+                self.act = lambda _pid: self._signal_restic(number, verb, moment)
             case "helper":
                 self.act = lambda _pid: self._signal_helper(number)
             case "producer":

@@ -5,13 +5,15 @@ from __future__ import annotations
 import json
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import urlsplit
 
 Step = tuple[str, str, int]
+#: Selects requests by the port of their client.
+Sender = Callable[[int], bool]
 _PIECE_BYTES = 64 * 1024
 
 
@@ -19,21 +21,25 @@ _PIECE_BYTES = 64 * 1024
 class Accident:
     """Fires at the last of `steps` (method, file type, count), each counted from the previous one.
 
-    From then on such requests get status `code`; 0 holds them until `release`.
+    From then on such requests get status `code`; 0 holds them until `release`. With `sender`, only the
+    requests that it selects count.
     """
 
     steps: list[Step]
     code: int = 0
+    sender: Sender | None = None
     reached: threading.Event = field(default_factory=threading.Event)
     released: threading.Event = field(default_factory=threading.Event)
     count: int = 0
 
-    def meets(self, method: str, kind: str) -> bool:
+    def meets(self, method: str, kind: str, port: int) -> bool:
         """Count a request; returns whether the fault applies to it."""
         if self.released.is_set():
             return False
         step_method, step_kind, step_count = self.steps[0]
         if (method, kind) != (step_method, step_kind):
+            return False
+        if self.sender is not None and not self.sender(port):
             return False
         self.count += 1
         if self.count < step_count:
@@ -71,9 +77,9 @@ class Backend:
         self._thread = threading.Thread(target=self._server.serve_forever, args=(0.05,), daemon=True)
         self._thread.start()
 
-    def strike(self, *steps: Step, code: int = 0) -> Accident:
+    def strike(self, *steps: Step, code: int = 0, sender: Sender | None = None) -> Accident:
         """Inject a fault, and return it. `Accident` explains the arguments."""
-        self.accident = Accident(list(steps), code)
+        self.accident = Accident(list(steps), code, sender)
         return self.accident
 
     def calm(self) -> None:
@@ -119,7 +125,7 @@ class _Handler(BaseHTTPRequestHandler):
         with self.store.lock:
             self.store.shown.add(self.headers.get("Authorization", ""))
             accident = self.store.accident
-            struck = accident is not None and accident.meets(self.command, kind)
+            struck = accident is not None and accident.meets(self.command, kind, self.client_address[1])
         if accident is not None and struck and not accident.code:
             accident.released.wait()
             self.close_connection = True
