@@ -5,6 +5,7 @@ from __future__ import annotations
 import importlib
 import json
 import pkgutil
+import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
@@ -18,6 +19,7 @@ from hasteward import (
     Argument,
     Command,
     CommandSpec,
+    Hint,
     Inputs,
     Kind,
     ObserverSpec,
@@ -25,12 +27,15 @@ from hasteward import (
     RepositoryRequest,
     RunInfo,
     Setting,
+    Suggestion,
     hookimpl,
 )
+from hasteward.app.world import PinnedRepository
 from hasteward.cli.command import Answer
 from hasteward.hookspecs import PLUGIN_GROUP
 from hasteward.plugins import load, registry
 from hasteward.ports.request import PasswordText
+from hasteward.testing.repository import FakeRepository
 
 WEIGHTS = Path(__file__).parents[2] / "downstream" / "hasteward-weights" / "src"
 
@@ -243,3 +248,17 @@ def test_the_hooks_of_the_built_ins_are_still_there_when_all_their_modules_were_
         ("commands", "observers", "options", "remind"),
     )
     assert all(hooks.values())
+
+
+@pytest.mark.parametrize("as_text", [False, True])
+def test_init_prints_the_command_by_which_a_plugin_recovers_a_repository(
+    cli: Any, store: tuple[str, ...], as_text: bool
+) -> None:
+    advice = Hint("the store has old versions: ", Suggestion("recover", to="noon"))
+    plugin = SimpleNamespace(repository_missing=hookimpl(lambda: str(advice) if as_text else advice))
+    cli.entries.append(Entry("other", PLUGIN_GROUP, plugin))
+    cli.repository = PinnedRepository(FakeRepository(exists=False), store[1], check=lambda *_: None)
+
+    refused = cli("init", *store)
+
+    assert (refused.code, re.findall(r"next: hasteward (\w+)", refused.err)) == (21, ["recover", "init"])

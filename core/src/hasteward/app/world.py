@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 from hasteward.adapters.system import SystemClock
 from hasteward.app import output_file
 from hasteward.domain.errors import InvalidInput, Refused, RepositoryMissing
+from hasteward.domain.suggestion import Hint
 from hasteward.plugins import EntryPoint, Plugins, built_in, installed_entry_points, load
 from hasteward.ports.context import Clock
 from hasteward.ports.host import Host
@@ -226,7 +227,7 @@ class PinnedRepository:
             error.hint = self.way_back() or self._absence_hint() or error.hint
             raise
         except Refused as error:
-            error.hint = "; ".join(filter(None, (self.way_back(), error.hint)))
+            error.hint = Hint.of_lines([self.way_back(), error.hint])
             raise
 
     def _absence_hint(self) -> str:

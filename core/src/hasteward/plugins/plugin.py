@@ -106,4 +106,6 @@ class Plugin:
 
     def repository_missing(self, request: RepositoryRequest) -> str:
         """Return the plugin's advice on how to get a deleted or replaced repository back, or ""."""
-        return str(self.call("repository_missing", request=request) or "")
+        advice = self.call("repository_missing", request=request) or ""
+        # `str` would turn the commands of a Hint into plain text
+        return advice if isinstance(advice, str) else str(advice)

@@ -172,7 +172,8 @@ class InitRequest:
         except RepositoryMissing as error:
             raise Refused(
                 f"the repository at {without_passwords(self.repository.location)} was deleted",
-                hint=Hint(error.hint, "; to abandon it and start a new repository: ", force_command),
+                # A plugin's advice may be plain text, whose command is found only on a line of its own.
+                hint=Hint(error.hint, "\nto abandon it and start a new repository: ", force_command),
                 code="repository.gone",
             ) from error
 
