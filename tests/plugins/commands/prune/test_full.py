@@ -140,7 +140,7 @@ def test_a_full_repository_offers_to_release_the_pinned_backups(host: Host) -> N
     said = host.tool.said("prune", "--keep-last=1", "--keep-daily=0", "--keep-weekly=0", "--keep-monthly=0")
 
     assert "0 removed" in said
-    (release,) = (command for command in commands(said) if "--keep-after-loss=0" in command)
+    (release,) = (command for command in commands(said) if "--keep-after-loss 0 " in shlex.join(command))
     host.follow(release)
     assert host.ids() == [newest]
     assert len(list((host.disk.path / "snapshots").iterdir())) == 2
@@ -170,7 +170,7 @@ def test_what_the_defaults_remove_of_another_cluster_is_the_first_choice(host: H
 
     _, defaults, half = commands(host.tool.said("prune", "-c", "other", "--dry-run"))
 
-    assert ("--keep-last=7" in defaults, "--keep-last=5" in half) == (True, True)
+    assert [command[command.index("--keep-last") + 1] for command in (defaults, half)] == ["7", "5"]
     assert "retry it before you remove more backups" in host.follow(defaults)
 
 
