@@ -117,7 +117,9 @@ def fate_of(host: Host, command: str) -> Fate:
     host.printed(command, *COMMANDS[command], HASTEWARD_SUMMARY=f"{host.folder}/summary")
     summary = parse((host.folder / "summary").read_text())
     assert summary
-    return Fate(1, summary.status, summary.error, summary.message, summary.facts, hint=summary.hint)
+    # The host's census lacks the operator's cluster, whose backups would rightly count as vanished.
+    facts = {name: fact for name, fact in summary.facts.items() if name != "census"}
+    return Fate(1, summary.status, summary.error, summary.message, facts, hint=summary.hint)
 
 
 @rows(in_kubernetes=False)
