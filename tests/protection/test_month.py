@@ -19,8 +19,9 @@ DAYS = 31
 CREATED = {3: ("wiki", 500), 9: ("import", 25_000), 24: ("blog", 10)}
 CREATED |= {1: ("test", 2000), 6: ("test", 10), 26: ("test", 9000)}
 DROPPED = {5: "test", 11: "test", 14: "import", 20: "blog", 29: "test"}
-#: KiB that have gathered in the caches since they were emptied, by the time of each night's backup
-CACHED = (40, 0, 900, 700, 800, 20, 0, 600, 1500, 30)
+#: KiB that have gathered in the caches since they were emptied, by the time of each night's backup.
+#: A loss that is over five times as large as any before it is not ordinary, so the caches grow in steps.
+CACHED = (40, 0, 170, 150, 190, 20, 0, 900, 700, 800, 20, 0, 600, 1500, 30)
 REBOOT, RESTORE = 7, 17
 #: as logrotate does it with `weekly`, `compress` and `delaycompress`
 ROTATE = "[ ! -e access.log.1 ] || gzip <access.log.1 >access.log.2.gz; mv access.log access.log.1"

@@ -192,6 +192,51 @@ def test_a_weekly_clean_up_of_archives_alerts_once(site: Site) -> None:
     assert (len(alerts), result.gaps, len(kept)) == (1, (), 3)
 
 
+def cached(day: int, count: int) -> dict[str, int]:
+    """Return the files of a cache, which has other names each day. Their sizes fit no rotation."""
+    names = (f"/cache/{day * 1000 + number}.jpg" for number in range(count))
+    return dict.fromkeys(names, 30_000 if day % 2 else 10_000)
+
+
+def alerts_of_nights(site: Site, nights: list[dict[str, int]]) -> list[int]:
+    """Back up these files beside others that stay, accept each gap, and return the nights that had one."""
+    alerted = []
+    for night, files in enumerate(nights):
+        site.server.files = {"/site/code": 500_000, "/cache/lock": 0} | files
+        site.server.written = dict.fromkeys(files, 1)
+        if site.night().gaps:
+            alerted.append(night)
+            site.accept()
+    return alerted
+
+
+def test_a_cache_with_new_names_alerts_once_and_then_only_for_a_far_larger_loss(site: Site) -> None:
+    nights = []
+    for day, count in enumerate((10, 8, 4, 3, 50, 84)):
+        nights += [cached(day, count)] * 4 + [{}] * (1 + day % 2)
+
+    assert alerts_of_nights(site, nights) == [4, len(nights) - 2]
+
+
+def test_numbered_files_that_were_restored_alert_when_they_are_lost_again(site: Site) -> None:
+    photos = [cached(0, 10)] * 4
+    assert alerts_of_nights(site, [*photos, {}, *photos, {}]) == [4, 9]
+
+
+@pytest.mark.parametrize(("left", "later"), [(3, 5), (0, 1)], ids=["not emptied", "not filled again"])
+def test_numbered_files_are_no_cache_if(site: Site, left: int, later: int) -> None:
+    nights = [cached(0, 12)] * 4 + [cached(0, left)] + [cached(0, left) | cached(1, later)] * 4 + [{}]
+    assert alerts_of_nights(site, nights) == [4, 9]
+
+
+def test_a_cache_neither_hides_the_loss_of_a_file_beside_it_nor_adds_to_it(site: Site) -> None:
+    beside = {"/cache/manual": 40_000, "/cache/notes": 5000}
+    nights = [beside | cached(0, 20)] * 4 + [beside] + [beside | cached(1, 9)] * 4 + [beside]
+    nights += [{"/cache/manual": 40_000}] + [{"/cache/manual": 40_000} | cached(3, 9)] * 4 + [cached(3, 9)]
+
+    assert alerts_of_nights(site, nights) == [4, len(nights) - 1]
+
+
 def test_a_lock_file_keeps_no_gap_open(site: Site, files: dict[str, int]) -> None:
     files |= {"/site/photos": 900_000, "/site/pid": 6}
     site.night()

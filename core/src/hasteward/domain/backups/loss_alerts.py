@@ -149,7 +149,10 @@ class Alerts:
         return pending
 
     def _comes_and_goes(self, part: BackupPart) -> bool:
-        return self._comparison.comes_and_goes(part) and not self._comparison.new.is_empty
+        comparison = self._comparison
+        if comparison.new.is_empty:
+            return False
+        return comparison.comes_and_goes(part) or comparison.family_comes_and_goes(part)
 
     def _is_ordinary(self, part: BackupPart) -> bool:
         """Return whether the size of a part is left out of all sums, so that it hides and raises no alert."""

@@ -95,6 +95,9 @@ class History:
     `regrown_sizes` has the largest size from which a part was lost and has grown back, and `replaced_sizes`
     that of a family's largest member that had a successor. `new_rows` are the tables that may be queues, and
     whose rows have not yet stayed through several backups.
+
+    A cache fills with files of new names, so only its family can grow back. `emptied` has the size from which
+    a family of files was emptied, until the family is restored or is among the `regrown`.
     """
 
     peaks: Mapping[BackupPart, Peak] = field(default_factory=dict)
@@ -110,6 +113,7 @@ class History:
     regrown_sizes: Mapping[BackupPart, int] = field(default_factory=dict)
     replaced_sizes: Mapping[BackupPart, int] = field(default_factory=dict)
     new_rows: Mapping[BackupPart, NewRows] = field(default_factory=dict)
+    emptied: Mapping[BackupPart, int] = field(default_factory=dict)
 
     def comes_and_goes(self, part: BackupPart, size: int) -> bool:
         """Return whether the part is known to shrink from such a size and to grow back, as a queue does."""
@@ -163,6 +167,7 @@ _NUMBERS = (
     "refills",
     "regrown_sizes",
     "replaced_sizes",
+    "emptied",
 )
 
 

@@ -30,6 +30,7 @@ from hasteward.domain.backups.sizes import WHOLE, BackupPart, Sizes
 from hasteward.domain.backups.successors import (
     altered_tables,
     family_of,
+    file_family_sizes,
     match_successors,
     out_of_sequence,
     renamed_tables,
@@ -45,6 +46,8 @@ _SHORT_LIFE_SECONDS = 14 * _DAY
 _MEMORY_SECONDS = 100 * _DAY
 #: a part still has "that size" while it has this share of it
 _SAME_SIZE = 0.9
+#: A family of files is emptied if it has less than this share left. It has to double to be back.
+_EMPTIED_FAMILY = 0.25
 #: A loss of up to this many bytes of rows is trivial. It is less than `NOISE_BYTES`, because rows are dense.
 TRIVIAL_ROWS_BYTES = 1024
 TABLE_KINDS = frozenset({DataKind.TABLE, DataKind.COLLECTION})
@@ -139,6 +142,29 @@ class Comparison:
         loss = self.known.missing.get(part)
         just_lost = loss.copy.size if loss and loss.is_pending else 0
         return self.known.comes_and_goes(part, max(self.recent(part).size, just_lost))
+
+    def family_comes_and_goes(self, part: BackupPart) -> bool:
+        """Return the same for the files of like name that the part belongs to, as in a cache."""
+        family = family_of(part)
+        size = max(self._families_before[family], self._families_just_lost[family])
+        return family != part and self.known.comes_and_goes(family, size)
+
+    @cached_property
+    def _families_just_lost(self) -> Counter[BackupPart]:
+        """The bytes that each family has lost in the last backup, without an alert."""
+        sizes: Counter[BackupPart] = Counter()
+        for part, loss in self.known.missing.items():
+            if loss.is_pending and loss.since == self.last.time:
+                sizes[family_of(part)] += loss.copy.size
+        return sizes
+
+    @cached_property
+    def _families_before(self) -> Counter[BackupPart]:
+        return file_family_sizes(self.before)
+
+    @cached_property
+    def _families_after(self) -> Counter[BackupPart]:
+        return file_family_sizes(self.after)
 
     def _last_copy(self, part: BackupPart) -> Copy:
         return Copy(self.before.size(part), self.last.run, self.last.time)
@@ -275,6 +301,9 @@ class Comparison:
         regrown = {part: time for part, time in known.regrown.items() if part not in lost}
         regrown_sizes = Counter(known.regrown_sizes)
         volatile = {**known.volatile, **{part: now for part in lost if part.member and part in known.rises}}
+        for family, size in self._regrown_families.items():
+            regrown[family] = now
+            regrown_sizes[family] = max(regrown_sizes[family], size)
         missing = {}
         for part, loss in known.missing.items():
             if not self._is_back(part, loss):
@@ -315,7 +344,38 @@ class Comparison:
             regrown_sizes={part: regrown_sizes[part] for part in (*regrown, *recurring)},
             replaced_sizes=self._replaced_sizes(thinned),
             new_rows=self._new_rows(missing),
+            emptied={family: size for family, size in self._emptied_families().items() if family in thinned},
         )
+
+    @cached_property
+    def _unrestored_families(self) -> dict[BackupPart, int]:
+        """The families of files that were emptied before, and of which no file has just been restored."""
+        restored = {
+            family_of(part)
+            for part, loss in self.known.missing.items()
+            if self._is_back(part, loss) and self._was_restored(part, loss)
+        }
+        return {family: size for family, size in self.known.emptied.items() if family not in restored}
+
+    @cached_property
+    def _regrown_families(self) -> dict[BackupPart, int]:
+        """The emptied families that new files have filled again, with the size that they had."""
+        unrestored = self._unrestored_families.items()
+        return {
+            family: size for family, size in unrestored if not has_shrunk(self._families_after[family], size)
+        }
+
+    def _emptied_families(self) -> dict[BackupPart, int]:
+        """Return the families of files that are empty or nearly so, with the size that they had."""
+        emptied = {
+            family: size
+            for family, size in self._families_before.items()
+            if self._families_after[family] < _EMPTIED_FAMILY * size
+        }
+        for family, size in self._unrestored_families.items():
+            if family not in self._regrown_families:
+                emptied[family] = size
+        return emptied
 
     def _new_rows(self, missing: Mapping[BackupPart, MissingPart]) -> dict[BackupPart, NewRows]:
         """Return the tables with new rows. One that has lost them stays while that loss is pending."""

@@ -7,7 +7,7 @@ Either is the heir of the old table. A rotated archive has a successor of like n
 from __future__ import annotations
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 
 from hasteward.domain.backups.size_check import has_shrunk
@@ -40,6 +40,15 @@ def family_of(part: BackupPart) -> BackupPart:
 
 def _short_name(part: BackupPart) -> str:
     return part.member.removeprefix(f"{part.container}/")
+
+
+def file_family_sizes(sizes: Sizes) -> Counter[BackupPart]:
+    """Return the bytes of each family of files or folders whose names have an id, a number or a date."""
+    families: Counter[BackupPart] = Counter()
+    for part, size in sizes.by_part.items():
+        if sizes.kind(part) is DataKind.FILE and _SERIAL.search(_short_name(part)):
+            families[family_of(part)] += size
+    return families
 
 
 def out_of_sequence(gone: Iterable[BackupPart], present: Iterable[BackupPart]) -> set[BackupPart]:
