@@ -6,6 +6,7 @@ import copy
 import json
 import os
 import subprocess
+from collections.abc import Callable
 
 import pytest
 
@@ -69,19 +70,44 @@ def test_settings_become_flags_in_their_order() -> None:
 
 
 @pytest.mark.parametrize(
-    ("command", "text"),
+    ("suggest", "text"),
     [
-        (Suggestion("triage", deep="stop"), "triage --deep=stop"),
-        (Suggestion("restore", table="-x"), "restore --table=-x"),
-        (Suggestion("export", file="-", as_="-"), "export -o - --as -"),
-        (Suggestion("discard", arguments=["-x"], force=True), "discard --force -- -x"),
-        (Suggestion("restic", passed=["unlock"]).with_flags(config="c"), "restic --config c -- unlock"),
-        (Suggestion("get kept", "-c 'a b' --force --at=now"), "get kept -c 'a b' --force --at now"),
-        (Suggestion("backup", via="", force=True).without("--force"), "backup --via ''"),
+        (lambda: Suggestion("triage", deep="stop"), "triage --deep=stop"),
+        (lambda: Suggestion("restore", table="-x"), "restore --table=-x"),
+        (lambda: Suggestion("export", file="-", as_="-"), "export -o - --as -"),
+        (lambda: Suggestion("discard", arguments=["-x"], force=True), "discard --force -- -x"),
+        (
+            lambda: Suggestion("restic", passed=["unlock"]).with_flags(config="c"),
+            "restic --config c -- unlock",
+        ),
+        (lambda: Suggestion("get kept", "-c 'a b' --force --at=now"), "get kept -c 'a b' --force --at now"),
+        (lambda: Suggestion("backup", via="", force=True).without("--force"), "backup --via ''"),
     ],
 )
-def test_a_value_is_never_taken_for_a_flag(command: Suggestion, text: str) -> None:
-    assert command == f"hasteward {text}"
+def test_a_value_is_never_taken_for_a_flag(suggest: Callable[[], Suggestion], text: str) -> None:
+    assert suggest() == f"hasteward {text}"
+
+
+def test_a_word_is_quoted_if_it_would_seem_to_end_a_clause() -> None:
+    assert ShellCommand("echo", "a,", "dir:", "a=b,c:d") == "echo 'a,' 'dir:' a=b,c:d"
+
+
+def test_a_word_that_is_not_ascii_is_quoted_and_stays_legible() -> None:
+    assert ShellCommand("ls", "größe") == "ls 'größe'"
+
+
+def test_a_command_keeps_the_rest_when_its_flags_change() -> None:
+    command = Suggestion("undo", arguments=["5f0c"], passed=["x"], cluster="a", force=True)
+
+    assert command.with_flags("-n db", yes=True) == "hasteward undo 5f0c -c a --force -n db --yes -- x"
+    assert command.without("--force") == "hasteward undo 5f0c -c a -- x"
+
+
+def test_flags_that_were_stored_as_text_are_read_back() -> None:
+    command = Suggestion("restore", "--table N --at='a b'")
+
+    assert command == "hasteward restore --table 'N' --at='a b'"
+    assert command.has("--at")
 
 
 def test_only_a_placeholder_keeps_a_command_from_being_pasted() -> None:
@@ -89,6 +115,7 @@ def test_only_a_placeholder_keeps_a_command_from_being_pasted() -> None:
     named = Suggestion("restore", table="N")
 
     assert (template, template.is_ready) == ("hasteward backup -i N", False)
+    assert not template.with_flags(force=True).is_ready
     assert (named, named.is_ready) == ("hasteward restore --table 'N'", True)
 
 
@@ -96,6 +123,7 @@ def test_words_are_paired_with_their_flags() -> None:
     flags = Flags.of_words(["id", "--keep", "-c", "a", "--at=b=c"])
 
     assert flags.items == (Flag("id", None), Flag("--keep"), Flag("-c", "a"), Flag("--at", "b=c"))
+    assert Flags.of_words(["a=b", "-o=json"]).items == (Flag("a=b"), Flag("-o=json"))
 
 
 def test_a_hint_keeps_its_commands_through_sums_lines_and_copies() -> None:
@@ -106,6 +134,8 @@ def test_a_hint_keeps_its_commands_through_sums_lines_and_copies() -> None:
     assert isinstance(hint.splitlines()[2], Suggestion)
     assert hint.splitlines(keepends=True) == str(hint).splitlines(keepends=True)
     assert Hint("a\n\nb\n").splitlines() == ["a", "", "b"]
+    assert Hint("a").splitlines() == ["a"]
+    assert commands_in("then " + Hint("run: ", UNDO)) == [UNDO]
     assert [command.arguments for command in suggestions_in(copy.deepcopy(hint))] == [("5f0c",)] * 2
     assert suggestions_in(hint, "repair") == []
 
@@ -117,10 +147,12 @@ def test_a_copy_has_the_same_type_and_flags() -> None:
     assert (copied.flags.items, copied.passed) == ((Flag("-c", "a b"),), ("unlock",))
 
 
-@pytest.mark.parametrize("text", [UNDO + " --force", "sudo " + UNDO])
-def test_text_that_continues_a_command_is_not_split_from_it(text: str) -> None:
+@pytest.mark.parametrize(("before", "after"), [("", " --force"), ("sudo ", "")])
+def test_text_that_continues_a_command_is_not_split_from_it(before: str, after: str) -> None:
     """Programs that were written for plain strings add their flags so."""
-    assert UNDO in text
+    text = before + UNDO + after
+
+    assert text == f"{before}hasteward undo 5f0c{after}"
     assert commands_in(text) == []
 
 
@@ -128,6 +160,7 @@ def test_flags_are_added_to_any_kind_of_command() -> None:
     assert with_flags(UNDO, force=True).flags.items == (Flag("--force"),)  # type: ignore[attr-defined]
     assert commands_in(with_flags(kubectl("logs a"), previous=True)) == ["kubectl logs a --previous"]
     assert with_flags("their command", table="a b") == "their command --table 'a b'"
+    assert with_flags(UNDO, Flags(cluster="a"), force=True) == "hasteward undo 5f0c -c a --force"
 
 
 def test_a_command_of_kubectl_keeps_its_spelling() -> None:

@@ -145,7 +145,7 @@ def _flags_in(group: Flag | str) -> tuple[Flag, ...]:
 
 
 def _flags_for(setting: str, value: object) -> list[Flag]:
-    name = _SHORT_FLAGS.get(setting, f"--{setting.rstrip('_').replace('_', '-')}")
+    name = _SHORT_FLAGS.get(setting, f"--{setting.removesuffix('_').replace('_', '-')}")
     if value is None or isinstance(value, bool):
         return [Flag(name)] if value else []
     return [Flag(name, _word(item)) for item in (value if isinstance(value, list | tuple) else [value])]
