@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 import pytest
 from made_snapshots import at, data, gap, record
 
 from hasteward.domain.errors import InvalidInput, Refused, Unproven
+from hasteward.domain.recovery.backup_choice import incomplete_databases
 from hasteward.domain.recovery.point import find_recovery_point
 from hasteward.domain.recovery.request import LATEST_VERIFIED, Recipient, RecoveryPoint, Wish
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE, StoredGap
-from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotType
+from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, SnapshotType
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.verdict import VerdictResult, verdict_subject
 
@@ -71,8 +73,30 @@ def test_a_namesake_does_not_stand_in_for_a_damaged_backup() -> None:
     server.other("b").dump(1)
     server.damage(server.dump(2))
 
-    with pytest.raises(Unproven, match="no undamaged snapshot"):
+    with pytest.raises(Unproven) as error:
         server.find()
+
+    assert (error.value.code, str(error.value)) == (
+        "snapshot.damaged",
+        "a check has found snapshot 0200aaaa to be damaged, and its cluster has no undamaged snapshot",
+    )
+    assert error.value.hint == (
+        "hasteward get backups"
+        "   (--snapshot ID takes any of them; a copy of the repository may have an undamaged one)"
+    )
+
+
+def test_a_damaged_backup_is_replaced_by_its_own_cluster_although_a_namesake_was_saved_last() -> None:
+    server = Server()
+    intact = server.dump(1)
+    server.damage(server.dump(2))
+    server.other("b").dump(3)
+
+    assert server.find().entry.snapshot == intact
+
+
+def test_a_rejected_dump_is_incomplete_whatever_is_selected() -> None:
+    assert incomplete_databases(replace(data(1), is_rejected=True), SHOP) == ["box"]
 
 
 def test_an_incomplete_backup_is_passed_over_only_for_the_databases_concerned() -> None:
@@ -107,6 +131,26 @@ def test_a_backup_that_lacks_a_table_asked_for_by_name_is_passed_over() -> None:
 
     assert (point.entry.snapshot, passed(point)) == (with_table, [("snapshot.older", naming(newest))])
     assert "lacks table orders of database shop" in point.passed_over[0].reason
+
+
+def test_a_missing_table_is_sought_only_in_intact_backups_of_the_cluster_that_leave_out_no_more() -> None:
+    server = Server()
+    server.dump(1)
+    server.damage(server.dump(2))
+    server.dump(3, NO_EVENTS)
+    server.other("b").dump(4)
+    server.dump(5)
+    server.dump(6)
+    searched = []
+
+    def search(backups: Sequence[SnapshotEntry]) -> SnapshotEntry:
+        searched.extend(entry.snapshot.time for entry in backups)
+        return backups[0]
+
+    holdings = replace(server.holdings, last_with_required=search)
+    find_recovery_point(holdings, Wish((SnapshotFilter(required=("shop",), table="orders"),)))
+
+    assert searched == [at(6), at(5), at(1)]
 
 
 def test_the_newest_backup_of_a_database_is_taken_for_that_database() -> None:
@@ -235,6 +279,18 @@ def test_the_first_backup_after_a_failover_does_not_hide_the_whole_one_before_it
     assert promoted.find().entry.snapshot == extra
 
 
+def test_the_whole_backup_before_a_failover_is_neither_a_damaged_one_nor_a_namesakes() -> None:
+    old = primary()
+    intact = old.dump(1)
+    old.damage(old.dump(2))
+    old.other("d").dump(3)
+    promoted = old.replica("b")
+    promoted.write()
+    promoted.dump(4, SHOP)
+
+    assert old.other("c", is_empty=True).find().entry.snapshot == intact
+
+
 def test_a_partial_backup_of_an_unrelated_server_is_taken_and_names_the_whole_one() -> None:
     server = Server()
     whole = server.dump(1)
@@ -289,8 +345,24 @@ def test_the_source_of_a_copy_must_be_named_if_two_clusters_were_saved_at_the_sa
     newest = server.dump(3)
     with pytest.raises(Refused, match="two clusters are backed up as") as refusal:
         server.find(target=copying)
-    assert naming(successor) in refusal.value.hint
-    assert naming(newest) in refusal.value.hint
+    assert (refusal.value.code, refusal.value.hint) == (
+        "snapshot.namesakes",
+        f"for the first: restore {naming(newest)}; for the second: restore {naming(successor)}",
+    )
+
+
+def test_of_two_clusters_saved_at_one_moment_that_of_the_first_filter_is_named_first() -> None:
+    server = Server()
+    preferred = server.dump(1, reason="escrow")
+    other = server.other("b").dump(1, run="at the same time")
+    wish = Wish((SnapshotFilter(reason="escrow"), SnapshotFilter()))
+
+    with pytest.raises(Refused) as refusal:
+        find_recovery_point(server.holdings, wish, Recipient(command="restore", refuses_namesakes=True))
+
+    assert refusal.value.hint == (
+        f"for the first: restore {naming(preferred)}; for the second: restore {naming(other)}"
+    )
 
 
 def test_a_person_chooses_between_an_empty_successor_and_the_data_before_it() -> None:

@@ -68,10 +68,47 @@ def test_an_empty_server_is_refused_while_a_fork_is_open() -> None:
     with pytest.raises(Refused, match="either branch") as refusal:
         fork.old.other("c", is_empty=True).find()
 
-    assert refusal.value.hint.splitlines()[1:] == [
+    assert refusal.value.code == "snapshot.forked"
+    assert str(refusal.value) == (
+        "`latest` could be of either branch of the cluster:"
+        " a (0300aaaa of 2026-01-03 00:00:00 UTC) or b (0200bbbb of 2026-01-02 00:00:00 UTC)"
+    )
+    assert refusal.value.hint.splitlines() == [
+        "name a backup of the branch that you mean",
         f"for a: restore {naming(fork.of_old)}",
         f"for b: restore {naming(fork.of_promoted)}",
     ]
+
+
+def test_the_refusal_also_offers_a_newer_backup_that_is_of_neither_branch() -> None:
+    fork = forked()
+    newest = fork.old.other("d").dump(4)
+
+    with pytest.raises(Refused, match="either branch") as refusal:
+        fork.old.other("c", is_empty=True).find()
+
+    assert refusal.value.hint.splitlines()[3:] == [
+        f"for the newest backup, which is of neither: restore {naming(newest)}"
+    ]
+
+
+def test_nobody_has_to_choose_a_branch_for_a_moment_before_the_second_one_was_saved() -> None:
+    fork = forked(with_logs=True)
+
+    assert fork.old.other("c", is_empty=True).at_moment(2.25).entry.snapshot == fork.of_promoted
+
+
+def test_an_old_primary_that_follows_the_promoted_server_without_a_restart_is_on_its_branch() -> None:
+    fork = forked(share_identifiers=True)
+    fork.old.position = fork.promoted.replica("a").position
+
+    assert fork.old.find().entry.snapshot == fork.of_promoted
+
+
+def test_a_database_that_is_asked_for_by_name_comes_from_the_servers_own_branch() -> None:
+    fork = forked(share_identifiers=True)
+
+    assert fork.promoted.find(required=("shop",)).entry.snapshot == fork.of_promoted
 
 
 def test_a_server_on_a_third_branch_is_refused() -> None:
@@ -114,6 +151,13 @@ def test_a_named_backup_of_the_other_branch_is_taken_with_a_warning() -> None:
     fork = forked(share_identifiers=True)
 
     assert warned(fork.promoted.find(fork.of_old.id)) == ["snapshot.other_branch"]
+
+
+def test_a_damaged_backup_is_replaced_by_the_one_before_it_on_its_branch() -> None:
+    fork = forked(share_identifiers=True)
+    fork.promoted.damage(fork.promoted.dump(4))
+
+    assert fork.promoted.find().entry.snapshot == fork.of_promoted
 
 
 def test_a_damaged_backup_is_never_replaced_by_one_of_the_other_branch() -> None:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
-from hasteward import Forbidden
-from hasteward_vault.analyse.leadership import Quorum, is_peer, lacks_token, leads
+from hasteward import Forbidden, Known
+from hasteward_vault.analyse.leadership import Quorum, is_capturable, is_peer, lacks_token, leads
+from hasteward_vault.evidence import Illegible, MemberEvidence, RaftLog
 
 from tests.engines.vault.support.vault_evidence import FAILED, claimant, member, peer, pod, seen, server
 
@@ -48,6 +51,25 @@ def test_a_peer_is_recognized_by_its_whole_id_host_name_or_address(
         is_peer(peer(1, id=name, address=address), member(1, pod=pod(address=of_pod) if of_pod else FAILED))
         is same
     )
+
+
+@pytest.mark.parametrize(
+    ("evidence", "expected"),
+    [
+        pytest.param(server(1), True, id="a standby"),
+        pytest.param(server(1, active=True), False, id="it claims to lead"),
+        pytest.param(replace(server(1), deleted=("raft.db",)), False, id="its files are deleted"),
+        pytest.param(replace(server(1), pod=pod(terminating=True)), False, id="its pod is terminating"),
+        pytest.param(replace(server(1), pod=FAILED), False, id="its pod is unread"),
+        pytest.param(member(1, log=Known(RaftLog((), 3, 50), "files")), True, id="only its files were read"),
+        pytest.param(member(1, log=Illegible("no position")), True, id="its files are illegible"),
+        pytest.param(member(1, log=FAILED), False, id="neither server nor files were read"),
+    ],
+)
+def test_a_capture_needs_data_that_is_on_the_volume_and_within_reach(
+    evidence: MemberEvidence, expected: bool
+) -> None:
+    assert is_capturable(evidence) is expected
 
 
 def test_only_a_denial_is_blamed_on_the_token() -> None:

@@ -31,7 +31,7 @@ def incomplete_databases(snapshot: Snapshot, selected: Selection) -> list[str]:
     """
     if snapshot.is_rejected:
         return list(snapshot.incomplete)
-    return [name for name in snapshot.incomplete if selected.holds(name)] if snapshot.tags.incomplete else []
+    return [name for name in snapshot.incomplete if selected.holds(name)]
 
 
 def choose_backup(
