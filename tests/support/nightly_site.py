@@ -7,7 +7,7 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any
 
-from hasteward import Algorithm, DumpProof, Gap, SectionWriter, hookimpl
+from hasteward import Algorithm, DumpProof, Gap, Identity, Known, SectionWriter, hookimpl
 from hasteward.domain.backups.history import open_gaps
 from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.errors import DependencyError, SourceLost
@@ -54,6 +54,13 @@ class Server(ToyEngine):
     measures = True
     #: whether the member leaves during the next dump
     leaves = False
+    #: whether the server says that it has no user data
+    is_empty = False
+
+    @hookimpl
+    def identify(self, context: Any, cluster: Any) -> Identity:
+        identity = super().identify(context, cluster)
+        return replace(identity, data=Known(value=False, source="a query")) if self.is_empty else identity
 
     @hookimpl
     def dump(self, context: Any, cluster: Any, sink: Any, options: Any) -> DumpProof:

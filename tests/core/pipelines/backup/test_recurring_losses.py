@@ -218,6 +218,37 @@ def test_a_cache_with_new_names_alerts_once_and_then_only_for_a_far_larger_loss(
     assert alerts_of_nights(site, nights) == [4, len(nights) - 2]
 
 
+@pytest.mark.parametrize("meanwhile", [[{}] * 3, [cached(2, 2)]], ids=["for three nights", "nearly"])
+def test_a_cache_is_known_once_it_has_filled_again_after_it_was_empty(
+    site: Site, meanwhile: list[dict[str, int]]
+) -> None:
+    nights = [cached(0, 12)] * 4 + meanwhile + [cached(1, 3)] * 4 + [{}]
+    assert alerts_of_nights(site, nights) == [4]
+
+
+def test_numbered_tables_are_no_cache(site: Site) -> None:
+    alerted = []
+    first = {"orders_1": range(400), "orders_2": range(400, 800)}
+    later = {"orders_3": range(1000, 3000)}
+    for night, tables in enumerate([first] * 4 + [{}] + [later] * 4 + [{}]):
+        site.server.tables["main"] = {"users": range(10)} | tables
+        if site.night().gaps:
+            alerted.append(night)
+            site.accept()
+    assert alerted == [4, 9]
+
+
+@pytest.mark.parametrize("is_empty", [False, True])
+def test_the_loss_of_a_known_cache_alerts_if_it_leaves_the_server_without_data(
+    site: Site, is_empty: bool
+) -> None:
+    assert alerts_of_nights(site, [cached(0, 90)] * 4 + [{}] + [cached(1, 90)] * 4) == [4]
+    site.server.files = {"/site/code": 500_000, "/cache/lock": 0}
+    site.server.is_empty = is_empty
+
+    assert bool(site.night().gaps) is is_empty
+
+
 def test_numbered_files_that_were_restored_alert_when_they_are_lost_again(site: Site) -> None:
     photos = [cached(0, 10)] * 4
     assert alerts_of_nights(site, [*photos, {}, *photos, {}]) == [4, 9]
