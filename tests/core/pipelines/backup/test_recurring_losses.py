@@ -218,12 +218,23 @@ def test_a_cache_with_new_names_alerts_once_and_then_only_for_a_far_larger_loss(
     assert alerts_of_nights(site, nights) == [4, len(nights) - 2]
 
 
-@pytest.mark.parametrize("meanwhile", [[{}] * 3, [cached(2, 2)]], ids=["for three nights", "nearly"])
+@pytest.mark.parametrize(
+    "meanwhile",
+    [[{}] * 3, [cached(2, 2)], [{"/cache/0.jpg": 4096}]],
+    ids=["for three nights", "nearly", "but for a few old bytes"],
+)
 def test_a_cache_is_known_once_it_has_filled_again_after_it_was_empty(
     site: Site, meanwhile: list[dict[str, int]]
 ) -> None:
     nights = [cached(0, 12)] * 4 + meanwhile + [cached(1, 3)] * 4 + [{}]
     assert alerts_of_nights(site, nights) == [4]
+
+
+def test_files_that_stay_are_no_cache_because_larger_ones_of_like_name_come_and_go(site: Site) -> None:
+    disks = {"/cache/vm-100": 400_000, "/cache/vm-101": 400_000}
+    nights = [disks] * 4 + [disks | {"/cache/vm-900": 3_000_000}] + [disks] * 3
+    nights += [disks | {"/cache/vm-102": 1_200_000}] * 4 + [{}]
+    assert alerts_of_nights(site, nights) == [12]
 
 
 def test_numbered_tables_are_no_cache(site: Site) -> None:
@@ -256,7 +267,7 @@ def test_numbered_files_that_were_restored_alert_when_they_are_lost_again(site: 
 
 @pytest.mark.parametrize(("left", "later"), [(3, 5), (0, 1)], ids=["not emptied", "not filled again"])
 def test_numbered_files_are_no_cache_if(site: Site, left: int, later: int) -> None:
-    nights = [cached(0, 12)] * 4 + [cached(0, left)] + [cached(0, left) | cached(1, later)] * 4 + [{}]
+    nights = [cached(0, 12)] * 4 + [cached(2, left)] + [cached(2, left) | cached(1, later)] * 4 + [{}]
     assert alerts_of_nights(site, nights) == [4, 9]
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import NamedTuple
 
@@ -367,10 +367,13 @@ class Comparison:
 
     def _emptied_families(self) -> dict[BackupPart, int]:
         """Return the families of files that are empty or nearly so, with the size that they had."""
+        # Members that outlive the others are no cache, however small their share is.
+        old_parts = {part: size for part, size in self.after.by_part.items() if part in self.before.by_part}
+        stayed = file_family_sizes(replace(self.after, by_part=old_parts))
         emptied = {
             family: size
             for family, size in self._families_before.items()
-            if self._families_after[family] < _EMPTIED_FAMILY * size
+            if self._families_after[family] < _EMPTIED_FAMILY * size and stayed[family] <= NOISE_BYTES
         }
         for family, size in self._unrestored_families.items():
             if family not in self._regrown_families:
