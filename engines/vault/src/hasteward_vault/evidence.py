@@ -177,6 +177,11 @@ class Illegible(Unread):
 
 
 @dataclass(frozen=True, slots=True)
+class EmptyStore(Illegible):
+    """A log with entries beside a store without data: the store was lost, or the server is still joining."""
+
+
+@dataclass(frozen=True, slots=True)
 class NeedsHelper(Unread):
     """The files of a crashed server, which only a deep triage reads."""
 
@@ -198,7 +203,8 @@ class MemberEvidence:
     member that is not unsealed. `claim` is the volume that its PVC is bound to, read when no member leads and
     this one does not run. Without a PVC there is no data. `kept` are the files in which restores kept
     replaced data. `deleted` are the Raft files that its server has open, but that are gone from the volume.
-    `has_peers_file` says that ``raft/peers.json`` was seen when `log` was read.
+    `has_peers_file` says that ``raft/peers.json`` was seen when `log` was read, and `ports` are the
+    TCP ports on which its pod listened then.
     """
 
     name: str
@@ -212,6 +218,7 @@ class MemberEvidence:
     claim: Reading[str] = _NOT_READ
     deleted: tuple[str, ...] = ()
     has_peers_file: bool = False
+    ports: frozenset[int] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from hasteward import Forbidden, Known
-from hasteward_vault.analyse.leadership import Quorum, is_capturable, is_peer, lacks_token, leads
-from hasteward_vault.evidence import Illegible, MemberEvidence, RaftLog
+from hasteward_vault.analyse.leadership import Quorum, is_capturable, is_joining, is_peer, lacks_token, leads
+from hasteward_vault.evidence import EmptyStore, Illegible, MemberEvidence, RaftLog
 
 from tests.engines.vault.support.vault_evidence import FAILED, claimant, member, peer, pod, seen, server
 
@@ -70,6 +70,18 @@ def test_a_capture_needs_data_that_is_on_the_volume_and_within_reach(
     evidence: MemberEvidence, expected: bool
 ) -> None:
     assert is_capturable(evidence) is expected
+
+
+def test_joining_is_told_from_a_lost_store_by_the_port_of_raft() -> None:
+    leader = server(0, leader_cluster_address="https://bao-0:8201")
+    joining = replace(server(1, sealed=True), log=EmptyStore("no data"), ports=frozenset({8200, 8201}))
+
+    assert is_joining(joining, leader)
+    assert not is_joining(joining, None)
+    assert not is_joining(replace(joining, ports=frozenset({8200, 201})), leader)
+    assert not is_joining(replace(joining, log=Illegible("truncated")), leader)
+    assert not is_joining(replace(joining, status=FAILED), leader)
+    assert not is_joining(replace(joining, status=server(1).status), leader)
 
 
 def test_only_a_denial_is_blamed_on_the_token() -> None:

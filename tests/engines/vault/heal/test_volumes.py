@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from hasteward import Authority, Depth, Refused, TriageReport
+from hasteward import Authority, Depth, Refused, Remediation, TriageReport
 from hasteward.ports.kubernetes import PODS
 from hasteward.testing.repository import FakeRepository
 from hasteward_vault.plugin import plugin
@@ -95,6 +95,26 @@ def test_a_wiped_member_is_reported_as_such_and_not_only_as_sealed() -> None:
         ("vault-sealed", "bao-2 is sealed"),
     ]
     assert report.assessments[2].role == "empty"
+
+
+@pytest.mark.parametrize(
+    ("state", "joins", "findings", "remediation"),
+    [
+        ("store deleted", True, ["vault-member-joining"], Remediation.WAIT),
+        ("store deleted", False, ["vault-files-damaged", "vault-sealed"], Remediation.NONE),
+        ("log deleted", True, ["vault-sealed"], Remediation.WAIT),
+    ],
+)
+def test_a_member_that_waits_for_its_data_is_not_called_damaged(
+    state: str, joins: bool, findings: list[str], remediation: Remediation
+) -> None:
+    stage = staged({"bao-2": state})
+    stage.world.servers["bao-2"].joins = joins
+
+    report = triaged(stage)
+
+    assert [finding.id for finding in report.diagnoses if finding.member == "bao-2"] == findings
+    assert report.assessments[2].remediation is remediation
 
 
 def test_wiped_members_that_had_asked_to_join_count_as_lost() -> None:

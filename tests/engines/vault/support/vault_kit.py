@@ -103,6 +103,8 @@ class Server:
     #: its files were deleted, and it still has them open
     deleted: bool = False
     hangs: bool = False
+    #: Raft runs although it is sealed, as while it joins
+    joins: bool = False
     #: during how many more captures it writes to its files
     writes: int = 0
 
@@ -297,7 +299,11 @@ class World:
         paths = [*self.files(server), *(["raft/peers.json"] if server.name in self.told else [])]
         top = "\n".join(sorted({path.partition("/")[0] for path in paths}))
         below = "\n".join(path.removeprefix("raft/") for path in paths if path.startswith("raft/"))
-        return Result(f"{_df(server, words[0])}@@ data 0\n{top}\n@@ raft 0\n{below}\n".encode())
+        ports = [8200, 8201] if server.joins or not server.sealed else [8200]
+        sockets = "".join(f"   0: 00000000:{port:04X} 00000000:0000 0A 0\n" for port in ports)
+        return Result(
+            f"@@ sockets 0\n{sockets}{_df(server, words[0])}@@ data 0\n{top}\n@@ raft 0\n{below}\n".encode()
+        )
 
     def _blocks(self, server: Server, words: list[str], _stdin: bytes) -> Result:
         path, first, count = words[0], int(words[1]), int(words[2])

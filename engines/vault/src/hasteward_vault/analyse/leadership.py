@@ -6,7 +6,16 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from hasteward import Forbidden, Known, Unread, counted
-from hasteward_vault.evidence import AutopilotPeer, Evidence, Illegible, MemberEvidence, Peer, Raft, Status
+from hasteward_vault.evidence import (
+    AutopilotPeer,
+    EmptyStore,
+    Evidence,
+    Illegible,
+    MemberEvidence,
+    Peer,
+    Raft,
+    Status,
+)
 
 #: a standby with more entries than this still to apply is lagging
 LAG_ENTRIES = 1000
@@ -85,6 +94,20 @@ def raft_of(member: MemberEvidence | None) -> Raft | None:
 def crash_loops(member: MemberEvidence) -> bool:
     """Whether the member's server has crashed so often that another start is unlikely to help."""
     return isinstance(member.pod, Known) and member.pod.value.crash_loops
+
+
+def is_joining(member: MemberEvidence, leader: MemberEvidence | None) -> bool:
+    """Whether the member has joined the proven `leader`, and waits for its data. It is sealed until then.
+
+    Its files look like those of a server that has lost its store. But Raft does not start on these, so only a
+    joining server listens on the cluster's port.
+    """
+    status, leader_status = status_of(member), status_of(leader)
+    if status is None or leader_status is None or not isinstance(member.log, EmptyStore):
+        return False
+    return status.sealed and any(
+        leader_status.leader_cluster_address.endswith(f":{port}") for port in member.ports
+    )
 
 
 def is_capturable(member: MemberEvidence) -> bool:

@@ -17,7 +17,7 @@ from hasteward import (
     counted,
     size,
 )
-from hasteward_vault.analyse.leadership import PeerMatch, status_of
+from hasteward_vault.analyse.leadership import PeerMatch, is_joining, status_of
 from hasteward_vault.analyse.remedies import Remedy, dead_peer, remedy
 from hasteward_vault.analyse.survival import Survivor
 from hasteward_vault.evidence import Illegible, MemberEvidence, PodFacts, Status
@@ -49,7 +49,7 @@ def assess(
         health=health,
         evidence=(
             *_describe_pod(member.pod),
-            *_describe_files(member),
+            *_describe_files(member, leader),
             *health_evidence,
             *_describe_free_space(member),
         ),
@@ -129,10 +129,12 @@ def _describe_pod(pod: Reading[PodFacts]) -> list[str]:
             return []
 
 
-def _describe_files(member: MemberEvidence) -> list[str]:
+def _describe_files(member: MemberEvidence, leader: MemberEvidence | None) -> list[str]:
     """Describe what is wrong with the member's Raft files, as lines of evidence."""
     if member.deleted:
         return [f"its server has deleted files open: {', '.join(member.deleted)}"]
+    if is_joining(member, leader):
+        return ["it has joined, and has no data yet"]
     match member.log:
         case Absent(proof):
             return [proof]

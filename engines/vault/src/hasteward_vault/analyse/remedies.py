@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward import Absent, Branch, Health, Known, Remediation, Unread
-from hasteward_vault.analyse.leadership import PeerMatch, crash_loops, status_of
+from hasteward_vault.analyse.leadership import PeerMatch, crash_loops, is_joining, status_of
 from hasteward_vault.evidence import Illegible, MemberEvidence, Status
 
 
@@ -38,11 +38,11 @@ def remedy(
         return Remedy(Remediation.NONE, "", _UNKNOWN_DATA)
     if member is leader or health is Health.HEALTHY:
         return _NO_REMEDY_NEEDED
-    # Waiting does not help these members, and only a person may give up files that could not be compared.
+    # Only a person may give up files that could not be compared.
     if member.deleted:
         return _needs_person("its files were deleted, so a restart would lose its data")
     if isinstance(member.log, Illegible):
-        return _needs_person("its files give no position, so only you can decide to rebuild it")
+        return _illegible_remedy(member, leader)
     if crash_loops(member):
         return _needs_person("its server keeps crashing")
     match member.pod:
@@ -64,6 +64,12 @@ def _wait(reason: str) -> Remedy:
 
 def _needs_person(reason: str) -> Remedy:
     return Remedy(Remediation.NONE, reason, _UNKNOWN_DATA)
+
+
+def _illegible_remedy(member: MemberEvidence, leader: MemberEvidence) -> Remedy:
+    if is_joining(member, leader):
+        return _wait("it is copying the data from the leader")
+    return _needs_person("its files give no position, so only you can decide to rebuild it")
 
 
 def _running_remedy(member: MemberEvidence, peer_match: PeerMatch | None, health: Health) -> Remedy:

@@ -25,7 +25,7 @@ from hasteward_vault.analyse.leadership import status_of
 from hasteward_vault.collect.pods import at_files, helpers_started
 from hasteward_vault.collect.scripts import ask_server, script
 from hasteward_vault.evidence import Evidence, MemberEvidence, NeedsHelper, RaftLog, SetFacts
-from hasteward_vault.facts.answers import parse_volume
+from hasteward_vault.facts.answers import parse_ports, parse_volume
 from hasteward_vault.facts.bolt import BLOCK, Blocks
 from hasteward_vault.facts.objects import name_of
 from hasteward_vault.facts.raftfiles import LOG, PEERS, STORE, read_position
@@ -131,6 +131,7 @@ def _with_log(
             log=log,
             volume=member.volume if is_running else volume,
             has_peers_file=PEERS in names,
+            ports=parse_ports(listing["sockets"]),
         )
 
     result = attempt(source, read)

@@ -28,7 +28,7 @@ from hasteward_vault.analyse import (
     raft_of,
     status_of,
 )
-from hasteward_vault.analyse.leadership import claims_to_lead, crash_loops
+from hasteward_vault.analyse.leadership import claims_to_lead, crash_loops, is_joining
 from hasteward_vault.analyse.survival import Survival
 from hasteward_vault.diagnose.advice import (
     START_ANEW,
@@ -288,8 +288,16 @@ def _about_member(
     cluster: ClusterRef, evidence: Evidence, member: MemberEvidence, analysis: Analysis
 ) -> list[Diagnosis]:
     """Diagnose one member: its files, its server, its free disk space, and the data that restores kept."""
-    diagnoses = about_files(cluster, evidence, member, analysis)
     assessment = analysis.assessment(member.name)
+    if assessment is not None and is_joining(member, evidence.member(analysis.leader)):
+        summary = f"{member.name} has joined, and is copying the data from {analysis.leader}"
+        logs = logs_command(cluster, evidence, member.name)
+        hint = Hint("it unseals itself afterwards, so do not restart it; to see its progress: ", logs)
+        joining = Diagnosis(
+            "vault-member-joining", Severity.WARNING, summary, assessment.evidence, hint, member.name
+        )
+        return [joining, *about_disk_space(cluster, evidence, member)]
+    diagnoses = about_files(cluster, evidence, member, analysis)
     finding = _seal_finding(cluster, evidence, member, analysis)
     if finding is None and assessment is not None:
         finding = _health_finding(cluster, evidence, member, analysis, assessment)

@@ -14,6 +14,7 @@ _UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "µs": 1e-6, "us": 1e-6,
 #: the column of ``ls -l`` that has the file's size, counted from 0
 LS_SIZE_COLUMN = 4
 _DELETED_FILE = re.compile(r"/([^/]+) \(deleted\)$", re.MULTILINE)
+_LOCAL_PORT = re.compile(r"^ *\d+: [0-9A-F]+:([0-9A-F]{4}) ", re.MULTILINE)
 _SPAN = re.compile(r"([0-9.]+)(h|ms|m|s|µs|us|ns)")
 
 
@@ -117,6 +118,11 @@ def seconds(text: str) -> float | None:
 def parse_deleted(answer: Answer) -> tuple[str, ...]:
     """Return the file names in lines like ``lrwx------ ... 7 -> /vault/data/vault.db (deleted)``."""
     return tuple(sorted(set(_DELETED_FILE.findall(answer.text))))
+
+
+def parse_ports(answer: Answer) -> frozenset[int]:
+    """Return the local ports in lines of /proc/net/tcp, like ``0: 00000000:2009 00000000:0000 0A ...``."""
+    return frozenset(int(port, 16) for port in _LOCAL_PORT.findall(answer.text))
 
 
 def parse_kept(answer: Answer) -> tuple[str, ...]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hasteward import Absent, Known, Reading
-from hasteward_vault.evidence import Illegible, Peer, RaftLog
+from hasteward_vault.evidence import EmptyStore, Illegible, Peer, RaftLog
 from hasteward_vault.facts.bolt import BLOCK, Blocks, BoltError, Bucket, root
 from hasteward_vault.facts.entries import varint
 
@@ -33,7 +33,7 @@ def read_position(store: Blocks | None, log: Blocks | None, source: str) -> Read
         if store_root is not None and _has_rows(store_root, b"data"):
             return Known(parse_log(store_root, log_root), source)
         if log_root is not None and _has_rows(log_root, b"logs"):
-            return Illegible(f"{STORE} is missing or empty, but {LOG} has entries")
+            return EmptyStore(f"{STORE} is missing or empty, but {LOG} has entries")
     except ValueError as error:
         return Illegible(str(error))
     return Absent("its volume holds no Raft data")

@@ -69,8 +69,11 @@ say deleted deleted
 """
 )
 
-#: $1 the data folder. Prints the free space, and the names in the folder and in its subfolder `raft`
+#: $1 the data folder. Prints the listening sockets, the free space, and the names in the folder and in its
+#: subfolder `raft`
 LIST_FILES = r"""
+echo "@@ sockets 0"
+cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | grep ' 0A '
 echo "@@ disk 0"
 df -Pk "$1"
 echo "@@ data 0"
