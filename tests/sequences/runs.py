@@ -2,7 +2,7 @@
 
 Wrappers on its PATH ask the test before each `sh`, `restic`, `mv` and dump that it starts. So it is stopped
 at a count of commands, and the speed of the machine does not matter. A dump can also be stopped in its
-middle.
+middle. Short commands share a resident shell, so they count only if their program has a wrapper too.
 """
 
 from __future__ import annotations
@@ -49,13 +49,23 @@ def wait_until(condition: Callable[[], bool], what: str) -> None:
 
 
 class Run:
-    """`clock` is by how much the dates of its snapshots are wrong, such as ``+1 year``."""
+    """`clock` is by how much the dates of its snapshots are wrong, such as ``+1 year``.
 
-    def __init__(self, argv: Sequence[str], environment: dict[str, str], folder: Path, clock: str) -> None:
+    `clients` are further programs that get a wrapper.
+    """
+
+    def __init__(
+        self,
+        argv: Sequence[str],
+        environment: dict[str, str],
+        folder: Path,
+        clock: str,
+        clients: Sequence[str] = (),
+    ) -> None:
         self._folder = folder
         self._gate = socket.create_server(("127.0.0.1", 0))
         self._gate.settimeout(0.05)
-        for name in ("sh", "restic", "mv", "pg_dump", "mariadb-dump"):
+        for name in ("sh", "restic", "mv", "pg_dump", "mariadb-dump", *clients):
             script = _WRAPPER.format(
                 port=self._gate.getsockname()[1],
                 clock=clock,
