@@ -149,6 +149,17 @@ def test_a_short_lived_database_is_no_collapse(
     assert [bool(site.night().gaps) for _ in range(2)] == [alarm] * 2
 
 
+def test_a_short_lived_database_is_no_collapse_if_an_earlier_one_had_its_name(site: Site) -> None:
+    site.nights(2)
+    for size in (1000, 900_000):
+        site.databases["test"] = size
+        site.nights(3)
+        del site.databases["test"]
+        assert site.night().gaps == ()
+        site.world.clock.sleep(20 * 86400)
+        site.night()
+
+
 def test_the_first_database_of_a_server_is_no_short_lived_one(site: Site) -> None:
     del site.databases["main"]
     site.night()

@@ -134,7 +134,7 @@ class Alerts:
         return {
             part: missing[part]
             for part in parts
-            if not missing[part].gap and not self._is_ordinary(part) and not self._comes_and_goes(part)
+            if not self._is_ordinary(part) and not missing[part].gap and not self._comes_and_goes(part)
         }
 
     @cached_property
@@ -156,9 +156,7 @@ class Alerts:
 
     def _is_ordinary(self, part: BackupPart) -> bool:
         """Return whether the size of a part is left out of all sums, so that it hides and raises no alert."""
-        owner = part.owner
-        is_short_lived = owner in self._known.new_databases and owner not in self._after.by_part
-        if is_short_lived or self._is_silenced(part) or self._is_silenced(owner):
+        if self._comparison.was_short_lived(part) or self._is_silenced(part) or self._is_silenced(part.owner):
             return True
         # A database that was dropped and made again is judged by its tables, if they are known.
         is_leaf = bool(part.member) or not self._comparison.has_members(part)

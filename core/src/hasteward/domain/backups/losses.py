@@ -143,8 +143,12 @@ class Comparison:
         just_lost = loss.copy.size if loss and loss.is_pending else 0
         return self.known.comes_and_goes(part, max(self.recent(part).size, just_lost))
 
+    def was_short_lived(self, part: BackupPart) -> bool:
+        """Return whether the part has gone with a database that had only just been added."""
+        return part.owner in self.known.new_databases and part.owner not in self.after.by_part
+
     def family_comes_and_goes(self, part: BackupPart) -> bool:
-        """Return the same for the files of like name that the part belongs to, as in a cache."""
+        """Return whether the part is among files of like name that come and go together, as in a cache."""
         family = family_of(part)
         size = max(self._families_before[family], self._families_just_lost[family])
         return family != part and self.known.comes_and_goes(family, size)
@@ -464,7 +468,8 @@ class Comparison:
                 earlier.gap or (earlier.is_pending and earlier.copy.size > loss.copy_to_restore.size)
             )
             has_new_name = loss.seems_renamed and loss.after is None
-            if continues or loss.is_replaced or has_new_name:
+            # Nobody expects a short-lived database back, so the next one of its name is new too.
+            if continues or loss.is_replaced or has_new_name or self.was_short_lived(part):
                 continue
             sample = self.before.sample(part) - self.after.sample(part)
             # Moved rows and the end of a short peak count towards no later alert.
