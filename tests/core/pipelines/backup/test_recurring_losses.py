@@ -265,6 +265,22 @@ def test_numbered_files_that_were_restored_alert_when_they_are_lost_again(site: 
     assert alerts_of_nights(site, [*photos, {}, *photos, {}]) == [4, 9]
 
 
+@pytest.mark.parametrize(("restored", "alerts"), [(10, [4, 10]), (1, [4])], ids=["all", "one by chance"])
+def test_numbered_files_that_are_restored_after_new_ones_came_are_no_cache(
+    site: Site, restored: int, alerts: list[int]
+) -> None:
+    newer = cached(1, 3)
+    nights = [cached(0, 10)] * 4 + [{}, newer] + [newer | cached(0, restored)] * 4 + [{}]
+    assert alerts_of_nights(site, nights) == alerts
+
+
+def test_numbered_files_that_are_restored_after_their_successors_came_are_no_cache(site: Site) -> None:
+    photos = {f"/cache/{number}.jpg": 30_000 for number in range(10)}
+    newer = {f"/cache/{number}.jpg": 30_000 for number in range(10, 35)}
+    nights = [photos] * 4 + [{}, newer, newer] + [photos | newer] * 4 + [{}]
+    assert alerts_of_nights(site, nights) == [4, 11]
+
+
 @pytest.mark.parametrize(("left", "later"), [(3, 5), (0, 1)], ids=["not emptied", "not filled again"])
 def test_numbered_files_are_no_cache_if(site: Site, left: int, later: int) -> None:
     nights = [cached(0, 12)] * 4 + [cached(2, left)] + [cached(2, left) | cached(1, later)] * 4 + [{}]

@@ -318,8 +318,9 @@ class Comparison:
             elif self._has_other_data(part, loss):
                 volatile[part] = now  # The benefit of the doubt is given once, or a queue would always alert.
         refills: Counter[BackupPart] = Counter()
-        for part in self._late_successors(missing):
-            refills[family_of(part)] += missing.pop(part).copy.size
+        succeeded = {part: missing.pop(part) for part in self._late_successors(missing)}
+        for part, loss in succeeded.items():
+            refills[family_of(part)] += loss.copy.size
         rotating = {*refills, *map(family_of, self._replaced & self._in_rotation)}
         missing = {
             part: loss
@@ -327,7 +328,13 @@ class Comparison:
             if (loss.gap or self._remembers(loss.since))
             and not (loss.has_successor and family_of(part) in rotating)
         }
+        # Their gap closes, but a later restore of these files has to show that they were no cache.
+        for part, loss in succeeded.items():
+            if loss.was_alerted and self._may_be_cache(family_of(part)):
+                missing[part] = loss._replace(gap="", has_successor=True)
         regrown = self._remembered(regrown)
+        for family in self._mistaken_caches:
+            regrown.pop(family, None)
         lost_again = filter(self.comes_and_goes, lost)
         recurring = self._remembered({**known.recurring, **dict.fromkeys(lost_again, now)})
         thinned = self._remembered({**known.thinned, **{family_of(part): now for part in self._gone}})
@@ -352,13 +359,31 @@ class Comparison:
         )
 
     @cached_property
+    def _restored_sizes(self) -> Counter[BackupPart]:
+        """The bytes of each family that have just been restored."""
+        sizes: Counter[BackupPart] = Counter()
+        for part, loss in self.known.missing.items():
+            if self._is_back(part, loss) and self._was_restored(part, loss):
+                sizes[family_of(part)] += loss.copy.size
+        return sizes
+
+    def _may_be_cache(self, family: BackupPart) -> bool:
+        return family in self.known.emptied or family in self.known.regrown
+
+    @property
+    def _mistaken_caches(self) -> list[BackupPart]:
+        """The families of files that had filled again, but whose lost files have now mostly been restored."""
+        return [
+            family
+            for family, size in self._restored_sizes.items()
+            if family in self._families_after
+            and not has_shrunk(size, self.known.regrown_sizes.get(family, 0))
+        ]
+
+    @cached_property
     def _unrestored_families(self) -> dict[BackupPart, int]:
         """The families of files that were emptied before, and of which no file has just been restored."""
-        restored = {
-            family_of(part)
-            for part, loss in self.known.missing.items()
-            if self._is_back(part, loss) and self._was_restored(part, loss)
-        }
+        restored = self._restored_sizes
         return {family: size for family, size in self.known.emptied.items() if family not in restored}
 
     @cached_property
