@@ -117,6 +117,15 @@ def test_a_member_that_waits_for_its_data_is_not_called_damaged(
     assert report.assessments[2].remediation is remediation
 
 
+def test_the_advice_for_a_joining_member_names_the_log_of_the_leader() -> None:
+    stage = staged({"bao-2": "store deleted"})
+    stage.world.servers["bao-2"].joins = True
+
+    (finding,) = (finding for finding in triaged(stage).diagnoses if finding.member == "bao-2")
+
+    assert "kubectl logs bao-0 " in finding.remedy
+
+
 def test_wiped_members_that_had_asked_to_join_count_as_lost() -> None:
     stage = staged({"bao-2": "empty"})
     stage.world.harm({"bao-1": "empty"})

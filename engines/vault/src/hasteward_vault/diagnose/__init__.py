@@ -291,8 +291,11 @@ def _about_member(
     assessment = analysis.assessment(member.name)
     if assessment is not None and is_joining(member, evidence.member(analysis.leader)):
         summary = f"{member.name} has joined, and is copying the data from {analysis.leader}"
-        logs = logs_command(cluster, evidence, member.name)
-        hint = Hint("it unseals itself afterwards, so do not restart it; to see its progress: ", logs)
+        # The member's own log does not say why no data arrives.
+        logs = logs_command(cluster, evidence, analysis.leader)
+        hint = Hint(
+            "it unseals itself afterwards, so do not restart it; if this lasts, see the leader's log: ", logs
+        )
         joining = Diagnosis(
             "vault-member-joining", Severity.WARNING, summary, assessment.evidence, hint, member.name
         )
