@@ -237,6 +237,13 @@ def test_files_that_stay_are_no_cache_because_larger_ones_of_like_name_come_and_
     assert alerts_of_nights(site, nights) == [12]
 
 
+def test_an_open_gap_does_not_leave_new_files_out_of_the_size_that_it_states(site: Site) -> None:
+    for files in [cached(0, 12)] * 4 + [{}] + [cached(1, 3)] * 2:
+        site.server.files = {"/site/code": 500_000, "/cache/lock": 0} | files
+        gaps = site.night().gaps
+    assert [gap.text.partition(";")[0] for gap in gaps] == ["/cache has lost data"]
+
+
 def test_numbered_tables_are_no_cache(site: Site) -> None:
     alerted = []
     first = {"orders_1": range(400), "orders_2": range(400, 800)}

@@ -152,7 +152,7 @@ class Alerts:
         comparison = self._comparison
         if comparison.new.is_empty:
             return False
-        return comparison.comes_and_goes(part) or comparison.family_comes_and_goes(part)
+        return comparison.comes_and_goes(part) or comparison.caches.has(part)
 
     def _is_ordinary(self, part: BackupPart) -> bool:
         """Return whether the size of a part is left out of all sums, so that it hides and raises no alert."""

@@ -96,8 +96,8 @@ class History:
     that of a family's largest member that had a successor. `new_rows` are the tables that may be queues, and
     whose rows have not yet stayed through several backups.
 
-    A cache fills with files of new names, so only its family can grow back. `emptied` has the size from which
-    a family of files was emptied, until the family is restored or is among the `regrown`.
+    `emptied` has the size from which a family of files was emptied, until the family is restored or is among
+    the `regrown`; see `loss_caches`.
     """
 
     peaks: Mapping[BackupPart, Peak] = field(default_factory=dict)

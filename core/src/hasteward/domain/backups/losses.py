@@ -11,10 +11,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
+from hasteward.domain.backups.loss_caches import Caches
 from hasteward.domain.backups.loss_history import (
     RECENT_BACKUPS,
     Copy,
@@ -30,7 +31,6 @@ from hasteward.domain.backups.sizes import WHOLE, BackupPart, Sizes
 from hasteward.domain.backups.successors import (
     altered_tables,
     family_of,
-    file_family_sizes,
     match_successors,
     out_of_sequence,
     renamed_tables,
@@ -46,8 +46,6 @@ _SHORT_LIFE_SECONDS = 14 * _DAY
 _MEMORY_SECONDS = 100 * _DAY
 #: a part still has "that size" while it has this share of it
 _SAME_SIZE = 0.9
-#: A family of files is emptied if it has less than this share left. It has to double to be back.
-_EMPTIED_FAMILY = 0.25
 #: A loss of up to this many bytes of rows is trivial. It is less than `NOISE_BYTES`, because rows are dense.
 TRIVIAL_ROWS_BYTES = 1024
 TABLE_KINDS = frozenset({DataKind.TABLE, DataKind.COLLECTION})
@@ -147,28 +145,10 @@ class Comparison:
         """Return whether the part has gone with a database that had only just been added."""
         return part.owner in self.known.new_databases and part.owner not in self.after.by_part
 
-    def family_comes_and_goes(self, part: BackupPart) -> bool:
-        """Return whether the part is among files of like name that come and go together, as in a cache."""
-        family = family_of(part)
-        size = max(self._families_before[family], self._families_just_lost[family])
-        return family != part and self.known.comes_and_goes(family, size)
-
     @cached_property
-    def _families_just_lost(self) -> Counter[BackupPart]:
-        """The bytes that each family has lost in the last backup, without an alert."""
-        sizes: Counter[BackupPart] = Counter()
-        for part, loss in self.known.missing.items():
-            if loss.is_pending and loss.since == self.last.time:
-                sizes[family_of(part)] += loss.copy.size
-        return sizes
-
-    @cached_property
-    def _families_before(self) -> Counter[BackupPart]:
-        return file_family_sizes(self.before)
-
-    @cached_property
-    def _families_after(self) -> Counter[BackupPart]:
-        return file_family_sizes(self.after)
+    def caches(self) -> Caches:
+        """What the two backups show about files that come and go together."""
+        return Caches(self.before, self.after, self.known, self.last.time, self._is_restored)
 
     def _last_copy(self, part: BackupPart) -> Copy:
         return Copy(self.before.size(part), self.last.run, self.last.time)
@@ -305,7 +285,7 @@ class Comparison:
         regrown = {part: time for part, time in known.regrown.items() if part not in lost}
         regrown_sizes = Counter(known.regrown_sizes)
         volatile = {**known.volatile, **{part: now for part in lost if part.member and part in known.rises}}
-        for family, size in self._regrown_families.items():
+        for family, size in self.caches.regrown.items():
             regrown[family] = now
             regrown_sizes[family] = max(regrown_sizes[family], size)
         missing = {}
@@ -330,10 +310,10 @@ class Comparison:
         }
         # Their gap closes, but a later restore of these files has to show that they were no cache.
         for part, loss in succeeded.items():
-            if loss.was_alerted and self._may_be_cache(family_of(part)):
+            if loss.was_alerted and self.caches.may_have(part):
                 missing[part] = loss._replace(gap="", has_successor=True)
         regrown = self._remembered(regrown)
-        for family in self._mistaken_caches:
+        for family in self.caches.mistaken:
             regrown.pop(family, None)
         lost_again = filter(self.comes_and_goes, lost)
         recurring = self._remembered({**known.recurring, **dict.fromkeys(lost_again, now)})
@@ -355,59 +335,8 @@ class Comparison:
             regrown_sizes={part: regrown_sizes[part] for part in (*regrown, *recurring)},
             replaced_sizes=self._replaced_sizes(thinned),
             new_rows=self._new_rows(missing),
-            emptied={family: size for family, size in self._emptied_families().items() if family in thinned},
+            emptied={family: size for family, size in self.caches.emptied.items() if family in thinned},
         )
-
-    @cached_property
-    def _restored_sizes(self) -> Counter[BackupPart]:
-        """The bytes of each family that have just been restored."""
-        sizes: Counter[BackupPart] = Counter()
-        for part, loss in self.known.missing.items():
-            if self._is_back(part, loss) and self._was_restored(part, loss):
-                sizes[family_of(part)] += loss.copy.size
-        return sizes
-
-    def _may_be_cache(self, family: BackupPart) -> bool:
-        return family in self.known.emptied or family in self.known.regrown
-
-    @property
-    def _mistaken_caches(self) -> list[BackupPart]:
-        """The families of files that had filled again, but whose lost files have now mostly been restored."""
-        return [
-            family
-            for family, size in self._restored_sizes.items()
-            if family in self._families_after
-            and not has_shrunk(size, self.known.regrown_sizes.get(family, 0))
-        ]
-
-    @cached_property
-    def _unrestored_families(self) -> dict[BackupPart, int]:
-        """The families of files that were emptied before, and of which no file has just been restored."""
-        restored = self._restored_sizes
-        return {family: size for family, size in self.known.emptied.items() if family not in restored}
-
-    @cached_property
-    def _regrown_families(self) -> dict[BackupPart, int]:
-        """The emptied families that new files have filled again, with the size that they had."""
-        unrestored = self._unrestored_families.items()
-        return {
-            family: size for family, size in unrestored if not has_shrunk(self._families_after[family], size)
-        }
-
-    def _emptied_families(self) -> dict[BackupPart, int]:
-        """Return the families of files that are empty or nearly so, with the size that they had."""
-        # Members that outlive the others are no cache, however small their share is.
-        old_parts = {part: size for part, size in self.after.by_part.items() if part in self.before.by_part}
-        stayed = file_family_sizes(replace(self.after, by_part=old_parts))
-        emptied = {
-            family: size
-            for family, size in self._families_before.items()
-            if self._families_after[family] < _EMPTIED_FAMILY * size and stayed[family] <= NOISE_BYTES
-        }
-        for family, size in self._unrestored_families.items():
-            if family not in self._regrown_families:
-                emptied[family] = size
-        return emptied
 
     def _new_rows(self, missing: Mapping[BackupPart, MissingPart]) -> dict[BackupPart, NewRows]:
         """Return the tables with new rows. One that has lost them stays while that loss is pending."""
@@ -443,6 +372,9 @@ class Comparison:
         # A part that has lost just over half is not back after a few more rows.
         has_grown = size > loss.left and size >= 1.5 * loss.left
         return has_grown and not has_shrunk(size, loss.copy.size)
+
+    def _is_restored(self, part: BackupPart, loss: MissingPart) -> bool:
+        return self._is_back(part, loss) and self._was_restored(part, loss)
 
     def _was_restored(self, part: BackupPart, loss: MissingPart) -> bool:
         """Return whether a part that is back has its old data again, as opposed to new data.

@@ -42,12 +42,12 @@ def _short_name(part: BackupPart) -> str:
     return part.member.removeprefix(f"{part.container}/")
 
 
-def file_family_sizes(sizes: Sizes) -> Counter[BackupPart]:
-    """Return the bytes of each family of files or folders whose names have an id, a number or a date."""
+def file_family_sizes(sizes: Sizes, parts: Iterable[BackupPart]) -> Counter[BackupPart]:
+    """Return, by family, the bytes of those `parts` that are files or folders with an id, number or date."""
     families: Counter[BackupPart] = Counter()
-    for part, size in sizes.by_part.items():
+    for part in parts:
         if sizes.kind(part) is DataKind.FILE and _SERIAL.search(_short_name(part)):
-            families[family_of(part)] += size
+            families[family_of(part)] += sizes.size(part)
     return families
 
 
