@@ -48,8 +48,6 @@ class Game:
         #: ends what lasts for one move of ours: a transaction, a revoked right, a wrong clock
         self.troubles = ExitStack()
         self.clock = ""
-        #: further programs before which a run can stand still
-        self.clients: tuple[str, ...] = ()
         self.in_transaction = False
         self.paused: Attempt | None = None
         self._numbers = itertools.count(1)
@@ -181,9 +179,7 @@ class Game:
         folder = self.folder / f"run{len(self.model.attempts)}"
         folder.mkdir()
         environment = self._environment | {"HOME": str(home), "TMPDIR": str(self.folder / "tmp")}
-        run = Run(
-            [*self.target.launcher, *self.program, *words], environment, folder, self.clock, self.clients
-        )
+        run = Run([*self.target.launcher, *self.program, *words], environment, folder, self.clock)
         attempt = Attempt(
             command,
             run,

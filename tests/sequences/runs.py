@@ -1,8 +1,7 @@
 """One run of the command line, which advances only as far as the test lets it.
 
-Wrappers on its PATH ask the test before each `sh`, `restic`, `mv` and dump that it starts. So it is stopped
-at a count of commands, and the speed of the machine does not matter. A dump can also be stopped in its
-middle. Short commands share a resident shell, so they count only if their program has a wrapper too.
+Wrappers on its PATH ask the test before each start of one of the `_WRAPPED` programs. So it is stopped at a
+count of commands, and the speed of the machine does not matter. A dump can also be stopped in its middle.
 """
 
 from __future__ import annotations
@@ -23,6 +22,8 @@ from tests.engines.standalone.support.standalone_kit import running, told
 
 PROGRAM = os.environ.get("SEQUENCE_PROGRAM") or str(Path(sys.executable).with_name("hasteward"))
 
+#: Short commands share one resident `sh`, so the clients need wrappers of their own.
+_WRAPPED = ("sh", "restic", "mv", "psql", "pg_dump", "mariadb", "mariadb-dump")
 _WRAPPER = """#!/bin/bash
 read -r </dev/tcp/127.0.0.1/{port} || exit 137
 words=("$@")
@@ -49,23 +50,13 @@ def wait_until(condition: Callable[[], bool], what: str) -> None:
 
 
 class Run:
-    """`clock` is by how much the dates of its snapshots are wrong, such as ``+1 year``.
+    """`clock` is by how much the dates of its snapshots are wrong, such as ``+1 year``."""
 
-    `clients` are further programs that get a wrapper.
-    """
-
-    def __init__(
-        self,
-        argv: Sequence[str],
-        environment: dict[str, str],
-        folder: Path,
-        clock: str,
-        clients: Sequence[str] = (),
-    ) -> None:
+    def __init__(self, argv: Sequence[str], environment: dict[str, str], folder: Path, clock: str) -> None:
         self._folder = folder
         self._gate = socket.create_server(("127.0.0.1", 0))
         self._gate.settimeout(0.05)
-        for name in ("sh", "restic", "mv", "pg_dump", "mariadb-dump", *clients):
+        for name in _WRAPPED:
             script = _WRAPPER.format(
                 port=self._gate.getsockname()[1],
                 clock=clock,

@@ -226,9 +226,7 @@ def test_undoing_an_undo_leaves_no_empty_database(game: Game) -> None:
 @pytest.mark.parametrize("at", range(0, 63, 3))
 def test_a_database_is_dropped_while_a_killed_swap_is_undone(game: Game, at: int) -> None:
     assert game.play(RESTORE, Pause(when=game.differs, kill=True)).run.status == -9
-    game.clients = ("mariadb",)
     assert game.play(UNDO, Pause(at, meanwhile=lambda: moves.drop(game, "shop"))).disturbed
-    game.clients = ()
     assert game.play(RESTORE).run.status == 0
 
 
