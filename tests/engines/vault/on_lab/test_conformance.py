@@ -87,7 +87,7 @@ def taken_out(site: BaoSite) -> Iterator[BaoSite]:
     finally:
         if not site.bao.triage().healthy:
             # If no repair ran, wipe its volume so that it rejoins by itself.
-            site.lab.chaos.lose_pvc(stray, f"data-{stray}")
+            site.lab.chaos.lose_pvc(stray)
 
 
 @pytest.mark.smoke("journey")

@@ -91,7 +91,7 @@ class Chaos:
         """Return the name of the pod's data PVC, falling back to the name of the pod."""
         for volume in self._lab.pod(pod)["spec"].get("volumes", []):
             name = volume.get("persistentVolumeClaim", {}).get("claimName")
-            if name in {pod, f"storage-{pod}"}:
+            if name in {pod, f"storage-{pod}", f"data-{pod}"}:
                 return str(name)
         return pod
 
