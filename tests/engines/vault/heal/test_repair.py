@@ -6,11 +6,13 @@ from typing import Any
 
 import pytest
 
+from hasteward import Warned
 from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES
 from hasteward.testing.repository import FakeRepository
 
-from tests.engines.vault.support.vault_kit import Stage, World, run
+from tests.engines.vault.support.vault_kit import BLANK, Stage, World, run
+from tests.engines.vault.support.vault_volumes import FILES
 
 
 def touched(stage: Stage) -> list[str]:
@@ -216,6 +218,26 @@ def test_a_member_that_comes_back_sealed_is_left_for_the_user_to_unseal() -> Non
     assert "heal.sealed" in stage.reporter.warnings()
     assert result.after is not None
     assert not result.after.healthy
+
+
+def test_a_member_that_is_slow_to_copy_its_data_needs_no_keys() -> None:
+    world = World(voters=["bao-0", "bao-1"], comes_back_sealed=True)
+    rebuilt = world.servers["bao-2"]
+    rebuilt.follows = ""
+    stage = Stage(world)
+
+    def join_once_wiped(_call: str) -> None:
+        if rebuilt.sealed:
+            rebuilt.files = BLANK | FILES["store deleted"]
+            rebuilt.joins = True
+
+    stage.api.on_call = join_once_wiped
+
+    run(stage, FakeRepository())
+
+    warnings = [event.text for event in stage.reporter.events if isinstance(event, Warned)]
+    assert any("bao-2 stays sealed until it has copied" in warning for warning in warnings)
+    assert not any("operator unseal" in warning for warning in warnings)
 
 
 @pytest.mark.parametrize("step", [7, pytest.param(1, marks=pytest.mark.long)])

@@ -126,6 +126,15 @@ def test_the_advice_for_a_joining_member_names_the_log_of_the_leader() -> None:
     assert "kubectl logs bao-0 " in finding.remedy
 
 
+def test_a_hanging_server_without_data_is_restarted_and_keeps_its_volume() -> None:
+    stage = staged({"bao-0": "empty", "bao-1": "empty"})
+    stage.world.servers["bao-0"].hangs = True
+
+    (finding,) = (finding for finding in triaged(stage).diagnoses if finding.id == "vault-may-return")
+
+    assert finding.remedy.endswith("leave it sealed: kubectl delete pod bao-0 -n vault")
+
+
 def test_wiped_members_that_had_asked_to_join_count_as_lost() -> None:
     stage = staged({"bao-2": "empty"})
     stage.world.harm({"bao-1": "empty"})

@@ -83,9 +83,9 @@ def about_files(
 
 
 def _if_hanging(cluster: ClusterRef, member: MemberEvidence) -> str:
-    """Advise to restart a server that hangs on damaged files; "" for any other."""
+    """Advise to restart a server that hangs on damaged or empty files; "" for any other."""
     is_running = isinstance(member.pod, Known) and member.pod.value.alive
-    if not is_running or status_of(member) is not None or not isinstance(member.log, Illegible):
+    if not is_running or status_of(member) is not None or not isinstance(member.log, Illegible | Absent):
         return ""
     restart = kubectl(f"delete pod {member.name} -n {cluster.namespace}")
     return Hint("its server does not answer, so restart it and leave it sealed: ", restart)

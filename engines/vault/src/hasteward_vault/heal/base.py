@@ -25,6 +25,7 @@ from hasteward import (
     Warned,
 )
 from hasteward_vault.analyse import Analysis, analyse, status_of
+from hasteward_vault.analyse.leadership import is_joining
 from hasteward_vault.collect.triage import collect
 from hasteward_vault.diagnose.advice import cli_command, needs_keys
 from hasteward_vault.evidence import Evidence, Status
@@ -38,6 +39,11 @@ class ClusterState(NamedTuple):
 
     evidence: Evidence
     analysis: Analysis
+
+    def is_joining(self, name: str) -> bool:
+        """Whether the member is sealed only until the leader's data has arrived."""
+        member = self.evidence.member(name)
+        return member is not None and is_joining(member, self.evidence.member(self.analysis.leader))
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,12 +76,13 @@ class ClusterStep(StepHandler):
         """
         wait = Wait(context, "heal", f"{member} to {goal}", context.tuning.heal_seconds)
         while True:
-            evidence, analysis = self.read(context)
+            state = self.read(context)
+            evidence, analysis = state
             if is_done(analysis):
                 return None
             if hopeless(analysis) or wait.is_over:
-                return ClusterState(evidence, analysis)
-            if needs_keys(evidence.member(member)):
+                return state
+            if needs_keys(evidence.member(member)) and not state.is_joining(member):
                 unseal = cli_command(self.cluster, evidence, member, "operator unseal")
                 wait.sleep(
                     POLL_SECONDS, "it is sealed", remedy=Hint("run once for each unseal key: ", unseal)
@@ -111,7 +118,8 @@ class AwaitMember(ClusterStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Wait until the member leads or follows.
 
-        A timeout raises the error from `failure`, but only warns if the member just needs to be unsealed.
+        A timeout raises the error from `failure`, but only warns if the member just needs to be unsealed, or
+        still copies its data.
         """
         del record, memo
         failed_state = self.wait(
@@ -130,6 +138,10 @@ class AwaitMember(ClusterStep):
         status = status_of(evidence.member(act.member))
         if status is None or not status.sealed or not self.only_needs_unsealing(status, analysis):
             raise self.failure(analysis, act.member)
+        if failed_state.is_joining(act.member):
+            text = f"{act.member} stays sealed until it has copied the leader's data, so do not restart it"
+            context.reporter.emit(Warned("heal.sealed", text))
+            return
         unseal = cli_command(self.cluster, evidence, act.member, "operator unseal")
         context.reporter.emit(
             Warned("heal.sealed", Hint(f"{act.member} is sealed; {self.once_unsealed}: ", unseal))
