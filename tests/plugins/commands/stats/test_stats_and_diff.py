@@ -81,6 +81,15 @@ def test_diff_compares_the_last_two_and_names_what_grew(cli: Any, store: tuple[s
     ]
 
 
+def test_diff_lists_only_the_kinds_of_objects_that_a_new_database_has(
+    cli: Any, store: tuple[str, ...]
+) -> None:
+    back_up(cli.repository, "box", 0, 99)
+    back_up(cli.repository, "box", 1, 99, databases={"app": {"counts": {"tables": 2, "routines": 0}}})
+
+    assert cli("diff", *store).out.splitlines()[-2:] == ["", "app: +2 tables (2)"]
+
+
 def test_diff_takes_one_id_or_two_in_any_order(cli: Any, store: tuple[str, ...]) -> None:
     ids = [back_up(cli.repository, "box", day, 100 + day) for day in range(3)]
 

@@ -26,16 +26,18 @@ def diff(data: DiffData, paint: Paint) -> Iterable[str]:
         if not data.files:
             yield "No file has changed."
         return
-    if not (data.sections or data.tables or data.objects):
+    # A database that is in only one backup also differs in the kinds of which it has no object.
+    kinds = [kind for kind in data.objects if kind.before or kind.after]
+    if not (data.sections or data.tables or kinds):
         yield "The manifests show no changes."
     yield from _size_table("SECTION", data.sections)
     yield from _size_table("TABLE, ON DISK", data.tables)
     if not data.recorded:
         yield ""
         yield "Table sizes are not compared, because they are not recorded in both backups."
-    if data.objects:
+    if kinds:
         yield ""
-    for kind in data.objects[:_MAX_ROWS]:
+    for kind in kinds[:_MAX_ROWS]:
         difference = (kind.after or 0) - (kind.before or 0)
         yield f"{kind.database}: {difference:+d} {kind.name.replace('_', ' ')} ({kind.after or 0})"
 
