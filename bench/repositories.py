@@ -9,9 +9,11 @@ import os
 import shutil
 import subprocess
 import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
@@ -19,8 +21,8 @@ from cryptography.hazmat.primitives.poly1305 import Poly1305
 from measure import hasteward
 
 PASSWORD = "correct horse"  # noqa: S105 (of repositories that last minutes)
-#: What `restic init` chooses on an idle 2 GHz core, for half a second. Under load it can be 16 times cheaper.
-USUAL_KEY_COST = {"N": 2**15, "r": 8, "p": 3}
+#: what `restic init` aims at for the derivation of a key
+KEY_SECONDS = 0.5
 
 
 class Sealed:
@@ -57,12 +59,24 @@ def restic(location: Path, *arguments: str) -> str:
     return subprocess.run(argv, env=environment, check=True, capture_output=True, text=True).stdout
 
 
+@cache
+def _usual_key_cost() -> dict[str, int]:
+    """Return scrypt's parameters as `restic init` chooses them when this machine is idle.
+
+    restic goes by the clock, so under load its key can be 16 times cheaper. CPU time does not depend on load.
+    """
+    begun = time.process_time()
+    hashlib.scrypt(b"", salt=b"", n=2**15, r=8, p=4, maxmem=2**26)
+    seconds_per_pass = (time.process_time() - begun) / 4
+    return {"N": 2**15, "r": 8, "p": max(1, round(KEY_SECONDS / seconds_per_pass))}
+
+
 def create(location: Path) -> Sealed:
     """Create a repository whose key has the usual cost, and return its master key."""
     restic(location, "init")
     master = json.loads(restic(location, "cat", "masterkey"))
     (key_file,) = (location / "keys").iterdir()
-    key = json.loads(key_file.read_bytes()) | USUAL_KEY_COST
+    key = json.loads(key_file.read_bytes()) | _usual_key_cost()
     salt = base64.b64decode(key["salt"])
     derived = hashlib.scrypt(PASSWORD.encode(), salt=salt, n=key["N"], r=key["r"], p=key["p"], maxmem=2**26)
     encrypt, k, r = (base64.b64encode(part).decode() for part in (derived[:32], derived[32:48], derived[48:]))
