@@ -143,11 +143,16 @@ class RestoreConformance(Conformance):
         saved = self.world().content()
         problems: list[str] = []
         failures = 0
-        for section in manifest_of(world.repository, world.proven()[0]).sections:
-            for position in {0, section.length // 2, section.length - 1}:
+        section_count = len(manifest_of(world.repository, world.proven()[0]).sections)
+        for number in range(section_count):
+            for fraction in (0, 0.5, 1):
                 world = self.damaged()
                 expected = world.content()
-                snapshot = world.proven()[0].snapshot.id
+                entry = world.proven()[0]
+                # Two dumps of the same data can differ in length, so each has its own positions.
+                section = manifest_of(world.repository, entry).sections[number]
+                position = int(fraction * (section.length - 1))
+                snapshot = entry.snapshot.id
                 stored = bytearray(world.repository.files[snapshot])
                 stored[section.offset + position] ^= 1
                 world.repository.files[snapshot] = bytes(stored)
