@@ -161,6 +161,8 @@ class Game:
     def _require_working_application(self) -> None:
         """Rule 7. Whether its trigger and its foreign key should be there is for rules 2 to 4."""
         for database in DATABASES:
+            if self.model.is_half_filled(database):
+                continue  # it is meant to reject writes
             definitions = {Row(database, "invoices", TRIGGER), Row(database, "postings", FOREIGN_KEY)}
             if isinstance(self.target, Server) and definitions <= self.model.state:
                 posted = self.target.try_application(database)

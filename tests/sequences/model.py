@@ -216,6 +216,24 @@ class Model:
                 found.append(past)
         return found
 
+    def is_half_filled(self, database: str) -> bool:
+        """Whether a restore has stopped while it filled this missing or empty database.
+
+        That lasts until a restore of the same database, or an undo of that run, has succeeded.
+        """
+        stopped_runs: set[str] = set()
+        for past in self.swaps:
+            restores_it = past.command.verb == "restore" and database in past.places
+            was_empty = not any(row.table for row in within(past.before, [database]))
+            if past.run.status != 0:
+                if restores_it and (was_empty or stopped_runs):
+                    stopped_runs.add(past.run.id)
+            elif restores_it and within(past.changed, [database]):
+                stopped_runs.clear()
+            elif past.command.verb == "undo":
+                stopped_runs.discard(past.run.data["run"])
+        return bool(stopped_runs)
+
     def swaps_in_cluster(self, command: Command) -> list[Attempt]:
         return [past for past in self.swaps if command.selected(past.places)]
 
