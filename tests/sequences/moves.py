@@ -353,8 +353,8 @@ def next_command(game: Game, pick: Pick) -> Command:
 _COMMANDS = {"backup": 30, "verify": 80, "discard": 8, "prune": 5, "copy": 7}
 _RECOVERY_COMMANDS = 180
 COMMANDS = {
-    "postgres": _COMMANDS | {"restore": 24, "undo": 11},
-    "mariadb": _COMMANDS | {"restore": 36, "undo": 36},
+    "postgres": _COMMANDS | {"backup": 44, "restore": 33, "undo": 13},
+    "mariadb": _COMMANDS | {"backup": 48, "restore": 56, "undo": 48},
     "files": _COMMANDS | {"restore": 42, "undo": 35},
 }
 
