@@ -375,6 +375,11 @@ def only_what_the_plan_names_changes(model: Model, attempt: Attempt) -> None:
     require_none(removed - attempt.named(removed, given_up=True), "rule 2: replaced, and not given up")
 
 
+def _filled_meanwhile(undo: Attempt) -> set[str]:
+    """The databases into which others have put something while the undo stood still. It cannot drop them."""
+    return {row.database for row in live(undo.unsure & undo.after)} if undo.disturbed else set()
+
+
 def undo_gives_the_state_before(model: Model, undo: Attempt) -> None:
     if undo.command.verb != "undo" or undo.run.status != 0 or not undo.confirmed:
         return
@@ -391,6 +396,7 @@ def undo_gives_the_state_before(model: Model, undo: Attempt) -> None:
             counts = later.command.verb == "restore" and (later.changed or later.run.status == 0)
             assert not counts or later.beside is undo, f"rule 3: the last restore was {later.run.id}"
     wrong = live(undone.before ^ undo.after) - undone.unsure - (undo.unsure if undo.disturbed else set())
+    wrong = {row for row in wrong if row.table or row.database not in _filled_meanwhile(undo)}
     for past in unfinished:
         if past.command.verb == "undo" and past.changed:  # others have gone on after its swap
             wrong -= past.unsure

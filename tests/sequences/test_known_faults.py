@@ -152,6 +152,17 @@ def test_a_database_that_was_loaded_by_hand_after_a_kill_stays(game: Game) -> No
     assert game.play(moves.copy_of("blog")).run.status == 0
 
 
+@on(long=("mariadb",))
+def test_an_undo_does_not_call_a_schema_gone_that_others_have_filled(game: Game) -> None:
+    moves.drop(game, "shop")
+    assert game.play(restore_of(game, "shop")).run.status == 0
+
+    undo = game.play(UNDO, Pause(when=game.differs, meanwhile=lambda: moves.load_by_hand(game, "shop")))
+
+    assert undo.run.status == 0
+    assert undo.run.data["undone"][0].startswith("schema shop stays")
+
+
 @on(long=("postgres", "mariadb", "files"))
 def test_undo_does_not_go_back_to_an_older_restore(game: Game) -> None:
     assert game.play(restore_of(game, "shop")).run.status == 0

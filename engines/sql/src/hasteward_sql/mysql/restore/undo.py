@@ -31,6 +31,7 @@ from hasteward import (
     outdated,
 )
 from hasteward_sql.comparison.replaced_keys import KeyDoubts
+from hasteward_sql.mysql.collect.catalog import read_schemas
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.history import Recorder, Survey, read_survey
 from hasteward_sql.mysql.collect.lock import locked, require_idle
@@ -375,9 +376,11 @@ def _put_back(
     recorder.undone(run)
     counters.set_back(recorded_moves(survey.marks.get(kept.name, {}) for kept in chosen))
     counters.remember(names.old for names in chosen.values())
+    vacated = [names.live for names in swaps if names.vacate]
+    remaining = read_schemas(context, server, *vacated) if vacated else {}
     undone = []
     for kept in chosen:
-        message = _describe_result(survey, kept)
+        message = _describe_result(survey, kept, remaining)
         undone.append(message)
         context.reporter.emit(StepDone("undo", message))
     # Only moving a removed table back displaces nothing, and so keeps nothing.
@@ -387,11 +390,16 @@ def _put_back(
     return PutBack(run, (*undone, *counters.raised), tuple(newly_kept))
 
 
-def _describe_result(survey: Survey, kept: KeptSchema) -> str:
-    """Return the message that says what an undo has done to one schema or table."""
+def _describe_result(survey: Survey, kept: KeptSchema, remaining: Collection[str]) -> str:
+    """Return the message that says what an undo has done to one schema or table.
+
+    `remaining` are the schemas that the undo would have dropped, but that still exist.
+    """
     what = f"table {kept.table} of {kept.live}" if kept.table else f"schema {kept.live}"
     if lost := _removed_tables(survey, kept):
         return f"{what} is put back without {', '.join(lost)}"
+    if kept.live in remaining:
+        return f"{what} stays, because it is not empty; its restored tables are set aside"
     return f"{what} is gone" if kept.made else f"{what} is as before the restore"
 
 
