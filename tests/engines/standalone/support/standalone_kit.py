@@ -167,7 +167,12 @@ class MariaDB:
         count = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND <> 'Daemon'"
         sleeping = "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE 'SELECT SLEEP%'"
         for thread in self.sql(sleeping).split():
-            self.sql(f"KILL {thread}")
+            try:
+                self.sql(f"KILL {thread}")
+            except AssertionError as error:
+                # The server ends a sleep by itself when it notices that the client has gone.
+                if "Unknown thread id" not in str(error):
+                    raise
         deadline = time.monotonic() + 20
         while self.sql(count).strip() != "1" and time.monotonic() < deadline:
             time.sleep(0.05)
