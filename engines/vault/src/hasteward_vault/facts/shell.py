@@ -193,6 +193,7 @@ WRITTEN_MEANWHILE = "the server wrote to its files during the capture"
 #: Every write changes the beginning of its file, so an unchanged beginning proves that nothing was written
 #: meanwhile. Some tars refuse to write an empty archive, which is two blocks of zeros.
 #: $2 is not empty for a sealed server without usable data, which writes to vault.db at each attempt to join.
+#: That is every two seconds, and GNU tar exits with 1 if it notices.
 CAPTURE = r"""
 cd "$1" && ls -A >/dev/null || exit 1
 joining=$2
@@ -204,8 +205,12 @@ if [ $# = 0 ]; then exec head -c 1024 /dev/zero; fi
 mark() { if [ -f "$1" ]; then head -c 131072 "$1" | cksum; fi; }
 written() { echo 'WRITTEN_MEANWHILE' >&2; exit 75; }
 store=$(mark vault.db) log=$(mark raft/raft.db)
-tar -cf - -- "$@"
-s=$?
+{ complaint=$(tar -cf - -- "$@" 2>&1 >&3); s=$?; } 3>&1
+if [ -n "$joining" ] && [ $s = 1 ] && [ "$complaint" = 'tar: vault.db: file changed as we read it' ]; then
+  s=0
+elif [ -n "$complaint" ]; then
+  printf '%s\n' "$complaint" >&2
+fi
 if [ "$(mark raft/raft.db)" != "$log" ]; then written; fi
 if [ "$(mark vault.db)" != "$store" ] && { [ -z "$joining" ] || [ $s != 0 ]; }; then written; fi
 exit $s
