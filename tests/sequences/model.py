@@ -204,6 +204,12 @@ class Model:
         """The restores and undos that were confirmed, and not refused."""
         return [past for past in self.attempts if past.swaps and (past.run.status != 21 or past.changed)]
 
+    @property
+    def copied_tables(self) -> set[str]:
+        """The places that ``restore --table --as`` has added."""
+        commands = (past.command for past in self.swaps)
+        return {command.scope[0] for command in commands if command.source and command.after("--table")}
+
     def unfinished(self, before: Attempt) -> list[Attempt]:
         """The other swaps that were killed, have failed or still run, and that no later swap has settled."""
         found: list[Attempt] = []
@@ -372,6 +378,9 @@ def only_what_the_plan_names_changes(model: Model, attempt: Attempt) -> None:
     for past in model.unfinished(attempt):  # finishing or reverting it was confirmed with its plan
         changed -= past.named(within(changed, past.command.scope))
     removed = changed & model.state & attempt.before
+    if attempt.command.verb == "undo":
+        # A table's copy is set aside without a question. The plan's steps name it, and rule 1 keeps its rows.
+        removed -= within(removed, model.copied_tables)
     require_none(removed - attempt.named(removed, given_up=True), "rule 2: replaced, and not given up")
 
 

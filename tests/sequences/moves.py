@@ -253,6 +253,10 @@ def restore_table(game: Game, pick: Pick) -> Command:
         return after_drop_of(game, name)
     if name in {"orders", "invoices"}:
         return in_place(game, name)
+    return as_copy(game, name)
+
+
+def as_copy(game: Game, name: str) -> Command:
     return Command(f"{_restore_table(game, 'orders')} --as {name}", (f"shop/{name}",), "shop/orders")
 
 

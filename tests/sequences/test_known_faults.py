@@ -285,3 +285,10 @@ def test_a_table_goes_back_in_place_and_no_later_write_is_lost(game: Game) -> No
         assert game.play(UNDO).run.status == 0
     assert game.play(moves.plus(RESTORE, "--no-keep-old")).run.status == 0
     assert game.play(Command("discard --yes")).run.status == 0
+
+
+@on(long=("postgres", "mariadb"))
+def test_the_undo_of_a_copied_table_keeps_what_was_written_to_the_copy(game: Game) -> None:
+    assert game.play(moves.as_copy(game, "orders_a")).run.status == 0
+    moves.write(game)
+    assert game.play(UNDO).changed
