@@ -226,6 +226,7 @@ class Game:
         return isinstance(self.target, Directory) or self.target.idle()
 
     def _judge(self, attempt: Attempt, state: State) -> None:
+        attempt.after = state  # a new backup may hold what a second command has restored meanwhile
         snapshots = {path.name for path in (self.folder / "repository/snapshots").iterdir()}
         if snapshots - self._listed:
             makers = {past.run.id: past for past in self.model.attempts}

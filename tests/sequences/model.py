@@ -296,7 +296,6 @@ class Model:
 
     def we_moved(self, attempt: Attempt, state: State, snapshots: set[str]) -> None:
         """Judge what an attempt has done since the last look, when it stands still or has ended."""
-        attempt.after = state
         attempt.changed |= live(self.state ^ state)
         for past in self.unfinished(attempt):
             attempt.unsure |= past.changed

@@ -292,3 +292,14 @@ def test_the_undo_of_a_copied_table_keeps_what_was_written_to_the_copy(game: Gam
     assert game.play(moves.as_copy(game, "orders_a")).run.status == 0
     moves.write(game)
     assert game.play(UNDO).changed
+
+
+@on(long=("files",))
+def test_a_folder_that_is_restored_as_a_backup_starts_is_no_loss(game: Game) -> None:
+    moves.drop(game, "shop")
+    backup = game.play(BACKUP, Pause(0, meanwhile=lambda: game.play(restore_of(game, "shop"), way=1)))
+    assert game.play(PRUNE_TO_ONE).run.status == 0
+    assert list(game.model.backups) == [backup.run.data["snapshot"]]
+
+    moves.drop(game, "shop")
+    assert game.play(restore_of(game, "shop")).changed
