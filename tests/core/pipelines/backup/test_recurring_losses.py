@@ -288,6 +288,23 @@ def test_numbered_files_that_are_restored_after_their_successors_came_are_no_cac
     assert alerts_of_nights(site, nights) == [4, 11]
 
 
+def photos_between(first: int, end: int) -> dict[str, int]:
+    return {f"/cache/{number}.jpg": 30_000 for number in range(first, end)}
+
+
+def test_numbered_files_that_are_restored_after_their_successors_came_slowly_are_no_cache(site: Site) -> None:
+    nights = [photos_between(0, 10)] * 4 + [{}]
+    nights += [photos_between(10, 16)] * 2 + [photos_between(10, 35)] * 2
+    nights += [photos_between(0, 35)] * 4 + [{}]
+    assert alerts_of_nights(site, nights) == [4, 13]
+
+
+def test_a_far_larger_loss_of_a_known_cache_alerts_although_it_takes_two_nights(site: Site) -> None:
+    nights = [cached(1, 10)] * 4 + [{}] + [cached(3, 55) | cached(2, 135)] * 4 + [cached(2, 135), {}]
+    beside = {"/cache/manual": 1_500_000}
+    assert alerts_of_nights(site, [beside | files for files in nights]) == [10]
+
+
 @pytest.mark.parametrize(("left", "later"), [(3, 5), (0, 1)], ids=["not emptied", "not filled again"])
 def test_numbered_files_are_no_cache_if(site: Site, left: int, later: int) -> None:
     nights = [cached(0, 12)] * 4 + [cached(2, left)] + [cached(2, left) | cached(1, later)] * 4 + [{}]
