@@ -1,6 +1,6 @@
 # The image for the command line, the operator and its Jobs.
-#   docker build -t hasteward:0.2.3 .                                     all engines
-#   docker build -t hasteward:0.2.3 --build-arg ENGINES="cnpg galera" .   only these
+#   docker build -t hasteward:0.2.4 .                                     all engines
+#   docker build -t hasteward:0.2.4 --build-arg ENGINES="cnpg galera" .   only these
 # tools/image builds the same image without Docker and without a registry.
 FROM debian:trixie-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates python3-pip python3-venv

@@ -1,4 +1,4 @@
-# Tests and publishes a release for a tag such as v0.2.3. actionlint accepts this file, but it has never run on GitHub.
+# Tests and publishes a release for a tag such as v0.2.4. actionlint accepts this file, but it has never run on GitHub.
 # It needs the secret RELEASE_KEY: an armored private GnuPG key without a passphrase.
 name: release
 on:

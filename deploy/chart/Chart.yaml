@@ -4,6 +4,6 @@ apiVersion: v2
 name: hasteward
 description: An operator that triages, repairs, backs up and restores database clusters
 type: application
-version: 0.2.3
+version: 0.2.4
 kubeVersion: ">=1.30.0-0"
 keywords: [database, backup, restore, restic]

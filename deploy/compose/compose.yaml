@@ -7,7 +7,7 @@
 # Whoever has Docker's socket is root on the host, and so is this container.
 services:
   hasteward:
-    image: hasteward:0.2.3
+    image: hasteward:0.2.4
     command: [serve, --local]
     restart: unless-stopped
     # time for a run to clean up

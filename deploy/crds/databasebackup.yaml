@@ -4,7 +4,7 @@ kind: CustomResourceDefinition
 metadata:
   name: databasebackups.clinic.hasteward.prplanit.com
   labels:
-    app.kubernetes.io/version: 0.2.3
+    app.kubernetes.io/version: 0.2.4
 spec:
   group: clinic.hasteward.prplanit.com
   scope: Namespaced

@@ -7,4 +7,4 @@ resources:
   - cronjob.yaml
 images:
   - name: hasteward
-    newTag: 0.2.3
+    newTag: 0.2.4

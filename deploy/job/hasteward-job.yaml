@@ -141,7 +141,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: hasteward
-          image: hasteward:0.2.3
+          image: hasteward:0.2.4
           command: [hasteward]
           # The first time: init. Then triage, backup, repair, restore, `get backups` (as two words), ...
           args: [triage]

@@ -11,4 +11,4 @@ resources:
   - init.yaml
 images:
   - name: hasteward
-    newTag: 0.2.3
+    newTag: 0.2.4

@@ -87,7 +87,7 @@ def test_the_page_runs_and_no_secret_is_left_or_shown(
     back_up(db1, "wiki", "--schedule", "0 2 * * *")
     back_up(db1, "shop")
     subprocess.run(["sh", "-c", block("sh", "old@")], input=block("text"), text=True, env=desk, check=True)
-    found = list(steps(PAGE.replace("0.2.3", __version__).replace("/srv", str(tmp_path))))
+    found = list(steps(PAGE.replace("0.2.4", __version__).replace("/srv", str(tmp_path))))
     old_key = "$(gpg --with-colons -K old@example.org | grep -m1 ^fpr | cut -d: -f10)"
     then = [
         block("sh", "new@"),

@@ -13,7 +13,7 @@ engine needs; the others are for optional hooks and for other plugins.
 from hasteward import deprecated
 from hasteward.facade import Facade as _Facade
 
-__version__ = "0.2.3"
+__version__ = "0.2.4"
 
 deprecated.install_finders()
 

@@ -10,4 +10,4 @@ resources:
   - network-policy.yaml
 images:
   - name: hasteward
-    newTag: 0.2.3
+    newTag: 0.2.4
