@@ -9,9 +9,8 @@ import pytest
 
 #: Both classes were released under the name, so neither can give it up.
 PUBLIC = {
-    "Answer": ["cli/command.py", "kit/processes/answers.py"],  # the first as hasteward.cli.verb.Answer
+    "Answer": ["cli/command.py", "kit/processes/answers.py"],
     "BrokenData": ["app/output/promises.py", "engines/request.py"],  # in the JSON Schemas
-    "Entry": ["cli/legacy.py", "domain/repair.py"],  # the first as hasteward.cli.verb.Entry
     "RepairRequest": ["domain/repair.py", "repair/request.py"],
     "Result": ["app/output/document.py", "testing/streams.py"],
     "World": ["app/world.py", "testing/world.py"],

@@ -8,8 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from hasteward_sql.deprecated import MERGED, MOVED
-
 from tests.support.contracts import ROOT, files_of, pure_sources
 
 pytestmark = pytest.mark.no_cover  # tracing doubles the time of walks over all sources
@@ -67,14 +65,13 @@ def test_every_name_loads_and_is_documented(facade: str) -> None:
     assert [name for name, file in homes.items() if not is_documented(name, file)] == []
 
 
-def test_no_name_is_also_that_of_a_module_or_of_a_former_module() -> None:
+def test_no_name_is_also_that_of_a_module() -> None:
     """Importing that module would replace the name, because Python sets a module on its package."""
-    former_modules = {f"hasteward_sql.{module}" for module in MOVED | MERGED}
     clashes = set()
     for facade in FACADES:
         modules = {path.stem for path in folder_of(facade).iterdir()}
         for name in homes_of(facade):
-            if name in modules or f"{facade}.{name}" in former_modules:
+            if name in modules:
                 clashes.add(f"{facade}.{name}")
 
     # These are released. Their facade imports the packages first, so that the functions stay.

@@ -1,6 +1,7 @@
 """What the releases offered and stored keeps working.
 
-They are c10b297 (0.1.0), c8f2157f, 4866807c, 985aa077, a798272d (0.2.1) and 9a6f843c (0.2.2).
+They are c10b297 (0.1.0), c8f2157f, 4866807c, 985aa077, a798272d (0.2.1), 9a6f843c (0.2.2) and 4a3ececa
+(0.2.3).
 """
 
 from __future__ import annotations
@@ -9,9 +10,6 @@ import os
 from pathlib import Path
 
 import pytest
-
-#: the engines of 0.1.0 lie here as they were; their own tests run where they are installed
-collect_ignore_glob = ["hasteward-*/*"]
 
 
 @pytest.fixture

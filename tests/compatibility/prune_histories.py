@@ -8,10 +8,10 @@ import sys
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from hasteward.builtin.prune.rules import decide
 from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.snapshots.gaps import StoredGap, gaps_tag
 from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotTags, entries, manifest_path
+from hasteward_commands.prune.rules import decide
 
 #: a cluster, its upgrade, their clones, a namesake, and backups that could not read all identifiers
 IDENTITIES = (

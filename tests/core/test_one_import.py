@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import ast
 import importlib
-import pkgutil
 import re
 from pathlib import Path
 
 import hasteward
-from hasteward.deprecated import RENAMED
 
 ROOT = Path(__file__).parents[2]
 SOURCE = Path(hasteward.__file__).with_suffix(".pyi").read_text(encoding="utf-8")
@@ -24,19 +22,16 @@ def test_a_type_checker_and_a_program_find_the_same_under_each_name() -> None:
         assert getattr(hasteward, name) is getattr(module, name)
 
 
-def test_a_renamed_class_is_also_found_under_its_old_name() -> None:
-    for old, new in RENAMED.items():
-        assert pkgutil.resolve_name(old) is pkgutil.resolve_name(new)
-    assert {"Order", "HealRequest"} <= set(hasteward.__all__)
-
-
 def test_engines_import_from_nowhere_else_in_core() -> None:
     offenders = [
         f"{path.relative_to(ROOT)}:{node.lineno}: {node.module}"
         for folder in (ROOT / "engines", *(ROOT / "tests" / "downstream").glob("hasteward-*"))
         for path in folder.rglob("src/**/*.py")
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8")))
-        if isinstance(node, ast.ImportFrom) and (node.module or "").startswith("hasteward.")
+        if isinstance(node, ast.ImportFrom)
+        and (node.module or "").startswith("hasteward.")
+        # hasteward-sql requires core's exact version for this
+        and not (node.module == "hasteward.facade" and path.is_relative_to(ROOT / "engines/sql"))
     ]
 
     assert offenders == []

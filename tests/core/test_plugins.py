@@ -247,7 +247,6 @@ def test_capabilities_follow_from_the_hooks_unless_one_is_declared_unsupported()
     assert engine.info.capability(Capability.TRIAGE) == Supported()
     assert engine.info.capability(Capability.HEAL) == Unsupported("not finished")
     assert (engine.supports("put_back"), engine.supports("identify")) == (True, False)
-    assert (engine.puts_back, engine.identifies) == (engine.hooks, None)
 
 
 @pytest.mark.parametrize(

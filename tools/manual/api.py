@@ -13,7 +13,6 @@ from names import Definition, find, source
 from pieces import anchor, prose
 
 import hasteward
-from hasteward.deprecated import RENAMED
 
 PAGES = {"hasteward": "api.md", "hasteward.testing": "api-testing.md", "hasteward.app.front": "api-front.md"}
 #: Types that are described too, if a public signature names them: users need their members.
@@ -51,9 +50,9 @@ def page(module: str) -> Iterator[str]:
 
 
 def public(module: str) -> dict[str, Definition]:
-    """The names in ``__all__``, without the old names of renamed classes. Exits if one is not documented."""
+    """The names in ``__all__``. Exits if one is not documented."""
     names = importlib.import_module(module).__all__
-    found = {name: find(module, name) for name in names if f"{module}.{name}" not in RENAMED}
+    found = {name: find(module, name) for name in names}
     if silent := [f"{module}.{name}" for name, defined in found.items() if not (defined and defined.doc)]:
         raise SystemExit(f"no docstring (for a constant or alias, no #: comment): {', '.join(silent)}")
     return found
@@ -140,9 +139,6 @@ def _section(definition: Definition, links: Links) -> Iterator[str]:
         yield f"See [its hooks](hooks.md#{anchor(definition.name)})."
     else:
         yield links.types(definition)
-    for old, new in RENAMED.items():
-        if old.count(".") == 1 and new == f"hasteward.{definition.name}":
-            yield f"Its former name, `{old}`, still works."
 
 
 def declaration(definition: Definition) -> str:

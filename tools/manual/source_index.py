@@ -10,8 +10,6 @@ from functools import cache, cached_property
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-#: These modules list the names of other modules, which look like codes.
-_MODULE_LISTS = {"deprecated.py", "wire_names.py"}
 #: Methods of strings and containers, and other names that are too common to identify a function.
 _COMMON_NAMES = {*dir(str), *dir(dict), *dir(list), *dir(set), "read", "run", "text", "of"}
 
@@ -214,7 +212,7 @@ def _parse_modules() -> Iterator[Module]:
     for folder in [ROOT / "core", *sorted(ROOT.glob("plugins/*")), *sorted(ROOT.glob("engines/*"))]:
         distribution = folder.name if folder.parent.name == "engines" else "core"
         for file in sorted((folder / "src").rglob("*.py")):
-            if "testing" not in file.relative_to(folder).parts and file.name not in _MODULE_LISTS:
+            if "testing" not in file.relative_to(folder).parts:
                 text = file.read_text(encoding="utf-8")
                 yield Module(distribution, file, ast.parse(text), text.split("\n"))
 

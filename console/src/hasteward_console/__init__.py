@@ -6,10 +6,7 @@ Kubernetes, it creates the objects that the operator carries out.
 
 from __future__ import annotations
 
-from hasteward import CommandSpec, hookimpl, register_moves
-from hasteward_console.deprecated import MOVED, MOVED_NAMES
-
-register_moves(__name__, modules=MOVED, names=MOVED_NAMES)
+from hasteward import CommandSpec, hookimpl
 
 
 @hookimpl

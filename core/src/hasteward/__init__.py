@@ -10,14 +10,11 @@ Engines and plugins import from nowhere else in core. The first five sections ha
 engine needs; the others are for optional hooks and for other plugins.
 """
 
-from hasteward import deprecated
 from hasteward.facade import Facade as _Facade
 
 __version__ = "0.2.4"
 
-deprecated.install_finders()
-
 # The public names are listed in __init__.pyi. They are loaded lazily: `hasteward --version` needs none.
 _facade = _Facade(__name__, __file__)
 __getattr__ = _facade.load
-__all__ = ["__version__", *_facade.names(), *deprecated.former_names(__name__)]  # noqa: PLE0604 - all strings
+__all__ = ["__version__", *_facade.names()]  # noqa: PLE0604 - all strings

@@ -353,20 +353,14 @@ from .kit.fstab import unmounted_volume as unmounted_volume
 from .domain.text import text_of as text_of
 from .domain.text import NotText as NotText
 
-# Arranging the modules of a plugin
-from .deprecated import register_moves as register_moves
-from .facade import Facade as Facade
-
 # Older forms
 from .config.setting import Setting as Setting
 from .ports.command import CommandContext as CommandContext
 from .ports.command import CommandOutcome as CommandOutcome
+from .ports.context import Order as Order
+from .kit.scratch.folder import Quarters as Quarters
+from .domain.backups.inventory import Thing as Thing
+from .domain.check import Verdict as Verdict
 
 #: The version of hasteward, as a string.
 __version__: str
-
-# Former names of classes
-Order = HealRequest
-Quarters = ScratchLocation
-Thing = DumpObject
-Verdict = CheckStatus

@@ -12,8 +12,6 @@ import os
 import re
 import sys
 
-from hasteward import deprecated
-
 _EXPORT = re.compile(r"^from (\S+) import (\w+) as \2$", re.MULTILINE)
 
 
@@ -36,9 +34,9 @@ class Facade:
         return sorted(name for name, package in packages.items() if package not in absent)
 
     def load(self, name: str) -> object:
-        """Import a public name, or a former one. This is the module's ``__getattr__``."""
+        """Import a public name. This is the module's ``__getattr__``."""
         if name not in self._homes:
-            return deprecated.moved_name(self._module.__name__, name)
+            raise AttributeError(f"module {self._module.__name__!r} has no attribute {name!r}")
         value = getattr(importlib.import_module(self._homes[name], self._module.__package__), name)
         setattr(self._module, name, value)
         return value

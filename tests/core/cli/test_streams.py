@@ -222,12 +222,12 @@ def in_a_terminal(script: str, tmp_path: Path, typed: bytes = b"") -> tuple[int,
 
 METER = """
 import time
-from hasteward.cli.render.console import Console, Mode
-from hasteward.cli.render.event_printer import Journal
+from hasteward.cli.render.console import Console, OutputMode
+from hasteward.cli.render.event_printer import EventPrinter
 from hasteward.domain.events import PhaseStarted, Progress, Warned
 from datetime import datetime, UTC
 now, monotonic = (lambda: datetime.now(UTC)), time.monotonic
-journal = Journal(Console(Mode.HUMAN), "backup", "0" * 16, now=now, monotonic=monotonic)
+journal = EventPrinter(Console(OutputMode.HUMAN), "backup", "0" * 16, now=now, monotonic=monotonic)
 for done in range(5):
     journal.emit(Progress("export", done << 30, 8 << 30))
     time.sleep(0.15)
@@ -439,8 +439,8 @@ def test_after_a_signal_the_run_cleans_up_and_ends_with_130(
 
 STUBBORN = """
 import sys, time
-from hasteward.cli.signals import handled
-with handled():
+from hasteward.cli.signals import handling_signals
+with handling_signals():
     try:
         print("ready", flush=True)
         time.sleep(60)

@@ -166,7 +166,7 @@ def test_the_upload_of_a_killed_restore_can_be_discarded(world: World) -> None:
         world.restore(engine())
     world.next_run()
 
-    (removed,) = discard(engine(), world.context(), world.cluster, Unwanted())
+    (removed,) = discard(engine(), world.context(), world.cluster, Unwanted()).removed
 
     assert (removed.of, world.residue(), world.content()) == ("an uploaded dump", [], CHANGED)
 

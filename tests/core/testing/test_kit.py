@@ -60,10 +60,7 @@ def test_the_pytest_plugin_loads_nothing_that_it_does_not_need() -> None:
     code = "import sys, hasteward.testing.plugin; print(*sorted(m for m in sys.modules if 'hasteward' in m))"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
 
-    assert (
-        done.stdout
-        == "hasteward hasteward.deprecated hasteward.facade hasteward.testing hasteward.testing.plugin\n"
-    )
+    assert done.stdout == "hasteward hasteward.facade hasteward.testing hasteward.testing.plugin\n"
 
 
 def test_an_injected_failure_fires_once_and_records_where() -> None:

@@ -622,27 +622,3 @@ class Execution:
                 file.write(memoryview(text.encode()))
         except HastewardError as error:
             self.warn("report.failed", f"there is no run report: {error.message}")
-
-    # -- older forms ---------------------------------------------------------------------------------------
-
-    def start(
-        self,
-        act: Callable[[], tuple[Any, ExitCode]],
-        *,
-        prepare: Callable[[], None] = lambda: None,
-        may_idle: bool = False,
-        observed: bool = False,
-    ) -> Finished:
-        """Call `prepare`, `begin_if_observed` unless `may_idle`, `act`, and then `finish` or `fail`."""
-        try:
-            prepare()
-            if not may_idle:
-                self.begin_if_observed(always=observed)
-            data, status = act()
-        except (Exception, KeyboardInterrupt) as failure:  # noqa: BLE001  everything ends as one error
-            return self.fail(failure)
-        return self.finish(data, status)
-
-    def carry_out(self, act: Callable[[], tuple[Any, ExitCode]]) -> Finished:
-        """Like `start`, but observers hear of the run only if `act` calls `begin`."""
-        return self.start(act, may_idle=True)

@@ -22,6 +22,10 @@ class CheckStatus(StrEnum):
     SKIPPED = "skipped"
 
 
+#: The former name of `CheckStatus`.
+Verdict = CheckStatus
+
+
 @dataclass(frozen=True, slots=True)
 class Check:
     """The result of one check of ``doctor``.

@@ -186,12 +186,6 @@ class Engine:
             case _:
                 return self.hooks
 
-    # Kept for compatibility. New code uses `supports` and `hooks`.
-    puts_back = property(lambda self: self.hooks if self.supports("put_back") else None)
-    identifies = property(lambda self: self.hooks if self.supports("identify") else None)
-    captures = property(lambda self: self.hooks if self.supports("capture") else None)
-    stops = property(lambda self: self.hooks if self.supports("plan_stop") else None)
-
 
 def new_engine(
     entry: EntryPoint, plugin: PluginSpec, manager: pluggy.PluginManager, options: tuple[OptionSpec, ...]

@@ -54,10 +54,6 @@ class Observer:
         """Call `hook`; exceptions propagate."""
         getattr(self._manager.hook, hook)(**kwargs)
 
-    # Kept for compatibility.
-    hears = implements
-    tell = call
-
 
 def observer(name: str, plugin: ObserverSpec, seconds: float = OBSERVER_SECONDS) -> Observer:
     """Wrap an observer that does not come from an entry point; its signatures are checked as well."""

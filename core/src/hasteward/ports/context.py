@@ -580,5 +580,5 @@ class HealRequest:
     may_release_unread: bool = False
 
 
-#: the name in 0.1.0
+#: The former name of `HealRequest`.
 Order = HealRequest

@@ -35,9 +35,6 @@ class ClusterRequest:
 
     `own_paths` are the files that the settings name; see `EngineContext.own_paths`. `selection` has the
     cluster's databases, if it shares its server; see `EngineContext.share`.
-
-    `selects_member` is set only in a request that is sent to a PVC's Job. An image that would ignore the
-    options which select a member then fails to read the request.
     """
 
     cluster: ClusterRef
@@ -49,7 +46,6 @@ class ClusterRequest:
     time_zone: str = ""
     own_paths: tuple[str, ...] = field(default=(), compare=False)
     selection: Selection = field(default=WHOLE, compare=False)
-    selects_member: bool = field(default=False, compare=False)
 
     def command(self, *verb: str, flags: tuple[str, ...] | None = None) -> str:
         """Return the command line that runs `verb` on this cluster. `flags` replace the request's flags."""

@@ -43,7 +43,6 @@ from hasteward.scheduling.point_in_time import (
     needs_attention,
 )
 from hasteward.scheduling.promise import GRACE, Breach, Deadline, TaskKind, find_breach, utc_minute
-from hasteward.scheduling.renamed_fields import keep_old_field_names
 from hasteward.scheduling.replay_tests import (
     REPLAY_FAILED,
     TEST_AFTER_BACKUP,
@@ -113,9 +112,6 @@ class Reason(Breach):
     unread: bool = False
     #: the operator still has time to fix the problem itself
     retrying: bool = False
-
-
-keep_old_field_names(Reason, promise="about", obstacle="code")
 
 
 def attention_reasons(facts: Iterable[Fact], now: datetime) -> list[Reason]:

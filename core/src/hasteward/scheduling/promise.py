@@ -13,7 +13,6 @@ from typing import NamedTuple
 
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.domain.units import duration
-from hasteward.scheduling.renamed_fields import keep_old_field_names
 
 #: how late a run may be; the first retry of a failed one comes after ten minutes
 GRACE = timedelta(minutes=12)
@@ -156,9 +155,6 @@ class Breach:
     code: str
     #: the cause in words, which do not change as time passes
     text: str
-
-
-keep_old_field_names(Breach, promise="about", obstacle="code")
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,10 +3,7 @@
 This module is the facade of what the families share. `mysql` and `postgresql` are those of the families.
 """
 
-from hasteward import Facade, register_moves
-from hasteward_sql.deprecated import MERGED, MOVED, MOVED_NAMES
-
-register_moves(__name__, modules=MOVED, names=MOVED_NAMES, merged=MERGED)
+from hasteward.facade import Facade
 
 # The names are listed in __init__.pyi, and each is loaded on its first use.
 _facade = Facade(__name__, __file__)

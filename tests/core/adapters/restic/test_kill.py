@@ -25,7 +25,7 @@ CHILD = """
 import os, sys, time
 from datetime import datetime, UTC
 from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.snapshots.listing import SnapshotTags
 
@@ -33,7 +33,7 @@ program, version, location, cache, size = sys.argv[1:]
 repository = ResticRepository(
     location,
     Password(sys.stdin.readline),
-    Program(program, version),
+    ResticProgram(program, version),
     {"XDG_CACHE_HOME": cache},
 )
 sys.stdin = None

@@ -86,25 +86,6 @@ def test_a_later_run_removes_what_was_killed_with_its_guard_and_nothing_alive(ro
     wait_for(lambda: is_gone(pid))
 
 
-def test_a_folder_of_4866807c_stays_as_long_as_its_guard_lives(room: Path) -> None:
-    guard = 'd=$(mktemp -d "${TMPDIR:-/tmp}/hasteward-scratch.XXXXXX") || exit 1; echo "$d"; read -r _'
-    (mine := room / "hasteward-scratch.my-notes").mkdir()
-    (mine / "file").touch()
-    (link := room / "hasteward-scratch.linked").symlink_to(mine)
-    words = ["env", f"TMPDIR={room}", "sh", "-c", guard]
-    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as child:
-        assert child.stdout is not None
-        folder = Path(child.stdout.readline().strip())
-        (folder / "pid").write_text(str(os.getpid()))  # an id that was given out again
-        os.utime(folder, (0, 0))
-        remove_abandoned_folders(context(), room)
-        assert folder.exists()
-
-    remove_abandoned_folders(context(), room)
-
-    assert ({*room.iterdir()}, (mine / "file").exists()) == ({mine, link}, True)
-
-
 def test_a_disk_without_room_for_it_is_refused() -> None:
     with (
         pytest.raises(Untried, match="free, but the restore test needs"),

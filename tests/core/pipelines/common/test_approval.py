@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
-
 from hasteward.domain.plan import Plan
-from hasteward.pipelines.common.approval import leased_on_approval
+from hasteward.pipelines.common.approval import guarded
 from hasteward.testing import ToyWorld
 
 
 def test_a_second_plan_runs_under_the_lease_of_the_first(world: ToyWorld) -> None:
-    with contextlib.ExitStack() as stack:
-        context = leased_on_approval(world.context(), world.cluster, stack)
+    with guarded(world.context(), lock=world.cluster) as context:
         assert context.approve(Plan("first", ()))
         writes = list(world.kubernetes.writes)
 

@@ -635,7 +635,7 @@ def test_a_restore_of_a_release_is_undone_and_discarded(
 
     keeper.undo()
     run = keeper.last
-    discarded = discard(engine(), keeper.context(), CLUSTER, Unwanted())
+    discarded = discard(engine(), keeper.context(), CLUSTER, Unwanted()).removed
 
     assert {(data.run, data.size) for data in discarded} == {(run, len(bson.encode({"_id": "saved"})))}
     assert server.names() == ["shop.orders", "shop.totals"]

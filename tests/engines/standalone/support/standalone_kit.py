@@ -25,7 +25,7 @@ from hasteward.domain.restore.server_share import ServerShare
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
-from hasteward.pipelines.discard.run import DiscardResult, discard_unused, list_kept
+from hasteward.pipelines.discard.run import DiscardResult, discard, list_kept
 from hasteward.pipelines.repair.rollback import UndoResult
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.pipelines.undo.run import undo
@@ -233,7 +233,7 @@ class Steward:
         self.share = ServerShare(f"t/{database}", Selection((database,)))
 
     def discard(self, *, force: bool = False) -> DiscardResult:
-        return discard_unused(engine(), self.context(), CLUSTER, Unwanted(), force=force)
+        return discard(engine(), self.context(), CLUSTER, Unwanted(), force=force)
 
     def in_use(self) -> list[str]:
         """The names of the kept data that a discard would skip."""

@@ -70,7 +70,7 @@ def test_triage_backup_and_restore_by_content_with_the_shipped_roles_and_policie
     assert (bao.get("kept", leader), bao.get("added", leader)) == ("new", "later"), (
         "what the restore replaced comes back"
     )
-    discarded = discard(load_engine(plugin), bao.context(), CLUSTER, Unwanted(outcome.kept))
+    discarded = discard(load_engine(plugin), bao.context(), CLUSTER, Unwanted(outcome.kept)).removed
     assert [bool(data.run and data.size) for data in discarded] == [True]
     assert bao.lab.exec(result.member, ["test", "-e", path]).returncode == 1
     for role in ("backup", "repair"):

@@ -74,11 +74,3 @@ def test_a_file_that_others_can_read_is_warned_about(cli: Any, tmp_path: Path) -
 
     assert [warning["code"] for warning in done.envelope["warnings"]] == ["config.exposed"]
     assert "hush" not in done.out + done.err
-
-
-def test_programs_find_the_table_of_settings_where_it_was_in_0_1_0() -> None:
-    from hasteward.config import settings
-
-    assert settings.SETTINGS == SETTINGS
-    assert settings.BY_NAME["engine"] is SETTINGS[0]
-    assert "backup" in settings.OBSERVED

@@ -11,13 +11,14 @@ from typing import Any
 import pytest
 import yaml
 
+from hasteward import __version__
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Refused
+from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Refused, RunFailed
 from hasteward.domain.plan import Reversal, Step
 from hasteward.ports.host import HostRef
-from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS
+from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.kubernetes import FakeKubernetes, Result
@@ -27,6 +28,7 @@ from hasteward_commands.keys.request import KeyListRequest
 from hasteward_commands.mount.request import MountRequest
 from hasteward_operator.claims.codec import decoded, encoded
 from hasteward_operator.claims.job import DEPLOYMENTS, ROLE_SUFFIX, WorkerJob
+from hasteward_operator.claims.messages import FROM_WORKER, HEADER, Frame
 from hasteward_operator.runners.jobs import JOBS
 
 DEPLOYMENT = Path(__file__).parents[4] / "deploy/operator/base/deployment.yaml"
@@ -61,14 +63,20 @@ def test_an_error_arrives_with_its_status_code_and_hint() -> None:
     assert (type(error), error.message, error.hint, error.code) == (Refused, "no", "add --yes", "gate.yes")
 
 
-def test_a_field_of_a_newer_release_is_dropped_from_a_result_and_refused_in_a_request() -> None:
-    kind, fields = json.loads(encoded(Step("swap")))
-    newer = json.dumps([kind, fields | {"only_if": "empty"}]).encode()
+def test_an_error_of_an_engine_arrives_as_its_base_in_core() -> None:
+    class TableLost(RunFailed):
+        code = "table.lost"
 
-    assert fields == {"text": "swap"}
-    assert decoded(newer) == Step("swap")
+    error = decoded(encoded(TableLost("no")))
+
+    assert (type(error), error.code) == (RunFailed, "table.lost")
+
+
+def test_an_unknown_field_is_refused() -> None:
+    kind, fields = json.loads(encoded(Step("swap")))
+
     with pytest.raises(DependencyError, match="only_if"):
-        decoded(newer, request=True)
+        decoded(json.dumps([kind, fields | {"only_if": "empty"}]).encode())
 
 
 @pytest.mark.parametrize("name", ["subprocess:Popen", "os:system", "this:s"])
@@ -81,7 +89,7 @@ class Api(FakeKubernetes):
     """Has no kubelet, so no pod ever starts. Remembers the Jobs that were created."""
 
     def __init__(self, *namespaces: str, args: tuple[str, ...] = ()) -> None:
-        super().__init__(program=lambda _pod, _argv, _stdin: Result())
+        super().__init__(program=self.run_in_pod)
         self.jobs: list[Any] = []
         for namespace in namespaces:
             operator = next(yaml.safe_load_all(DEPLOYMENT.read_text()))
@@ -94,12 +102,45 @@ class Api(FakeKubernetes):
         self.jobs += [made] if resource == JOBS else []
         return made
 
+    def run_in_pod(self, _pod: Any, argv: Any, _stdin: Any) -> Result:
+        raise AssertionError(argv)
+
+
+class ApiWithWorker(Api):
+    """Starts each Job's pod, whose worker names `version`. Remembers what is sent to it."""
+
+    def __init__(self, version: str) -> None:
+        super().__init__("hasteward")
+        self.greeting = HEADER.pack(Frame.ALIVE, len(version)) + version.encode()
+        self.sent: list[bytes] = []
+
+    def create(self, resource: Any, namespace: str, body: Any) -> Any:
+        if resource == JOBS:
+            name, pod = body["metadata"]["name"], body["spec"]["template"]["spec"]
+            labels = {"job-name": name, "batch.kubernetes.io/job-name": name}
+            metadata = {"name": name, "labels": labels, "creationTimestamp": "2026-03-01T12:00:00Z"}
+            running = {"name": pod["containers"][0]["name"], "state": {"running": {}}}
+            status = {"phase": "Running", "containerStatuses": [running]}
+            self.create(PODS, namespace, {"metadata": metadata, "spec": pod, "status": status})
+        return super().create(resource, namespace, body)
+
+    def exec(self, pod: Any, argv: Any, *, stdin: bool, stall_seconds: float) -> Any:
+        # A fake program waits for the end of its input, which the reader of frames never closes.
+        return super().exec(pod, argv, stdin=stdin and FROM_WORKER not in argv, stall_seconds=stall_seconds)
+
+    def run_in_pod(self, _pod: Any, argv: Any, stdin: Any) -> Result:
+        if FROM_WORKER in argv:
+            return Result(self.greeting)
+        self.sent.append(stdin)
+        return Result()
+
 
 def failure(api: Api, request: Any) -> HastewardError:
     run = Execution("test", World(kubernetes=lambda _: api, clock=VirtualClock), Confirmation())
-    error = run.carry_out(lambda: (run.perform(request), ExitCode.OK)).error
-    assert error is not None
-    return error
+    with pytest.raises(HastewardError) as caught:
+        run.perform(request)
+    run.release()
+    return caught.value
 
 
 @pytest.mark.parametrize(
@@ -159,3 +200,13 @@ def test_a_hint_grants_the_role_of_the_installation_to_the_account_of_the_job(su
     hint = job.with_account("--clusterrole=hasteward-recover --serviceaccount=NAMESPACE:NAME   # or a user")
 
     assert hint == f"--clusterrole=hasteward-recover{suffix} --serviceaccount=db:hasteward-run"
+
+
+@pytest.mark.parametrize(("sent", "shown"), [("9.9.9", "9.9.9"), ("", "0.2.3 or older")])
+def test_a_job_of_another_version_gets_no_order_and_is_removed(sent: str, shown: str) -> None:
+    api = ApiWithWorker(sent)
+
+    error = failure(api, KeyListRequest(NEAR))
+
+    assert f"the operator's hasteward {shown}, but this is {__version__}; nothing was done" in error.message
+    assert (error.code, api.sent, api.list(JOBS, "hasteward")) == ("claim.release", [], [])

@@ -55,9 +55,6 @@ class Result:
         return {}
 
 
-Shape = Result  # its released name
-
-
 def stamp(moment: datetime) -> str:
     """Format a time as RFC 3339 in UTC, with milliseconds only if it has a fraction of a second."""
     moment = moment.astimezone(UTC)

@@ -21,7 +21,7 @@ from hasteward.cli.inputs import Inputs
 from hasteward.config.resolve import Origin
 from hasteward.config.tables import tables
 from hasteward.domain.capability import DumpLayout
-from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
+from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.hosts.prefix import host_name, is_place, only_switches_account
 from hasteward.domain.snapshots.identity import IdentityMatch, match_identity
 from hasteward.domain.snapshots.tags import EXCLUDED, Snapshot, SnapshotType, tag_text, text_tag
@@ -45,14 +45,7 @@ def _assume_from_id(typed: TypedCommand) -> None:
     repositories = _repositories_to_search(typed)
     if not incomplete and len(repositories) <= 1:
         return
-    try:
-        snapshot, member = _search_repositories(typed, repositories)
-    except DependencyError as error:
-        # The repository is on a PVC, and the operator's image that reads it is too old for this lookup.
-        # Nothing is inferred then, and the user has to give the flags.
-        if error.code == "claim.release":
-            return
-        raise
+    snapshot, member = _search_repositories(typed, repositories)
     if incomplete:
         _assume_cluster(typed, snapshot, member)
 

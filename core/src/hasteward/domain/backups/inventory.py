@@ -20,6 +20,10 @@ class DumpObject:
     sure: bool = True
 
 
+#: The former name of `DumpObject`.
+Thing = DumpObject
+
+
 def differences(stored: Mapping[str, DumpObject], restored: Mapping[str, DumpObject]) -> Iterator[str]:
     """Yield a line for each object that differs between the stored dump and the restored data.
 

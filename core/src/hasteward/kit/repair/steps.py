@@ -57,9 +57,6 @@ class StepHandler(Protocol):
 
 #: The handler for each `Act.kind`.
 StepHandlers = Mapping[str, StepHandler]
-#: names of 0.1.0; two statements, because type checkers do not accept a tuple assignment as type aliases
-Deed = StepHandler
-Deeds = StepHandlers
 
 
 def walk(context: EngineContext, order: HealRequest, deeds: StepHandlers) -> None:

@@ -67,6 +67,10 @@ class ScratchLocation:
     host: HostRef = field(default_factory=HostRef)
 
 
+#: The former name of `ScratchLocation`.
+Quarters = ScratchLocation
+
+
 @contextlib.contextmanager
 def scratch_folder(
     context: EngineContext,

@@ -96,16 +96,6 @@ def with_shared_host(
     return replace(context, via=replace(context.via, reader=target))
 
 
-def leased_on_approval(
-    context: EngineContext, cluster: ClusterRef, stack: ExitStack, *, also: Callable[[], None] = lambda: None
-) -> EngineContext:
-    """Return a context that locks the cluster once a plan is approved, until `stack` is closed.
-
-    `also` is called with every check of the Lease. Kept for compatibility; new code uses `guarded`.
-    """
-    return stack.enter_context(guarded(replace(context, check_lease=also), lock=cluster))
-
-
 def already_approved(plan: Plan) -> bool:
     """Approve the plan of a dump without asking: the user has confirmed it as a step of a larger plan."""
     del plan

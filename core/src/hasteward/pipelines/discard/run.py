@@ -32,13 +32,6 @@ def list_kept(engine: Engine, context: EngineContext, cluster: ClusterRef) -> li
 
 
 def discard(
-    engine: Engine, context: EngineContext, cluster: ClusterRef, unwanted: Unwanted
-) -> tuple[KeptData, ...]:
-    """Remove the unwanted kept data, and return it. Kept for compatibility; see `discard_unused`."""
-    return discard_unused(engine, context, cluster, unwanted).removed
-
-
-def discard_unused(
     engine: Engine, context: EngineContext, cluster: ClusterRef, unwanted: Unwanted, *, force: bool = False
 ) -> DiscardResult:
     """Remove what is `unwanted`, if the plan is approved.

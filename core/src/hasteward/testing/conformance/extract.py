@@ -14,10 +14,6 @@ from hasteward.testing.conformance.scratch import State, changes, created, state
 from hasteward.testing.reporter import Approval
 from hasteward.testing.world import World
 
-#: unused here, but kept because they were released; `state_of` has taken their place
-Key = tuple[str, str, str]
-Touched = dict[Key, str]
-
 
 class ExtractConformance(Conformance):
     """The hook `extract`, called through the operation that saves the dump."""

@@ -29,7 +29,7 @@ def _restore(world: World, engine: Engine, context: EngineContext) -> None:
 
 def _discard_all(world: World, engine: Engine) -> tuple[KeptData, ...]:
     """Discard all data that restores have kept, and return what was discarded."""
-    return discard(engine, world.context(), world.cluster, Unwanted())
+    return discard(engine, world.context(), world.cluster, Unwanted()).removed
 
 
 class SequenceConformance(Conformance):

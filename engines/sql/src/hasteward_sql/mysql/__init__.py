@@ -6,7 +6,7 @@ then swapped in with RENAME TABLE.
 
 import importlib
 
-from hasteward import Facade
+from hasteward.facade import Facade
 
 # The names are listed in __init__.pyi. They are loaded lazily: a backup needs none of the restore's modules.
 _facade = Facade(__name__, __file__)

@@ -7,7 +7,7 @@ This package deals with database servers, not with operators. The engine decides
 knows what the operator declares.
 """
 
-from hasteward import Facade
+from hasteward.facade import Facade
 
 # The names are listed in __init__.pyi. They are loaded lazily: a backup needs none of the restore's modules.
 _facade = Facade(__name__, __file__)

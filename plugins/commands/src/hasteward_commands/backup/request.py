@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -34,7 +34,7 @@ from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, describe_losses, describe_moves
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.suggestion import Hint, Suggestion
-from hasteward.domain.units import size, some_of
+from hasteward.domain.units import some_of
 from hasteward.kit.scratch.cleanup import remove_abandoned_folders
 from hasteward.pipelines.backup.member import save_member
 from hasteward.pipelines.backup.native import native_backup
@@ -170,7 +170,6 @@ class BackupData(Result):
         for gap in self.gaps:
             if not gap.accepted and gap.lacks_data:
                 errors.append(self._gap_error(gap))
-        errors.extend(self._legacy_size_errors())
         return tuple(errors)
 
     def incomplete_errors(self) -> list[ErrorData]:
@@ -241,15 +240,6 @@ class BackupData(Result):
         if gap.code == SHRUNK:
             return error_data(RunFailed(text, hint=hint, code="backup.shrunk"))
         return error_data(RunFailed(text, hint=hint, code="backup.gap"))
-
-    def _legacy_size_errors(self) -> Iterator[ErrorData]:
-        """Yield an error if the backup is much smaller than usual but has no gap for that.
-
-        This happens when a PVC's Job runs an earlier release, which reports only the size.
-        """
-        if self.shrunk_from is not None and not self.gaps:
-            text = f"snapshot {self.snapshot[:8]} is saved, but has only {size(self.size)}"
-            yield error_data(RunFailed(f"{text}; {size(self.shrunk_from)} are usual", code="backup.shrunk"))
 
     def summarize(self) -> dict[str, Any]:
         """Return the summary of this result that a Job reports to the operator."""

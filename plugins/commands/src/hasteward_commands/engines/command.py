@@ -19,8 +19,7 @@ def _work(_inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "An engine is a separately installed package that adds support for a kind of database. If an engine uses"
-    " deprecated API names, the list shows their replacements.",
+    "An engine is a separately installed package that adds support for a kind of database.",
     data="hasteward_commands.engines.request:EnginesData",
     examples=("hasteward engines", "hasteward engines --output json"),
 )

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.output.document import Result
 from hasteward.domain.capability import Capability, Unsupported
 from hasteward.domain.errors import InvalidInput
-from hasteward_commands.engines.old_names import old_names
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -26,7 +25,7 @@ class CapabilityData(Result):
 
 @dataclass(frozen=True, slots=True)
 class OldNameData(Result):
-    """An old name of hasteward, which keeps working, and the name that it has `now`."""
+    """An old name of hasteward, and the name that it has `now`."""
 
     name: str
     now: str
@@ -34,7 +33,7 @@ class OldNameData(Result):
 
 @dataclass(frozen=True, slots=True)
 class EngineData(Result):
-    """An installed engine. `old_names` are the old names of hasteward that its code uses."""
+    """An installed engine. `old_names` is always empty."""
 
     name: str
     title: str
@@ -85,5 +84,4 @@ def _engine_data(engine: Engine) -> EngineData:
             except InvalidInput:
                 reason = "it is declared, but not implemented"
         capabilities.append(CapabilityData(capability.value, not reason, reason))
-    old = tuple(OldNameData(name, now) for name, now in old_names(engine.module).items())
-    return EngineData(engine.info.name, engine.info.title, tuple(capabilities), old)
+    return EngineData(engine.info.name, engine.info.title, tuple(capabilities))

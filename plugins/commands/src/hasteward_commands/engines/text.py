@@ -48,7 +48,6 @@ def engines(data: EnginesData, paint: Paint) -> Iterable[str]:
         yield from table(("ENGINE", *(_WORDS[name].upper() for name in _COLUMNS), "TITLE"), rows)
         for engine in data.engines:
             yield from _reasons(engine)
-            yield from _old_names(engine)
     for broken in data.broken:
         yield f"{paint.bad('broken')} {broken.name} ({broken.origin}): {broken.reason}"
 
@@ -73,15 +72,3 @@ def _reasons(engine: EngineData) -> Iterable[str]:
             lacking.setdefault(capability.reason, []).append(_WORDS.get(capability.name, capability.name))
     for reason, words in lacking.items():
         yield f"{engine.name}: no {', '.join(dict.fromkeys(words))}: {reason}"
-
-
-def _old_names(engine: EngineData) -> Iterable[str]:
-    """Yield import statements that replace the engine's outdated names and can be pasted into its code."""
-    modules: dict[str, list[str]] = {}
-    for old in engine.old_names:
-        module, _, name = old.now.rpartition(".")
-        old_name = old.name.rpartition(".")[2]
-        modules.setdefault(module, []).append(name if name == old_name else f"{name} as {old_name}")
-    if modules:
-        yield f"{engine.name}: uses {len(engine.old_names)} old names of hasteward, which still work; now:"
-        yield from (f"  from {module} import {', '.join(sorted(names))}" for module, names in modules.items())

@@ -14,7 +14,7 @@ from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.restore.kept_data import KeptData, KeptKind, Unwanted, still_in_use
-from hasteward.pipelines.discard.run import discard_unused, list_kept
+from hasteward.pipelines.discard.run import discard, list_kept
 from hasteward.ports.request import ClusterRequest
 
 if TYPE_CHECKING:
@@ -118,7 +118,7 @@ class DiscardRequest:
         engine = run.engine(self.cluster)
         cluster = self.cluster.cluster
         permissions.require(run, self.cluster, engine, Capability.RESTORE)
-        result = discard_unused(engine, run.context(self.cluster), cluster, self.unwanted, force=self.force)
+        result = discard(engine, run.context(self.cluster), cluster, self.unwanted, force=self.force)
         skipped = tuple(SkippedRow(name, reason) for name, reason in result.skipped.items())
         return DiscardData(
             ClusterData.of(cluster),

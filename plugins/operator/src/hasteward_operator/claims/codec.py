@@ -1,23 +1,23 @@
 """Convert requests, events and results to JSON and back, with their types.
 
-A value that JSON lacks becomes a pair of a type's name and the content, such as ``["tuple", [1, 2]]``. Fields
-go by name, and a field that has its default is left out. So two releases understand each other unless
-something new is used.
+A value that JSON lacks becomes a pair of a type's name and the content, such as ``["tuple", [1, 2]]``. A
+class is named by its import path, since both sides run the same version of hasteward.
 """
 
 from __future__ import annotations
 
 import dataclasses
+import importlib
+import inspect
 import json
+import sys
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from enum import Enum
 from pathlib import Path
 from typing import Any
 
-from hasteward.domain.errors import DependencyError, ExecLost, HastewardError, Held, Overtaken, ProgramMissing
-from hasteward.domain.lost_connection import ConnectionLost
-from hasteward_operator.claims.wire_names import class_named, wire_name
+from hasteward.domain.errors import DependencyError, HastewardError
 
 _COLLECTIONS = {"tuple": tuple, "list": list, "frozenset": frozenset, "set": set}
 
@@ -32,10 +32,9 @@ def encoded(value: Any, swap: Callable[[Any], Any] = lambda value: value) -> byt
 
 
 def decoded(data: bytes, *, request: bool = False) -> Any:
-    """Return the value in a line from `encoded`. Raise DependencyError if this release cannot rebuild it.
+    """Return the value in a line from `encoded`. Raise DependencyError if it cannot be rebuilt here.
 
-    `request` is set for a line that goes to the worker. There, an unknown field is an error, because it may
-    change what is asked; in a reply it is dropped. Only a request may make us import a plugin's module,
+    `request` is set for a line that goes to the worker. Only a request may make us import a plugin's module,
     because its sender can run anything in the pod anyway.
     """
     try:
@@ -54,13 +53,13 @@ def _to_json(value: Any, swap: Callable[[Any], Any]) -> Any:
     `swap` is called with each dataclass, and returns what to encode in its place.
     """
     if isinstance(value, Enum):
-        return [wire_name(type(value)), value.value]
+        return [_path_of(type(value)), value.value]
     if value is None or isinstance(value, str | int | float):
         return value
     if dataclasses.is_dataclass(value):
         return _dataclass_to_json(swap(value), swap)
     if isinstance(value, HastewardError):
-        return [wire_name(_released_class(value)), [value.message, value.hint, value.code, value.retryable]]
+        return [_path_of(_core_class(value)), [value.message, value.hint, value.code, value.retryable]]
     if isinstance(value, Mapping):
         return ["dict", [_to_json(pair, swap) for pair in value.items()]]
     if isinstance(value, Path):
@@ -76,7 +75,7 @@ def _to_json(value: Any, swap: Callable[[Any], Any]) -> Any:
 def _dataclass_to_json(instance: Any, swap: Callable[[Any], Any]) -> list[Any]:
     """Encode a dataclass as ``[type name, fields]``. `swap` may replace each dataclass nested in it.
 
-    Fields that have their default are left out, because the receiver may be an older release without them.
+    Fields that have their default are left out, because a default may be a function, which cannot be sent.
     """
     content = {}
     for field in dataclasses.fields(instance):
@@ -85,20 +84,36 @@ def _dataclass_to_json(instance: Any, swap: Callable[[Any], Any]) -> list[Any]:
         value = getattr(instance, field.name)
         if value is not field.default:
             content[field.name] = _to_json(value, swap)
-    return [wire_name(type(instance)), content]
+    return [_path_of(type(instance)), content]
 
 
-def _released_class(error: HastewardError) -> type:
-    """Return the class as which to send an error: its own, or the nearest base that every release knows.
+def _path_of(cls: type) -> str:
+    return f"{cls.__module__}:{cls.__qualname__}"
 
-    The receiver may be another release. Release 0.2.0 may lack `Held` and `Overtaken`, 0.2.2 lacks
-    `ProgramMissing`, `ConnectionLost` and `ExecLost`, and any may lack a private class or an engine's class.
-    The error keeps its own code.
+
+def _class_at(path: str, *, may_import_plugins: bool) -> Any:
+    """Return the class at a received import path.
+
+    Importing a module runs its code. So without `may_import_plugins`, a module of a third party must be
+    loaded already, and KeyError is raised otherwise.
+    """
+    module_name, _, class_name = path.partition(":")
+    is_ours = module_name.startswith(("hasteward.", "hasteward_"))
+    module = (
+        importlib.import_module(module_name) if is_ours or may_import_plugins else sys.modules[module_name]
+    )
+    return getattr(module, class_name)
+
+
+def _core_class(error: HastewardError) -> type:
+    """Return the class as which to send an error: the nearest one of core that has no fields of its own.
+
+    The receiver may lack the engine that has raised the error, and only the common fields are sent. The error
+    keeps its own code.
     """
     for cls in type(error).__mro__:
-        is_of_engine = wire_name(cls).startswith("hasteward_")
-        is_new = cls in {Held, Overtaken, ProgramMissing, ConnectionLost, ExecLost}
-        if not (is_new or is_of_engine or cls.__name__.startswith("_")):
+        has_own_fields = inspect.getattr_static(cls, "__init__") is not HastewardError.__init__
+        if cls.__module__.startswith("hasteward.") and not has_own_fields:
             return cls
     return HastewardError
 
@@ -106,7 +121,7 @@ def _released_class(error: HastewardError) -> type:
 def _from_json(value: Any, is_request: bool) -> Any:
     """Rebuild the value that `_to_json` has encoded.
 
-    `is_request` is set for a message to the worker, which may import plugins and must have no unknown fields.
+    `is_request` is set for a message to the worker, which may import plugins.
     """
     if not isinstance(value, list):
         return value
@@ -119,12 +134,15 @@ def _from_json(value: Any, is_request: bool) -> Any:
         return dict(_from_json(pair, is_request) for pair in content)
     if type_name in _COLLECTIONS:
         return _COLLECTIONS[type_name](_from_json(item, is_request) for item in content)
-    cls = class_named(type_name, may_import_plugins=is_request)
+    cls = _class_at(type_name, may_import_plugins=is_request)
     if issubclass(cls, Enum):
         return cls(content)
     if issubclass(cls, HastewardError):
         return _error_from_json(cls, content)
-    return _dataclass_from_json(cls, content, is_request)
+    if not dataclasses.is_dataclass(cls):
+        raise TypeError(f"{type_name} is not a dataclass")
+    fields = {name: _from_json(field, is_request) for name, field in content.items()}
+    return cls(**fields)  # type: ignore[operator]  # `issubclass` has shown that it is a class
 
 
 def _error_from_json(cls: type[HastewardError], content: list[Any]) -> HastewardError:
@@ -134,17 +152,3 @@ def _error_from_json(cls: type[HastewardError], content: list[Any]) -> Hasteward
     HastewardError.__init__(error, message, hint=hint, code=code)
     error.retryable = retryable
     return error
-
-
-def _dataclass_from_json(cls: Any, content: dict[str, Any], is_request: bool) -> Any:
-    """Rebuild a dataclass, which another release may have sent.
-
-    An unknown field raises TypeError in a request, because it may change what is asked. Elsewhere it is
-    dropped.
-    """
-    known_fields = {field.name for field in dataclasses.fields(cls)}
-    arguments = {}
-    for name, value in content.items():
-        if is_request or name in known_fields:
-            arguments[name] = _from_json(value, is_request)
-    return cls(**arguments)

@@ -6,73 +6,21 @@ import contextlib
 import hashlib
 import threading
 from dataclasses import replace
-from itertools import chain
-from typing import Any, Protocol
+from typing import Any
 
+from hasteward import __version__
 from hasteward.app import traits
 from hasteward.app.execution import Execution
 from hasteward.app.output_file import Writer
 from hasteward.app.relay import replay
-from hasteward.domain.backups.retention_policy import widen_policy
 from hasteward.domain.errors import DependencyError, HastewardError, Interrupted, InvalidInput, Unproven
-from hasteward.domain.plan import Plan
-from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
-from hasteward.domain.snapshots.selection import WHOLE
-from hasteward.ports.context import RestoreOptions
 from hasteward.ports.interruption import signal_name
 from hasteward.ports.optional import provides
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
-from hasteward_commands.backup.request import BackupRequest
-from hasteward_commands.backups.request import BackupsRequest
-from hasteward_commands.prune.request import PruneRequest
-from hasteward_commands.prune.retention_sources import ByHand
 from hasteward_operator.claims.codec import decoded, encoded
 from hasteward_operator.claims.connection import Connection
 from hasteward_operator.claims.job import WorkerJob
-from hasteward_operator.claims.messages import (
-    Done,
-    Frame,
-    Order,
-    PlanQuestion,
-    Reply,
-    Stop,
-    as_released,
-)
-
-#: the token that the Job of an older image gives every prune, whatever it removes; it refuses other tokens
-ANY_PRUNE = Plan("prune the repository", ()).token
-
-#: An image of 0.2.0 or before ignores these options, and would then work on another server.
-_MEMBER_OPTIONS = ("selector", "primary_only")
-
-
-class _WithOptions(Protocol):
-    """A request that may restore."""
-
-    @property
-    def options(self) -> object:
-        """Its `RestoreOptions`, if it does."""
-
-
-def for_an_older_job(run: Execution, request: Any) -> Any:
-    """Return the request without the fields that older releases lack; None if there is nothing to remove.
-
-    The Job runs the operator's image, which may be older than this program and rejects unknown fields. The
-    fields are a prune's `by_hand`, a restore's `force_is_inherited` and a cluster's `selection`.
-    """
-    if isinstance(request, PruneRequest) and request.by_hand:
-        return with_one_policy(run, request, request.by_hand)
-    options = request.options if provides(request, _WithOptions) else None
-    if isinstance(options, RestoreOptions) and options.force_is_inherited:
-        # In earlier releases, force enables only what an inherited force enables in this release.
-        request = replace(request, options=replace(options, force_is_inherited=False))
-        return for_an_older_job(run, request) or request
-    cluster = traits.cluster_of(request)
-    # ``is not``, because the codec leaves a field out only if it is the very default object.
-    if cluster and cluster.selection is not WHOLE:
-        # The databases to restore are named elsewhere in the request, so the same data comes back.
-        return replace(request, cluster=replace(cluster, selection=WHOLE))
-    return None
+from hasteward_operator.claims.messages import Done, Frame, Order, PlanQuestion, Reply, Stop
 
 
 class Follower:
@@ -87,38 +35,12 @@ class Follower:
         self._pvc_repository = next(repository for repository in repositories if repository.claim)
         self._job = WorkerJob(run, self._pvc_repository, repositories)
         self._connection: Connection | None = None
+        self._worker_version = ""
         self._lock = threading.Lock()
         #: whether the connection was lost while the worker had an order
         self._is_connection_lost = False
 
     def perform(self, request: Any) -> Any:
-        """Run a request in the worker's Job, and return its result or raise its error."""
-        try:
-            return self._perform_with_fallback(request)
-        except DependencyError as error:
-            # the Job's release does not know the field that marks these options
-            if error.code == "claim.release" and "selects_member" in error.message:
-                raise DependencyError(
-                    "the operator's image is too old for --selector and --primary-only",
-                    hint="upgrade the operator, or give --pod PRIMARY --selector '' --no-primary-only",
-                    code="claim.release",
-                ) from error
-            raise
-
-    def _perform_with_fallback(self, request: Any) -> Any:
-        """Run a request in the worker. If its release cannot decode the request, retry in an older form."""
-        try:
-            return self._perform_in_job(request)
-        except DependencyError as error:
-            # An error without a cause comes from the Job, which could not read the order and did nothing.
-            if error.code != "claim.release" or error.__cause__:
-                raise
-            older_request = for_an_older_job(self._run, request)
-            if older_request is None:
-                raise
-            return self._perform_in_job(older_request)
-
-    def _perform_in_job(self, request: Any) -> Any:
         """Send a request to the worker, follow its run, and return its result or raise its error.
 
         An interrupt is passed on to the worker. An output file only appears if its digest matches.
@@ -153,16 +75,32 @@ class Follower:
             self._job.remove()
 
     def _connect(self) -> Connection:
-        """Return the connection to the worker. The first call starts the Job, and waits until it listens."""
+        """Return the connection to the worker. The first call starts the Job, and waits until it listens.
+
+        Raise DependencyError if the worker is another version, which might misread a request.
+        """
         if self._connection is None:
             self._connection = Connection(
                 self._run.kubernetes(self._pvc_repository.access), self._job.start()
             )
             try:
-                self._connection.receive()  # the first frame shows that the worker listens
+                _, version = self._connection.receive()
             except ConnectionError as error:
                 raise self._job.unreachable(str(error)) from error
+            self._worker_version = version.decode(errors="replace")
+        if self._worker_version != __version__:
+            raise self._other_version()
         return self._connection
+
+    def _other_version(self) -> HastewardError:
+        """Return the error for a worker of another version. Those before 0.2.4 do not send theirs."""
+        theirs = self._worker_version or "0.2.3 or older"
+        return DependencyError(
+            f"{self._pvc_repository.name} is on a PVC, whose Job runs the operator's hasteward {theirs},"
+            f" but this is {__version__}; nothing was done",
+            hint="upgrade the operator, or install the operator's version of hasteward here",
+            code="claim.release",
+        )
 
     def _follow(self, connection: Connection, output: _Output | None) -> Done:
         """Replay the worker's events, answer its questions and write its data, until the order is done.
@@ -214,17 +152,6 @@ class Follower:
                 return replace(part, password=PasswordText(secret.value, secret.source, secret.exact))
             case ClusterRequest() if part.via is not None:
                 raise self._unreachable_from_job(part.cluster.name, "use another repository for it")
-            case ClusterRequest() if any(part.options.get(name) for name in _MEMBER_OPTIONS):
-                # An old image would ignore these options, and use another server. This field makes it refuse.
-                return replace(part, selects_member=True)
-            case BackupRequest() if type(part) is BackupRequest:
-                return as_released(part)
-            case PruneRequest() if self._run.confirmation.token == ANY_PRUNE:
-                raise DependencyError(
-                    "this token is from an older image of the operator, and would confirm any prune",
-                    hint="upgrade the operator, or prune without --confirm",
-                    code="claim.release",
-                )
             case Access() if part != self._pvc_repository.access:
                 raise self._unreachable_from_job(
                     "another Kubernetes cluster", "use a repository that both can reach"
@@ -284,27 +211,3 @@ class _Output:
                 hint="run the same command again",
                 code="proof.digest",
             )
-
-
-def with_one_policy(run: Execution, request: PruneRequest, by_hand: ByHand) -> PruneRequest:
-    """Return the prune request with a single retention that is generous enough for all its clusters.
-
-    `by_hand` looks up each cluster's configured retention, for the ``--keep`` options that were not given.
-    The Job of an older image cannot do that, and must not remove a backup that any cluster should keep.
-    """
-    listed = run.perform(BackupsRequest(request.repository, "", request.namespace, request.cluster))
-    backups = [
-        Snapshot(
-            row.id, row.time, row.path, SnapshotTags(row.engine, row.cluster, row.namespace, row.type), ""
-        )
-        for row in listed.backups
-    ]
-    policy = request.policy
-    retentions = by_hand.retentions(run, request.policy, backups)
-    for configured in retentions.policies.values():
-        policy = widen_policy(policy, configured, by_hand.rules, run.begun)
-    sources = sorted(set(chain.from_iterable(retentions.sources.values())))
-    if sources:
-        text = f"every cluster of this prune gets the retention of {' and '.join(sources)}"
-        run.warn("claim.release", f"the operator's image is older, so {text}")
-    return replace(request, policy=policy, by_hand=None)

@@ -129,7 +129,7 @@ class WorkerJob:
             f"the Job for {self._pvc_repository.name} cannot be used, and nothing was done:"
             f" {self._termination_reason() or why}",
             hint="this command needs the privilege to exec in the Job's pod,"
-            " and an operator of release 0.2.0 or newer",
+            " and an operator of the same version",
             code="claim.unreachable",
         )
 

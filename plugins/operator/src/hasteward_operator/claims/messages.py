@@ -8,7 +8,7 @@ end with its connection.
 from __future__ import annotations
 
 import struct
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any
 
@@ -16,7 +16,6 @@ from hasteward.app import traits
 from hasteward.app.execution import Execution
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.request import Confirmation
-from hasteward_commands.backup.request import BackupRequest
 
 TO_WORKER = "/tmp/worker.in"  # noqa: S108  the pod's own
 FROM_WORKER = "/tmp/worker.out"  # noqa: S108  the pod's own
@@ -27,6 +26,7 @@ HEADER = struct.Struct("!BI")
 class Frame(IntEnum):
     """The kinds of frames."""
 
+    #: the first has the worker's version of hasteward, the others are empty
     ALIVE = 0
     MESSAGE = 1
     DATA = 2
@@ -58,19 +58,6 @@ class Order:
         """Carry out the request in the worker, where the PVC is mounted."""
         run.notes = self.notes
         return self.request.perform(run)
-
-
-@dataclass(frozen=True, slots=True)
-class ContinuedBackup(BackupRequest):
-    """The name under which Jobs of 0.2.0 and 0.2.1 know a backup with `baseline` and the fields after it."""
-
-
-def as_released(request: BackupRequest) -> BackupRequest:
-    """Return a backup as the class that the Job of every image can read."""
-    if request.baseline or request.accepted or request.configuration or request.may_shrink:
-        return ContinuedBackup(**{field.name: getattr(request, field.name) for field in fields(request)})
-    # The codec leaves a field out only if it is the very default object.
-    return replace(request, configuration=None)
 
 
 @dataclass(frozen=True, slots=True)

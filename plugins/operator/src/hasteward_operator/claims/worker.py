@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, ClassVar
 
+from hasteward import __version__
 from hasteward.app.execution import Execution
 from hasteward.app.output.document import Result
 from hasteward.app.output_file import Writer
@@ -194,14 +195,14 @@ class _Link:
                     self._received.put(message)
 
     def _write(self) -> None:
-        """Write queued frames to the follower, or keepalives while there are none, until it disconnects.
+        """Write our version to the follower, and then queued frames or keepalives, until it disconnects.
 
         Opening the FIFO blocks until the follower has connected.
         """
         with contextlib.suppress(BrokenPipeError), Path(FROM_WORKER).open("wb") as out:
             self._last_heard = time.monotonic()
             self._connected.set()
-            kind, body = Frame.ALIVE, b""
+            kind, body = Frame.ALIVE, __version__.encode()
             while True:
                 out.writelines((HEADER.pack(kind, len(body)), body))
                 out.flush()

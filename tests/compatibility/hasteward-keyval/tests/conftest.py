@@ -1,1 +1,0 @@
-pytest_plugins = ["hasteward_lab.pytest_plugin"]

@@ -1,1 +1,0 @@
-"""The hasteward engine for ledger."""
