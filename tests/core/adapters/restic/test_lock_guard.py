@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 import time
 from collections.abc import Callable, Iterator
@@ -17,7 +18,7 @@ from real_restic import PASSWORD, TAGS, Processes
 from rest_store import serving
 
 from hasteward.adapters.restic.repository import ResticRepository
-from hasteward.domain.errors import Unproven
+from hasteward.domain.errors import RepositoryMissing, Unproven
 from hasteward.domain.restic_options import ResticOptions
 from hasteward.ports.repository import Saved
 from hasteward.ports.tree import Walk
@@ -64,6 +65,20 @@ def test_a_backup_whose_locks_were_removed_saves_nothing(
     with pytest.raises(Unproven, match=LOSS):
         back_up(repository, lambda: by_hand("unlock", "--remove-all"))
 
+    assert repository.snapshots() == []
+    assert back_up(repository, lambda: None).size == 4
+
+
+def test_a_repository_that_vanishes_is_named_and_takes_backups_when_it_is_back(
+    repository: ResticRepository, location: Path
+) -> None:
+    away = location.with_name("away")
+
+    with pytest.raises(RepositoryMissing, match="disappeared during the run"):
+        back_up(repository, lambda: location.rename(away))
+
+    shutil.rmtree(location, ignore_errors=True)  # what restic wrote into the bare mount point
+    away.rename(location)
     assert repository.snapshots() == []
     assert back_up(repository, lambda: None).size == 4
 

@@ -16,10 +16,10 @@ from pathlib import Path
 from hasteward.adapters.files import try_write
 from hasteward.adapters.restic.environment import lock_folder
 from hasteward.adapters.restic.known_repositories import location_key
-from hasteward.adapters.restic.location import restic_command
+from hasteward.adapters.restic.location import redact_location, restic_command
 from hasteward.adapters.restic.locks import run_locking
 from hasteward.adapters.restic.process import Launcher, ResticStalled
-from hasteward.domain.errors import HastewardError, RepositoryLocked, Unproven
+from hasteward.domain.errors import HastewardError, RepositoryLocked, RepositoryMissing, Unproven
 from hasteward.domain.suggestion import Hint
 
 _MISSING_PACK = re.compile(r"pack [0-9a-f]+: does not exist")
@@ -37,9 +37,14 @@ def loss_error() -> Unproven:
     )
 
 
-def clean_up(launcher: Launcher, snapshots: Sequence[str]) -> Unproven:
+def clean_up(launcher: Launcher, snapshots: Sequence[str]) -> HastewardError:
     """Remove the `snapshots` that were saved without a lock, and repair the index. Return the run's error."""
     try_write(_mark(launcher), b"")
+    if _is_gone(launcher):
+        return RepositoryMissing(
+            f"the repository at {redact_location(launcher.location)} disappeared during the run",
+            hint="mount its volume again, or move it back; then run the same command again",
+        )
     error = loss_error()
     steps = []
     if snapshots and (obstacle := discard_snapshots(launcher, snapshots)):
@@ -52,6 +57,15 @@ def clean_up(launcher: Launcher, snapshots: Sequence[str]) -> Unproven:
         steps.append(repair_error.hint)
     error.hint = Hint.of_lines([*steps, error.hint])
     return error
+
+
+def _is_gone(launcher: Launcher) -> bool:
+    """Return whether the whole repository is missing, and not only the run's lock."""
+    try:
+        launcher.run(["cat", "config", "--no-lock"], doing="opening the repository")
+    except HastewardError as error:
+        return isinstance(error, RepositoryMissing)
+    return False
 
 
 def is_repair_due(launcher: Launcher) -> bool:
