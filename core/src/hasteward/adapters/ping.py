@@ -77,10 +77,11 @@ def with_suffix(url: str, suffix: str) -> str:
 def ping_url(pattern: str, cluster: ClusterRef, repository: str) -> str:
     """Fill in ``{cluster}``, ``{namespace}`` and ``{repository}`` in a URL pattern.
 
-    The names are percent-encoded, so that they cannot change other parts of the URL.
+    The names are written in lower case and with ``_`` for a dot, as healthchecks.io demands. They are
+    percent-encoded, so that they cannot change other parts of the URL.
     """
     names = {"cluster": cluster.name, "namespace": cluster.namespace, "repository": repository}
     url = pattern
     for placeholder, name in names.items():
-        url = url.replace(f"{{{placeholder}}}", quote(name, safe=""))
+        url = url.replace(f"{{{placeholder}}}", quote(name.lower().replace(".", "_"), safe=""))
     return url
