@@ -345,3 +345,15 @@ def test_a_url_is_never_shown(cli: Any, monkeypatch: Env) -> None:
         done = cli("config", "show", *more)
         assert "hidden-token" not in done.out + done.err
         assert "***" in done.out
+
+
+def test_a_pre_hook_that_no_program_can_be_given_refuses_the_run(
+    cli: Any, there: tuple[str, ...], tmp_path: Path
+) -> None:
+    config = tmp_path / "hooks.toml"
+    config.write_text('pre_hook = ["true", "a\\u0000b"]\n')
+
+    done = cli("backup", *there, "--config", str(config))
+
+    assert (done.code, cli.toy.given) == (21, [])
+    assert "cannot be started: its command contains a NUL character" in done.err

@@ -273,6 +273,8 @@ class ObserverSpec(PluginSpec):
 
     #: set it in an observer that `observers` returns, to leave out the runs that are `part_of` something else
     whole_runs_only = False
+    #: set it in such an observer, to refuse the run if its `before_run` fails or does not finish
+    must_approve = False
 
     @property
     def patience(self) -> float:
@@ -284,8 +286,8 @@ class ObserverSpec(PluginSpec):
         """Called before a run changes anything or takes the cluster's Lease. Raise `Refused` to veto the run.
 
         This is the only hook that the run waits for, for at most ten seconds. After a timeout or any other
-        error core emits a warning and the run continues. In a dry run `run.dry_run` is True, and the hook
-        MUST NOT have side effects.
+        error core emits a warning and the run continues, unless the observer has `must_approve`. In a dry run
+        `run.dry_run` is True, and the hook MUST NOT have side effects.
 
         While the plugin cannot be loaded, commands that delete for good are refused, and others warn.
         """

@@ -46,6 +46,11 @@ class Observer:
         self.seconds = seconds
         self._manager = manager
 
+    @property
+    def must_approve(self) -> bool:
+        """Whether a run is refused unless the observer's ``before_run`` has returned."""
+        return getattr(self._manager.get_plugin(self.name), "must_approve", False)
+
     def implements(self, hook: str) -> bool:
         """Return whether the plugin implements `hook`."""
         return implements_hook(self._manager, hook)

@@ -193,7 +193,7 @@ def test_an_observer_that_hangs_is_not_waited_for(
     whole_run(watch(hung, well, seconds=0.3))
 
     waited_in = "before_run" if hook == "before_run" else "run_finished"
-    text = f"recorder-0: {waited_in} did not finish within 0.3 s; continuing without it"
+    text = f"recorder-0: {waited_in} did not finish within 0.3 s"
     assert warned == [("observer.silent", text)]
     assert [heard for heard, *_ in well.heard] == list(HOOKS)
 
@@ -290,3 +290,17 @@ def test_a_misspelt_hook_is_no_observer() -> None:
 
     with pytest.raises(Exception, match="run_startet"):
         observer("wrong", Wrong())
+
+
+@pytest.mark.parametrize("trouble", ["fails", "hangs"])
+def test_an_observer_that_must_approve_refuses_the_run_unless_it_has_returned(
+    trouble: str, watch: Watch, release: threading.Event
+) -> None:
+    if trouble == "fails":
+        recorder, seconds = Recorder(before_run=fail(OverflowError("too long"))), 20.0
+    else:
+        recorder, seconds = Recorder(before_run=release.wait), 0.01
+    recorder.must_approve = True
+
+    with pytest.raises(Refused, match="has failed or hangs"):
+        watch(recorder, seconds=seconds).before_run()

@@ -55,6 +55,8 @@ class HookPrograms(ObserverSpec):
     """
 
     whole_runs_only = True
+    # A `pre` program that cannot be killed, as on a mount that hangs, has not succeeded.
+    must_approve = True
     programs: Mapping[HookStage, tuple[str, ...]]
     verbs: Collection[str]
     seconds: float
@@ -125,6 +127,8 @@ def run_hook(
         done = run_program(argv, variables, seconds=seconds, stdin=stdin, with_stderr=True, chatty=chatty)
     except OSError as error:
         return f"{name} cannot be started: {error.strerror}"
+    except ValueError:
+        return f"{name} cannot be started: its command contains a NUL character"
     detail(f"{name} {done.ending}")
     hide_secrets = Secrets(secrets_in(argv))
     output = hide_secrets(done.output.decode("utf-8", "replace"))

@@ -30,6 +30,7 @@ class _HookCall:
         self.arguments = arguments
         self.done = threading.Event()
         self.veto: Refused | None = None
+        self.has_returned = False
 
 
 class _ObserverThread:
@@ -58,6 +59,21 @@ class _ObserverThread:
         self._calls.put(call)
         return call
 
+    def approve(self) -> None:
+        """Call ``before_run`` and wait for it. Raises Refused if the observer does not let the run begin."""
+        call = self.post("before_run")
+        if call is None:
+            return
+        self.wait(call, time.monotonic())
+        if call.veto is not None and not self.has_timed_out:
+            raise call.veto
+        if self._observer.must_approve and not call.has_returned:
+            raise Refused(
+                f"{self._observer.name}: what must precede the run has failed or hangs",
+                hint="fix the cause that the warning names, and run this again",
+                code="hook.refused",
+            )
+
     def join(self, began: float) -> None:
         """Let the thread end after its queued calls, and wait for them. The time limit counts from
         `began`.
@@ -73,7 +89,7 @@ class _ObserverThread:
         while not call.done.wait(_SLICE_SECONDS):
             if time.monotonic() - began >= seconds:
                 self.has_timed_out = True
-                text = f"{call.hook} did not finish within {seconds:g} s; continuing without it"
+                text = f"{call.hook} did not finish within {seconds:g} s"
                 self._warn("observer.silent", f"{self._observer.name}: {text}")
                 return
 
@@ -85,6 +101,7 @@ class _ObserverThread:
         while (call := self._calls.get()) is not None:
             try:
                 self._observer.call(call.hook, **call.arguments)
+                call.has_returned = True
             except Refused as error:
                 call.veto = error
                 if call.hook != "before_run":
@@ -111,11 +128,7 @@ class Observers:
     def before_run(self) -> None:
         """Call `before_run` of every observer, then `run_started`. Raises the `Refused` of the first veto."""
         for thread in self._threads:
-            call = thread.post("before_run")
-            if call is not None:
-                thread.wait(call, time.monotonic())
-                if call.veto is not None and not thread.has_timed_out:
-                    raise call.veto
+            thread.approve()
         for thread in self._threads:
             thread.post("run_started")
 
