@@ -15,6 +15,7 @@ from hasteward.cli.parsing.global_flags import unused_flags
 from hasteward.cli.parsing.parser import VerbCommand
 from hasteward.cli.shared import BASIC, CLUSTER, REPOSITORY
 from hasteward.config.setting import Kind, Setting, engine_settings
+from hasteward.domain.option import LARGEST_INTEGER
 from hasteward_hosts.jobs.config.tables import job_settings
 from hasteward_hosts.jobs.settings import JOB_SETTINGS
 
@@ -132,6 +133,13 @@ def env_cell(setting: Setting) -> str:
     return ", ".join(map(code, setting.env))
 
 
+def kind_cell(setting: Setting) -> str:
+    """The choices, or else the kind with its own limit."""
+    if setting.maximum != LARGEST_INTEGER:
+        return f"{setting.kind.value}, at most {setting.maximum}"
+    return ", ".join(map(code, setting.choices)) or setting.kind.value
+
+
 def default_cell(setting: Setting) -> str:
     """The default, where there is one."""
     match setting.default:
@@ -247,8 +255,8 @@ The selected engine interprets the value. A flag of another engine is an error.
 
 * **boolean**: in the file `true` or `false`; in a variable 1, t, true, yes, on or 0, f, false, no, off.
   An empty variable means false. For `NO_COLOR`, every other value means true.
-* **seconds**: a number above 0. Fractions are allowed.
-* **integer**: a whole number, 0 or more.
+* **seconds**: a number from 0.001 to 2000000, which is about 23 days.
+* **integer**: a whole number from 0 to 9007199254740991, unless the setting names a lower limit.
 * **list**: repeat the flag, use commas in a variable, or write an array of strings in the file.
 * **command**: a program and its arguments, split into words as a shell does, or an array of strings.
   No shell runs the command, so `|`, `$NAME` and `~` are not interpreted.
@@ -273,7 +281,7 @@ def configuration() -> Iterator[str]:
             ", ".join(map(code, filter(None, (one.flag, one.short)))) or "none",
             env_cell(one),
             _place(one),
-            ", ".join(map(code, one.choices)) or one.kind.value,
+            kind_cell(one),
             default_cell(one),
         )
         for one in SETTINGS

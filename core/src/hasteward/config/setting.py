@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from hasteward.domain.option import Kind, OptionSpec, Value
+from hasteward.domain.option import LARGEST_INTEGER, Kind, OptionSpec, Value
 
 __all__ = ["Kind", "KnownSettings", "Setting", "Value", "engine_settings"]
 
@@ -55,6 +55,8 @@ class Setting:
     one_per_run: bool = False
     #: whether only hasteward itself passes the flag, so that only ``--help-all`` shows it
     internal: bool = False
+    #: the largest value of an INTEGER
+    maximum: int = LARGEST_INTEGER
 
     @property
     def is_command(self) -> bool:
@@ -139,6 +141,7 @@ def setting_of(spec: OptionSpec, *, engine: str = "", plugin: str = "") -> Setti
         has_flag=spec.has_flag,
         plugin=plugin,
         essential_for=spec.essential_for,
+        maximum=spec.maximum,
         # a run can switch off what a cluster's table has switched on
         negated=bool(engine) and spec.kind is Kind.BOOLEAN and spec.in_file,
     )

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-import math
 import re
 import shlex
 from pathlib import Path
 
 from hasteward.config.setting import Kind, Setting, Value
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.option import FEWEST_SECONDS, MOST_SECONDS
 
 _TRUE = frozenset({"1", "t", "true", "yes", "on"})
 #: control characters; in double quotes, TOML reads the ``\b`` in ``\\server\backups`` as one
 _CONTROL = re.compile(r"[\x00-\x1f\x7f]")
+#: enough for every range; Python refuses to convert thousands of digits
+_DIGITS = re.compile("[0-9]{1,100}")
 _FALSE = frozenset({"0", "f", "false", "no", "off", ""})
 #: by the convention of no-color.org, every value means yes, except an empty one
 _ANY_VALUE_IS_TRUE = "NO_COLOR"
@@ -41,9 +43,7 @@ def from_text(setting: Setting, text: str, place: str) -> Value:
         case Kind.BOOLEAN:
             return _boolean(setting, text, place)
         case Kind.INTEGER:
-            if not (text.isascii() and text.isdigit()):
-                raise _invalid(setting, place, "a whole number", text)
-            return int(text)
+            return _integer(setting, int(text) if _DIGITS.fullmatch(text) else text, place)
         case Kind.SECONDS:
             return _seconds(setting, text, place)
         case Kind.CHOICE:
@@ -105,14 +105,22 @@ def _command(setting: Setting, text: str, place: str) -> tuple[str, ...]:
         raise _invalid(setting, place, "a command whose quotes are closed", text) from None
 
 
+def _integer(setting: Setting, given: object, place: str) -> int:
+    if not isinstance(given, int) or isinstance(given, bool):
+        raise _invalid(setting, place, "a whole number", given)
+    if not 0 <= given <= setting.maximum:
+        raise _invalid(setting, place, f"a whole number from 0 to {setting.maximum}", given)
+    return given
+
+
 def _seconds(setting: Setting, given: str | float, place: str) -> float:
     try:
-        number = float(given)
+        number = float(given) if isinstance(given, str) else given
     except ValueError:
         raise _invalid(setting, place, "a number of seconds", given) from None
-    if not math.isfinite(number) or number <= 0:
-        raise _invalid(setting, place, "a number of seconds above 0", given)
-    return number
+    if not FEWEST_SECONDS <= number <= MOST_SECONDS:
+        raise _invalid(setting, place, f"a number of seconds from {FEWEST_SECONDS} to {MOST_SECONDS}", given)
+    return float(number)
 
 
 def _check_escapes(setting: Setting, text: str, place: str) -> None:
@@ -132,10 +140,8 @@ def from_toml(setting: Setting, raw: object, place: str) -> Value:
             return raw
         case Kind.BOOLEAN, _:
             raise _invalid(setting, place, "true or false", raw)
-        case Kind.INTEGER, int() if not isinstance(raw, bool) and raw >= 0:
-            return raw
         case Kind.INTEGER, _:
-            raise _invalid(setting, place, "a whole number", raw)
+            return _integer(setting, raw, place)
         case Kind.SECONDS, int() | float() if not isinstance(raw, bool):
             return _seconds(setting, raw, place)
         case Kind.SECONDS, _:

@@ -7,6 +7,15 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 _NAME = re.compile(r"[a-z][a-z0-9]*(_[a-z0-9]+)*")
+#: About 23 days. The kernel and the database servers count a wait in milliseconds, in 32 bits.
+MOST_SECONDS = 2_000_000
+#: A shorter wait would be rounded to 0, which often means "without a limit".
+FEWEST_SECONDS = 0.001
+#: the largest whole number that every reader of JSON takes exactly
+LARGEST_INTEGER = 2**53 - 1
+#: the most that fits into a count or an id of Kubernetes
+LARGEST_INT32 = 2**31 - 1
+LARGEST_PORT = 65535
 
 
 class Kind(StrEnum):
@@ -33,7 +42,8 @@ class OptionSpec:
     ``db_type`` can be set by ``--db-type``, ``HASTEWARD_DB_TYPE`` or ``db_type = ...``, in this order of
     precedence. Every hook finds the value in ``context.options["db_type"]``, parsed as `kind`. `form` is a
     regular expression that the whole text must match. The error does not repeat the text, because it may be a
-    secret that was given by mistake. The engine checks how values combine.
+    secret that was given by mistake. An INTEGER is from 0 to `maximum`, and SECONDS are from 0.001 to
+    2,000,000. The engine checks how values combine.
 
     `verbs` limits the option to some commands; by default, every command about one cluster has it. Set
     `in_file` to False if the option must be given for each run. Set `has_flag` to False if it belongs to the
@@ -61,6 +71,7 @@ class OptionSpec:
     in_environment: bool = True
     #: the commands whose ``--help`` explains the option; the others explain it only in ``--help-all``
     essential_for: tuple[str, ...] = ()
+    maximum: int = LARGEST_INTEGER
 
     @property
     def env(self) -> str:

@@ -12,7 +12,7 @@ from typing import Any
 
 from hasteward.domain.suggestion import kubectl
 
-_QUANTITY = re.compile(r"(\d*\.?\d+(?:[eE][-+]?\d+)?)([numkMGTPE]|[KMGTPE]i|)")
+_QUANTITY = re.compile(r"(\d*\.?\d+(?:[eE][-+]?\d\d?)?)([numkMGTPE]|[KMGTPE]i|)")
 _DECIMAL_UNITS = ("n", "u", "m", "", "k", "M", "G", "T", "P", "E")
 _BINARY_UNITS = ("Ki", "Mi", "Gi", "Ti", "Pi", "Ei")
 _DECIMAL_FACTORS = {unit: Decimal(1000) ** power for power, unit in enumerate(_DECIMAL_UNITS, start=-3)}

@@ -11,6 +11,7 @@ from hasteward.cli.shared import ACCESS, ALL_NAMESPACES, NAMESPACE
 from hasteward.cli.shared.output import METRICS_PORT
 from hasteward.config.setting import Kind, Setting, lasting
 from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.option import LARGEST_INT32, LARGEST_PORT
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -26,9 +27,11 @@ def _text_setting(name: str, text: str, metavar: str, default: str | None = None
     return lasting(name, Kind.TEXT, text, default=default, metavar=metavar)
 
 
-def _integer_setting(name: str, text: str, metavar: str, default: int) -> Setting:
+def _integer_setting(
+    name: str, text: str, metavar: str, default: int, maximum: int = LARGEST_INT32
+) -> Setting:
     """Declare an integer setting of ``serve``, with `text` as its help."""
-    return lasting(name, Kind.INTEGER, text, default=default, metavar=metavar)
+    return lasting(name, Kind.INTEGER, text, default=default, metavar=metavar, maximum=maximum)
 
 
 def _key_value_setting(name: str, text: str) -> Setting:
@@ -81,7 +84,7 @@ URL_DIR = _text_setting(
     "Directory where the Secret with the policies' notification and ping URLs is mounted.",
     "DIR",
 )
-HEALTH_PORT = _integer_setting("health_port", "Port of /healthz and /readyz.", "PORT", 8081)
+HEALTH_PORT = _integer_setting("health_port", "Port of /healthz and /readyz.", "PORT", 8081, LARGEST_PORT)
 
 
 def _checked_quantity(settings: Settings, name: str) -> str:

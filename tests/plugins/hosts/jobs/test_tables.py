@@ -83,7 +83,7 @@ def test_a_table_sets_what_its_keys_say_however_they_are_spelled(tmp_path: Path)
             "a",
         ),
         ("backups_path = 3", "backups_path: 3 is not text in quotes", ""),
-        ("stall_timeout = 0", "stall_timeout: 0 is not a number of seconds above 0", ""),
+        ("stall_timeout = 0", "stall_timeout: 0 is not a number of seconds from 0.001 to 2000000", ""),
     ],
 )
 def test_what_is_wrong_in_a_table_is_named_with_its_line(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hasteward.config.setting import Kind, Setting, lasting, per_run
+from hasteward.domain.option import LARGEST_PORT
 
 if TYPE_CHECKING:
     from hasteward.config.resolve import Settings
@@ -63,7 +64,9 @@ BASIC = (
         metavar="FILE",
     ),
 )
-METRICS_PORT = lasting("metrics_port", Kind.INTEGER, "Port of /metrics.", default=8080, metavar="PORT")
+METRICS_PORT = lasting(
+    "metrics_port", Kind.INTEGER, "Port of /metrics.", default=8080, metavar="PORT", maximum=LARGEST_PORT
+)
 
 
 def is_quiet(settings: Settings) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hasteward.cli.shared.cluster import ACCESS, STALL_TIMEOUT
 from hasteward.config.setting import Kind, Setting, lasting, per_run
+from hasteward.domain.option import LARGEST_INT32
 
 #: For `Command.settings`: the options that select and open a repository. `Inputs.repository` reads them.
 REPOSITORY = (
@@ -66,7 +67,13 @@ REPOSITORY = (
         metavar="KEY=VALUE",
     ),
     *(
-        lasting(f"limit_{way}", Kind.INTEGER, f"Limit restic's {way}s to this many KiB/s.", metavar="RATE")
+        lasting(
+            f"limit_{way}",
+            Kind.INTEGER,
+            f"Limit restic's {way}s to this many KiB/s.",
+            metavar="RATE",
+            maximum=LARGEST_INT32,
+        )
         for way in ("upload", "download")
     ),
     STALL_TIMEOUT,

@@ -18,6 +18,7 @@ WITHIN = lasting(
     "Spread the reading of all data over this many days. With 0, no data is read.",
     default=30,
     metavar="DAYS",
+    maximum=36500,
 )
 READ_DATA = per_run("read_data", Kind.BOOLEAN, "Read all data now, not only the part that is due.")
 

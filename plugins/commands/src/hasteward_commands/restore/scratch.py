@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.config.setting import Kind, lasting
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.option import LARGEST_INT32
 
 if TYPE_CHECKING:
     from hasteward.config.resolve import Settings
@@ -32,6 +33,7 @@ SCRATCH_USER = lasting(
     Kind.INTEGER,
     "User id of the scratch server's pod. Default: the same as in the cluster's pods.",
     metavar="UID",
+    maximum=LARGEST_INT32,
 )
 SCRATCH_STORAGE_CLASS = lasting(
     "scratch_storage_class", Kind.TEXT, "Storage class of the scratch server's volume.", metavar="NAME"

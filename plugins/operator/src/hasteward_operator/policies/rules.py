@@ -16,6 +16,7 @@ from functools import lru_cache
 from hasteward.domain.backups.retention_policy import Policy as Retention
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.hosts.container import LABEL_PREFIX
+from hasteward.domain.option import MOST_SECONDS
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.scheduling.schedule import UTC_ZONE, Schedule, time_zone
 
@@ -330,12 +331,15 @@ class _AnnotationReader:
         return default
 
     def seconds(self, name: str, default: int) -> int:
-        """Return the annotation as a timeout in seconds, or `default` if it is missing, invalid or 0."""
+        """Return the annotation as a timeout in seconds, or `default` if it is missing, invalid or 0.
+
+        A timeout above the range of the setting is shortened, because the Jobs would refuse it.
+        """
         value = self.count(name, default)
         if value == 0:
             self.report_invalid(name, "is too short")
-            return default
-        return value
+            value = default
+        return min(value, MOST_SECONDS)
 
     def schedule(self, place: str, text: str, zone: str, name: str) -> Schedule | None:
         """Parse the cron schedule `text`. If it is invalid, add a problem and return None.
