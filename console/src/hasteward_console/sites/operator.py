@@ -331,8 +331,11 @@ def _output_lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
     data = {name: status[name] for name in ("snapshot", "size", "restored", "kept") if name in status}
     if "skipped" in status:
         data["skipped"] = status["skipped"]
-    if any(condition.get("reason") == "RowsMissing" for condition in status.get("conditions", ())):
+    reasons = {condition.get("reason") for condition in status.get("conditions", ())}
+    if "RowsMissing" in reasons:
         errors.append({"code": "restore.rows_missing", "message": message, "hint": ""})
+    elif "Torn" in reasons:
+        errors.append({"code": "restore.torn", "message": message, "hint": ""})
     elif "skipped" in status:
         errors.append({"code": "restore.objects_skipped", "message": message, "hint": ""})
     if "lastCommit" in status:

@@ -62,17 +62,23 @@ class Gap(Warned):
     """User data that this dump lacks, or holds inconsistently, though nobody excluded it.
 
     Emit it in `dump` like a warning. The gap is stored with the backup, and needs attention until it ends or
-    a person accepts it.
+    a person accepts it. Until then, the backup exits with status 5, so a mere possibility MUST NOT be a gap.
 
     `code` and `subject` identify the gap, and MUST be the same in each backup that has it. `subject` is a
     database, a table or a path, or "" for the whole server. `missing` means that the subject exists but is
     not in the dump. `database` is the affected database, if any. `hint` says how to close the gap.
+
+    `torn` names the data that changed while it was read, and so is not of one moment: each part as
+    ``DATABASE``, ``DATABASE.TABLE`` or an absolute path, or ``*`` for all. A restore of such a part exits
+    with status 5. The gap comes and goes with the writes, so its acceptance holds for good, whichever parts
+    change: `subject` then names the cause.
     """
 
     subject: str = ""
     missing: bool = False
     database: str = ""
     hint: str = ""
+    torn: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -460,6 +460,7 @@ class RestoreOutcome:
     `untriaged` is set for a cluster that has `FoundCluster.untriaged`, so that no triage is suggested.
     `in_place` is set if an existing database was filled, so that no undo is suggested.
     `skipped` is what `RestoreOptions.may_skip` has left out; the run then exits with status 5.
+    `paths` are the files and folders that were restored, by their paths in the backup; empty means all.
     """
 
     restored: tuple[str, ...] = ()
@@ -470,6 +471,7 @@ class RestoreOutcome:
     untriaged: bool = False
     in_place: bool = False
     skipped: tuple[SkippedObject, ...] = ()
+    paths: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

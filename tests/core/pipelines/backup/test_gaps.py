@@ -64,6 +64,45 @@ def test_only_what_an_earlier_backup_had_is_lost(
     assert (found.lost, bool(found.last_without)) == (after_upgrade, after_upgrade)
 
 
+def torn(*parts: str, cause: str = "no lock") -> Gap:
+    return Gap("dump.torn", "tables changed during the dump", cause, torn=parts)
+
+
+def test_the_acceptance_of_torn_data_outlasts_clean_backups_and_prunes(site: Site) -> None:
+    first = site.night(torn("main.t"))
+    site.accept()
+    site.night()
+    site.remove(first.snapshot)
+    site.remove(*leftovers(site.store.listed))
+
+    gaps = site.night(torn("logs.t"), torn("logs.t", cause="other")).gaps
+
+    assert {gap.subject: (gap.accepted, gap.torn) for gap in gaps} == {
+        "no lock": (True, ("logs.t",)),
+        "other": (False, ("logs.t",)),
+    }
+
+
+def test_each_backup_names_its_own_torn_data_even_among_many_gaps(site: Site) -> None:
+    others = [unreadable(f"api.t{number}") for number in range(20)]
+    site.night(torn("main.t"))
+    assert site.night(torn("logs.t")).gaps[0].torn == ("logs.t",)
+    site.night(*others)
+
+    for part in ("main.t", "logs.t"):
+        summary = site.night(*others, torn(part)).gaps[-1]
+        assert (summary.code, summary.torn) == (MORE_GAPS, (part,))
+
+
+def test_a_possibility_that_an_earlier_release_has_stored_is_no_lack_and_closes(site: Site) -> None:
+    (gap,) = site.night(Gap("dump.no_transactions", "main.t is MyISAM", "main.t", database="main")).gaps
+    assert not gap.lacks_data
+
+    site.night()
+
+    assert open_gaps(site.entries()) == []
+
+
 def test_in_doubt_it_is_lost(site: Site) -> None:
     site.night()
     site.retag(gaps="", databases="")

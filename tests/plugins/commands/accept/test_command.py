@@ -36,7 +36,7 @@ def test_lost_data_ends_with_5_until_the_printed_command_accepts_it(
 
     done = cli("backup", *there)
 
-    assert (good.code, done.code, "Get it back" in done.out) == (0, 5, False)
+    assert (good.code, done.code, "Get it back" in done.out) == (5, 5, False)
     assert f"(--snapshot {good.data['snapshot'][:8]})" in cli("restore", *there, "--dry-run").out
     listing = cli("get", "backups", *there).out
     assert f"the last backup without this gap is {good.data['snapshot'][:8]}" in listing
@@ -45,9 +45,12 @@ def test_lost_data_ends_with_5_until_the_printed_command_accepts_it(
     assert "is accepted" in cli(*words, "--yes").out
     assert "Nothing of box is left" in cli(*words).out
     monkeypatch.setenv("HASTEWARD_SUMMARY", f"{tmp_path}/summary")
-    assert cli("backup", *there).code == 0
+    done = cli("backup", *there, "--output", "json")
+    assert [LIVE.text in error["message"] for error in done.envelope["errors"]] == [True]
     assert words[words.index("--gap") + 1] in (tmp_path / "summary").read_text()
     assert cli("get", "backups", *there, "--output", "json").data["openGaps"] == [good.data["gaps"][0]["id"]]
+    cli("accept", *there, "--yes")
+    assert cli("backup", *there).code == 0
 
 
 def test_nothing_is_accepted_that_was_not_meant(cli: Any, there: Sequence[str], toy: ToyEngine) -> None:

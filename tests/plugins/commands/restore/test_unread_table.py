@@ -242,3 +242,26 @@ def test_an_export_and_a_restore_test_say_what_the_backup_lacks(box: Box, tmp_pa
         assert done.code == 0
         assert "this backup has a gap: audit_log is torn" in done.err
         assert f"--snapshot {good}" in done.err
+
+
+def test_torn_data_gives_status_5_to_its_backup_and_its_restore_until_it_is_accepted(box: Box) -> None:
+    good = box.backup()
+    box.cli.toy.events = (Gap("dump.torn", "orders changed", "no lock", hint="lock", torn=("box.orders",)),)
+    assert box("backup").code == 5
+    assert box("restore", "--dry-run").code == 0
+
+    done = box("restore", "--yes", "--output", "json")
+
+    (error,) = done.envelope["errors"]
+    assert (done.code, error["code"], done.envelope["data"]["torn"]) == (5, "restore.torn", ["box.orders"])
+    assert f"--snapshot {good}" in error["hint"]
+    assert "torn:     box.orders" in box("restore", "--yes").out
+    assert box("accept", "--yes").code == 0
+    assert [box("backup").code, box("restore", "--yes").code] == [0, 0]
+
+
+def test_a_restore_without_the_torn_data_exits_with_0(box: Box) -> None:
+    box.cli.toy.events = (Gap("dump.torn", "posts changed", "no lock", torn=("blog.posts",)),)
+    box.backup()
+
+    assert box("restore", "--database", "box", "--yes").code == 0

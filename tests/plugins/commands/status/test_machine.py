@@ -132,7 +132,7 @@ def test_a_run_by_hand_closes_a_gap_that_its_job_now_excludes(server: Server) ->
 
     toy.events = (Gap("toy.other", "main is in use", "main"),)
     server.time.sleep(60)
-    server.back_up_after(0)
+    assert server("run", "backup").code == 5
     assert "toy.other" in server.status("--fleet")[1]
 
 

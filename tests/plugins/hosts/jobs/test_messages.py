@@ -183,7 +183,7 @@ def test_quiet_prints_a_gap_but_no_ordinary_warning(host: Watched) -> None:
 
     done = host("run", "-q")
 
-    assert (done.code, done.err, "grown" in done.out) == (0, "", False)
+    assert (done.code, done.err, "grown" in done.out) == (5, "", False)
     assert "a was copied while in use" in done.out
 
 

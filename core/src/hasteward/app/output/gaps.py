@@ -60,6 +60,7 @@ class GapData(BackupGap, Result):
     `lost` means that an earlier backup had the data. `lastWithout` is the id of the last backup without the
     gap, empty if there is none. If directories were added since, `lastWithoutPaths` are those that it has.
     `hint` says how to close it. `losses` name what is missing, and `moreLosses` counts what they do not name.
+    `torn` names the data that changed while it was read, and so is not of one moment; ``*`` is all of it.
     """
 
     losses: tuple[LossData, ...] = ()
@@ -97,6 +98,7 @@ def _shorten_gap(gap: BackupGap) -> BackupGap:
         hint=gap.hint if len(gap.hint) <= _MAX_TEXT_LENGTH else "",
         last_without=gap.last_without[:8],
         last_without_paths=(),
+        torn=(),
         losses=tuple(losses),
         more_losses=gap.more_losses + len(gap.losses) - len(losses),
     )

@@ -10,6 +10,8 @@ OBJECT_FAILED = "restore.object_failed"
 OBJECTS_SKIPPED = "restore.objects_skipped"
 #: the code of a restore that is live without the rows of some tables, which nobody excluded
 ROWS_MISSING = "restore.rows_missing"
+#: the code of a restore that is live with data which is not of one moment
+DATA_TORN = "restore.torn"
 #: the note in the plan of a restore with `RestoreOptions.may_skip`
 MAY_SKIP = (
     "indexes, constraints and views that cannot be created are skipped and listed with their SQL;"

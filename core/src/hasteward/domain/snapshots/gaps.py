@@ -19,6 +19,7 @@ from hasteward.domain.events import Gap
 from hasteward.domain.lost_connection import SERVER_GONE
 from hasteward.domain.snapshots.lost_data import LostData, restore_flags
 from hasteward.domain.snapshots.tags import Snapshot, SnapshotTags, SnapshotType, selection_of
+from hasteward.domain.snapshots.torn import fitted_parts
 
 #: gap code: the backup has lost most of some data that earlier backups have
 SHRUNK = "backup.shrunk"
@@ -36,6 +37,20 @@ UNREAD_TABLE = "dump.unread_table"
 REJECTED = "dump.rejected"
 #: A backup with one of these gaps was not compared with the earlier ones, so it closes none of their gaps.
 UNCOMPARED = frozenset({NOT_COMPARED, REJECTED})
+#: These gaps need attention, but are no evidence that the backup lacks data or holds it inconsistently.
+_WITHOUT_EVIDENCE = frozenset(
+    {
+        NOT_COMPARED,
+        "dump.no_recovery",  # The backup is whole, but no logs can continue it.
+        # The member that was dumped is whole, and another one may have more.
+        "dump.behind",
+        "dump.not_proven_newest",
+        "dump.uncompared",
+        "dump.no_transactions",  # Releases before 0.2.4 stored it whether or not the table changed.
+    }
+)
+#: the tag `reason` of an acceptance that holds even when no backup has its gap; see `Gap.torn`
+LASTING = "lasting"
 #: the error codes of a backup that is saved, but exits with status 5 because of a gap
 SAVED_WITH_GAP = frozenset({"backup.gap", INCOMPLETE, SHRUNK})
 #: After these errors a backup waits for its next scheduled time. A retry would have the same gap, or would
@@ -59,6 +74,8 @@ class BackupGap:
     gap, or "". If directories were added to the selection since, `last_without_paths` are the directories
     that this older backup has. `losses` name the lost tables, files or databases, and `more_losses` counts
     those that are not named.
+
+    `torn` names the data that is not of one moment. Such a gap has the same id whenever it comes back.
     """
 
     id: str
@@ -74,6 +91,7 @@ class BackupGap:
     last_without_paths: tuple[str, ...] = ()
     losses: tuple[LostData, ...] = ()
     more_losses: int = 0
+    torn: tuple[str, ...] = ()
 
     @property
     def needed_backups(self) -> set[str]:
@@ -82,8 +100,11 @@ class BackupGap:
 
     @property
     def lacks_data(self) -> bool:
-        """Whether the backup counts as partial, so that it exits with status 5 until the gap is accepted."""
-        return self.lost or self.code in {SHRUNK, FORKED, UNREAD_TABLE, REJECTED}
+        """Whether the backup counts as partial, so that it exits with status 5 until the gap is accepted.
+
+        The gap of an incomplete database does not count, because the backup reports that by itself.
+        """
+        return self.lost or self.code not in {*_WITHOUT_EVIDENCE, INCOMPLETE}
 
     @property
     def restores(self) -> list[str]:
@@ -126,6 +147,7 @@ class StoredGap:
     usual: int = 0
     losses: tuple[LostData, ...] = ()
     more_losses: int = 0
+    torn: tuple[str, ...] = ()
 
     def shown(
         self,
@@ -155,6 +177,7 @@ class StoredGap:
             accepted=self.id in accepted,
             losses=tuple(losses),
             more_losses=self.more_losses,
+            torn=self.torn,
         )
         if good is None:
             return gap
@@ -171,8 +194,12 @@ def new_gap(event: Gap, tags: SnapshotTags, time: datetime, good: Snapshot | Non
     `good` is the last backup without the gap.
     """
     key = digest(event.code, event.subject)
+    if event.torn:
+        gap_id = digest(key, tags.engine, tags.namespace, tags.cluster)
+    else:
+        gap_id = digest(key, tags.run, tags.job, tags.namespace, tags.cluster, tags.selection)
     return StoredGap(
-        id=digest(key, tags.run, tags.job, tags.namespace, tags.cluster, tags.selection)[:8],
+        id=gap_id[:8],
         key=key,
         code=truncate_text(event.code, _MAX_NAME_BYTES) or "backup.gap",
         text=truncate_text(event.text.replace("\n", " "), _MAX_TEXT_BYTES),
@@ -183,6 +210,7 @@ def new_gap(event: Gap, tags: SnapshotTags, time: datetime, good: Snapshot | Non
         hint=event.hint if truncate_text(event.hint, _MAX_HINT_BYTES) == event.hint else "",
         good_run=good.tags.run if good else "",
         good_time=int(good.time.timestamp()) if good else 0,
+        torn=fitted_parts(event.torn),
     )
 
 
@@ -231,6 +259,7 @@ def _decode_tag(tag: str) -> tuple[StoredGap, ...]:
     for row in json.loads(base64.b64decode(tag)):
         known_fields = {name: row[name] for name in row if name in StoredGap.__slots__}
         known_fields["losses"] = tuple(LostData(*loss) for loss in row.get("losses", ()))
+        known_fields["torn"] = tuple(row.get("torn", ()))
         gaps.append(StoredGap(**known_fields))
     return tuple(gaps)
 

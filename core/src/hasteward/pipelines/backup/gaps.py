@@ -21,6 +21,7 @@ from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.gaps import (
     INCOMPLETE,
+    LASTING,
     MORE_GAPS,
     NOT_COMPARED,
     REJECTED,
@@ -32,6 +33,7 @@ from hasteward.domain.snapshots.gaps import (
     digest,
     incomplete_gap,
     new_gap,
+    stored_gaps,
 )
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags, SnapshotType
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, LostData, MovedTable, describe_losses
@@ -365,7 +367,7 @@ class BackupComparison:
             if self._tags.type != SnapshotType.BACKUP:
                 yield gap
             elif original := open_gaps.get(gap.key):
-                yield replace(original, text=gap.text, hint=gap.hint)
+                yield replace(original, text=gap.text, hint=gap.hint, torn=gap.torn)
             else:
                 good = last_without_gap(
                     self._earlier, event, key=gap.key, backups=candidates, databases=databases
@@ -395,12 +397,13 @@ class BackupComparison:
         if not rest:
             return gaps
         text = f"the backup has {counted(len(rest), 'more gap')}: {some_of([gap.subject for gap in rest])}"
-        event = Gap(
-            MORE_GAPS, text, digest(*sorted(gap.key for gap in rest)), hint="a backup's warnings name all"
-        )
+        subject = digest(*sorted(gap.key for gap in rest))
+        torn = tuple(part for gap in rest if gap.id not in self._earlier.accepted for part in gap.torn)
+        event = Gap(MORE_GAPS, text, subject, hint="a backup's warnings name all", torn=torn)
         summary = replace(new_gap(event, self._tags, self._time), subject="", lost=rest[0].lost)
         summary = replace(summary, good_run=rest[0].good_run, good_time=rest[0].good_time)
-        return [*gaps[:_MAX_NAMED_GAPS], self._earlier.open_gaps().get(summary.key, summary)]
+        original = self._earlier.open_gaps().get(summary.key, summary)
+        return [*gaps[:_MAX_NAMED_GAPS], replace(original, torn=summary.torn)]
 
 
 def _most_serious_first(gap: StoredGap) -> tuple[bool, bool, bool, int, str]:
@@ -417,6 +420,9 @@ def record_acceptance(
     name = f"{cluster.engine}/{cluster.namespace}/{cluster.name}"
     # The tags for engine, cluster and namespace stay empty; `subject` names the cluster instead.
     tags = SnapshotTags("", "", "", SnapshotType.ACCEPTED, subject=name, settles="+".join(sorted(ids)))
+    stored = (gap for snapshot in repository.snapshots() for gap in stored_gaps(snapshot))
+    if any(gap.torn and gap.id in ids for gap in stored):
+        tags = replace(tags, reason=LASTING)
     with repository.save("hasteward/accepted.json", tags, time, stall_seconds=stall_seconds) as stream:
         stream.write(json.dumps({"gaps": sorted(ids)}).encode())
         stream.commit()

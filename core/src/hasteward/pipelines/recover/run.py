@@ -320,7 +320,7 @@ class _Recovery:
                     expires=expires.isoformat(),
                     restored=DataOrigin(self._states_in(planned)).text,
                 )
-                gaps = _unread_tables(history, planned)
+                gaps = [*_unread_tables(history, planned), *_torn_data(history, planned)]
                 save = partial(
                     _save_recovered, history, server=server, selection=asked.selection, tags=tags, gaps=gaps
                 )
@@ -452,6 +452,15 @@ def _unread_tables(history: ClusterHistory, planned: PlannedRecovery) -> list[Ga
             text = f"table {table} lacks the rows that could not be read for backup {base.snapshot.short_id}"
             gaps.append(Gap(UNREAD_TABLE, text, str(table), missing=True, database=table.database))
     return gaps
+
+
+def _torn_data(history: ClusterHistory, planned: PlannedRecovery) -> list[Gap]:
+    """Return the gaps of the base for data that is not of one moment, which no log makes right again."""
+    if not planned.base:
+        return []
+    gaps = snapshot_by_id(history.listing, planned.base).gaps
+    open_tears = (gap for gap in gaps if gap.torn and not gap.accepted)
+    return [Gap(gap.code, gap.text, gap.subject, hint=gap.hint, torn=gap.torn) for gap in open_tears]
 
 
 def _save_somewhere(

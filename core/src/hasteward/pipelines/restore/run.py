@@ -38,6 +38,7 @@ from hasteward.pipelines.restore.existing_table import existing_table_hint
 from hasteward.pipelines.restore.live_copy import LiveCopy
 from hasteward.pipelines.restore.missing_rows import MissingRows, UnrestoredRows
 from hasteward.pipelines.restore.origin import origin_of
+from hasteward.pipelines.restore.torn_data import TornData, torn_data
 from hasteward.pipelines.snapshots.catalog import holdings_of
 from hasteward.pipelines.snapshots.dump_choice import choose_point, is_capture
 from hasteward.pipelines.snapshots.gap_notes import gap_note
@@ -84,7 +85,8 @@ class RestoreResult:
 
     `way_back` is the command that restores the replaced data, if that was saved in the repository.
     `unrestored` names the tables whose rows could not be read for the backup. `passed_over` is the data
-    that was not taken, although it is newer or may hold other commits.
+    that was not taken, although it is newer or may hold other commits. `torn` is the restored data that is
+    not of one moment.
     """
 
     snapshot: str
@@ -95,6 +97,7 @@ class RestoreResult:
     way_back: str = ""
     unrestored: UnrestoredRows = field(default_factory=UnrestoredRows)
     passed_over: tuple[PassedOver, ...] = ()
+    torn: TornData = field(default_factory=TornData)
 
 
 def restore(
@@ -156,6 +159,7 @@ def restore(
         unrestored = UnrestoredRows()
         if not (outcome.planned_only or request.options.table):
             unrestored = run.report_unread_tables(entry, source.manifest)
+    torn = TornData() if outcome.planned_only else torn_data(entry, request.options, outcome, request.command)
     seconds = round(context.clock.monotonic() - begun, 3)
     return RestoreResult(
         entry.snapshot.id,
@@ -166,6 +170,7 @@ def restore(
         way_back=way_back,
         unrestored=unrestored,
         passed_over=run.passed_over,
+        torn=torn,
     )
 
 

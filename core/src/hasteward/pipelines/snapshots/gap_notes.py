@@ -9,6 +9,7 @@ from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.gaps import FORKED, BackupGap
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.manifest import Manifest
+from hasteward.domain.snapshots.torn import is_used
 
 
 def gap_note(gap: BackupGap) -> str:
@@ -31,6 +32,8 @@ def warnings_about_lacking_data(
     others = stored.difference(databases) if databases else ()
     for gap in entry.gaps:
         is_elsewhere = _is_about(gap, others) and not _is_about(gap, databases)
+        if gap.torn:
+            is_elsewhere = not any(is_used(part, databases) for part in gap.torn)
         if gap.lacks_data and not is_elsewhere:
             yield Warned("snapshot.gap", gap_note(gap))
 

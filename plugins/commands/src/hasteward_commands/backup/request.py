@@ -115,7 +115,7 @@ class BackupData(Result):
     `left_out` are not in it, because migrations kept breaking their dump; those in `changing` may lack the
     rows of tables that were truncated or replaced all the time; a restore has marked the others as loading.
 
-    One of the `gaps` that is `lost` gives exit status 5 too; an accepted gap never does. `dropped` are the
+    One of the `gaps` gives exit status 5 too, unless it is accepted or only a doubt. `dropped` are the
     databases that have gone since the last backup. `baseline` is for ``--baseline`` of the next.
 
     `losses` are the largest tables and collections that were lost since the last backup without raising an

@@ -12,7 +12,7 @@ from datetime import datetime
 from hasteward.domain.recovery.timeline import doubt_id, name_of_end
 from hasteward.domain.snapshots.damage import open_records
 from hasteward.domain.snapshots.forks import branch_id
-from hasteward.domain.snapshots.gaps import accepted_ids, stored_gaps
+from hasteward.domain.snapshots.gaps import LASTING, accepted_ids, stored_gaps
 from hasteward.domain.snapshots.listing import METADATA_TYPES, Snapshot, SnapshotType, manifest_path
 from hasteward.domain.snapshots.log_chains import log_chains
 from hasteward.domain.snapshots.log_pieces import BreakRecord, LogPiece
@@ -103,7 +103,8 @@ def _needless_acceptances(
     """Yield the ids of the records of accepted gaps, if no remaining backup has any of these gaps.
 
     `needed_manifests` are the run and the path of each remaining backup's manifest. The records of a cluster
-    without such a manifest are left alone, because that cluster is not being pruned.
+    without such a manifest are left alone, because that cluster is not being pruned. So are those that hold
+    for later backups too.
     """
     gaps_by_cluster: dict[str, set[str]] = defaultdict(set)
     for manifest in snapshots:
@@ -117,5 +118,7 @@ def _needless_acceptances(
     for record in snapshots:
         accepted = accepted_ids([record])
         cluster = record.tags.subject
+        if record.tags.reason == LASTING:
+            continue
         if accepted and cluster in gaps_by_cluster and accepted.isdisjoint(gaps_by_cluster[cluster]):
             yield record.id

@@ -14,7 +14,7 @@ from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.app.storage.error_order import repository_errors_first
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
-from hasteward.domain.restore.skipped_objects import OBJECTS_SKIPPED, ROWS_MISSING
+from hasteward.domain.restore.skipped_objects import DATA_TORN, OBJECTS_SKIPPED, ROWS_MISSING
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.suggestion import Hint, Suggestion, with_flags
 from hasteward.domain.units import some_of
@@ -87,6 +87,7 @@ class RestoreData(Result):
     `recovery` is null unless a point in time was asked for; `snapshot` is then empty if none was saved.
     `skipped` lists the objects that the restore went on without. `missingRows` lists the tables whose rows
     could not be read for the backup, and `missingRowsHints` the restores that bring these rows back.
+    `torn` lists the restored data that changed while the backup read it, and `tornHints` what to do about it.
 
     `passedOver` lists the data that was not taken, although it is newer or may hold other commits. Each item
     has its `time`, the `reason`, the `command` that takes it, and the `text` with all three. Unless it is
@@ -112,11 +113,13 @@ class RestoreData(Result):
     missing_rows: tuple[str, ...] = ()
     missing_rows_hints: tuple[str, ...] = ()
     passed_over: tuple[dict[str, Any], ...] = ()
+    torn: tuple[str, ...] = ()
+    torn_hints: tuple[str, ...] = ()
 
     @property
     def status(self) -> ExitCode:
-        """The exit status: PARTIAL if rows are missing that nobody excluded, or an object was skipped."""
-        return ExitCode.PARTIAL if self.missing_rows or self.skipped else ExitCode.OK
+        """The exit status: PARTIAL if rows are missing or not of one moment, or an object was skipped."""
+        return ExitCode.PARTIAL if self.errors_within else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
@@ -128,6 +131,14 @@ class RestoreData(Result):
                 f"the backup is restored, but without the rows of {some_of(self.missing_rows)}",
                 hint=hint or Hint("look for another backup that has them: ", Suggestion("get backups")),
                 code=ROWS_MISSING,
+            )
+            errors.append(error_data(error))
+        if self.torn:
+            error = RunFailed(
+                "the backup is restored, but is not of one moment:"
+                f" {some_of(self.torn)} changed while it was made",
+                hint=Hint.of_lines(self.torn_hints),
+                code=DATA_TORN,
             )
             errors.append(error_data(error))
         if self.skipped:
@@ -256,6 +267,8 @@ class RestoreRequest:
             skipped=tuple(SkippedObjectData(**asdict(skipped)) for skipped in result.outcome.skipped),
             missing_rows=result.unrestored.tables,
             missing_rows_hints=result.unrestored.restores,
+            torn=result.torn.parts,
+            torn_hints=result.torn.hints,
             passed_over=tuple(
                 _passed_over_data(data, command, self.repository.words) for data in result.passed_over
             ),

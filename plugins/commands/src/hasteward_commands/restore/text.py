@@ -59,6 +59,7 @@ def restore(
 def _left_out(data: RestoreData, paint: Paint) -> Iterable[str]:
     """Yield the rows and objects that the restore went on without, and how to get them."""
     yield from (f"  missing:  the rows of {table}" for table in data.missing_rows)
+    yield from (f"  torn:     {part} changed while the backup was made" for part in data.torn)
     yield from (f"  note:     {item['text']}" for item in data.passed_over)
     for skipped in data.skipped:
         yield f"  skipped:  {skipped.title}: {skipped.reason}"
@@ -67,6 +68,9 @@ def _left_out(data: RestoreData, paint: Paint) -> Iterable[str]:
     if data.missing_rows_hints:
         yield paint.bad("Rows are missing. To bring them back:")
         yield from (Hint("  ", hint) for hint in data.missing_rows_hints)
+    if data.torn:
+        yield paint.bad("The data is not of one moment: rows or files may be missing, or not fit together.")
+        yield from (Hint("  ", hint) for hint in data.torn_hints)
 
 
 def _recovery(data: PointInTimeData, cluster: ClusterData, paint: Paint) -> Iterable[str]:

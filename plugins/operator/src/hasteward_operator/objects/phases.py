@@ -21,7 +21,7 @@ from hasteward.app.output.gaps import gaps_of
 from hasteward.cli.render.plain_hints import read_line
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward.domain.recovery.request import LATEST
-from hasteward.domain.restore.skipped_objects import OBJECT_FAILED, OBJECTS_SKIPPED, ROWS_MISSING
+from hasteward.domain.restore.skipped_objects import DATA_TORN, OBJECT_FAILED, OBJECTS_SKIPPED, ROWS_MISSING
 from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP, SHRUNK
 from hasteward.domain.suggestion import kubectl, suggestions_in
 from hasteward.domain.units import some_of
@@ -59,6 +59,7 @@ _PARTIAL_REASONS = {
     "backup.incomplete": "Incomplete",
     OBJECTS_SKIPPED: "ObjectsSkipped",
     ROWS_MISSING: "RowsMissing",
+    DATA_TORN: "Torn",
 }
 
 
@@ -253,7 +254,7 @@ def _started_state(body: Json, runs: Tasks) -> ObjectState:
     if outcome.succeeded:
         return _succeeded_state(outcome, fields, describe_success(task, outcome))
     code, message = failure_of(task, outcome)
-    if code in SAVED_WITH_GAP or code == OBJECTS_SKIPPED:
+    if code in SAVED_WITH_GAP or code in {OBJECTS_SKIPPED, DATA_TORN}:
         return _succeeded_state(outcome, fields, message, partial_code=code)
     if code == ROWS_MISSING:
         restores = outcome.facts.get("missingRowsHints") or ()
