@@ -101,6 +101,12 @@ FIELDS = 'write minute, hour, day of the month, month and day of the week, as in
             "'0 0 H(0-9) * *' is not a schedule: the day of the month 'H(0-9)' is not valid",
             FIELDS,
         ),
+        pytest.param(
+            f"{'9' * 5000} 2 * * *",
+            f"'{'9' * 60}' is not a schedule: the minute '{'9' * 60}' is not valid",
+            FIELDS,
+            id="endless number",
+        ),
         ("x" * 99, f"'{'x' * 60}' is not a schedule: it needs 5 fields, not 1", FIELDS),
         (
             f"{'x' * 99} 2 * * *",

@@ -223,7 +223,7 @@ def _is_valid(text: str) -> bool:
 
     try:
         return next(CronSim(text, _ANY_TIME), None) is not None
-    except CronSimError:
+    except (CronSimError, ValueError):  # Python converts no number with thousands of digits
         return False
 
 
