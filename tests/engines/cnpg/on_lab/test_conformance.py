@@ -12,6 +12,7 @@ from typing import Any, Self
 import pytest
 import sweeps
 
+from hasteward_cnpg.analyse.grace import RECONNECT_SECONDS
 from hasteward_lab.conformance import LabConformance, Repair, Site
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
@@ -88,6 +89,9 @@ class PostgresSite(Site):
 @contextmanager
 def member_down(site: PostgresSite) -> Iterator[PostgresSite]:
     """A replica in CrashLoopBackOff, with the operator running."""
+    # Just after the primary's start, triage rightly takes a missing replica for one that reconnects.
+    is_settled = f"SELECT now() - pg_postmaster_start_time() > interval '{RECONNECT_SECONDS} seconds'"
+    site.lab.wait(lambda: site.lab.psql(site.lab.primary, is_settled) == "t", 120)
     replica = max(pod for pod in site.lab.pods if pod != site.lab.primary)
     site.lab.stop(replica)
     try:
