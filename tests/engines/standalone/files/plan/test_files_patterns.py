@@ -23,11 +23,27 @@ PATHS = ["a.log", "cache", "cache/x", "app/cache/y", "app/b.log", "app/deep/c.lo
         (r"\[x]", ["[x]"]),
         ("srv", ["srv"]),
         ("site", []),
+        ("site/*", []),
+        ("srv/**", ["srv"]),
         ("/srv/other/cache", []),
+        ("site/cache", ["cache", "cache/x"]),
+        ("*/x", ["cache/x", "x"]),
+        ("/srv/*/cache", ["cache", "cache/x"]),
+        ("/**/app/**/**/*.log", ["app/b.log", "app/deep/c.log"]),
+        ("/srv/site/**", PATHS),
     ],
 )
 def test_a_pattern_matches_within_the_directory(pattern: str, matches: list[str]) -> None:
     assert list(filter(Patterns.of([pattern], "/srv/site").matches, PATHS)) == matches
+
+
+@pytest.mark.timeout(20)
+@pytest.mark.parametrize("pattern", ["*a" * 40 + "b", "*" * 80 + "b", "**/" * 40 + "b", "a*/**/" * 30 + "b"])
+def test_no_pattern_backtracks_without_end(pattern: str) -> None:
+    path = "/".join(["a" * 200] * 60)
+    patterns = Patterns.of([pattern], "/" + "a" * 200)
+
+    assert (patterns.matches(path), patterns.matches(f"{path}/{'a' * 40}b/b")) == (False, True)
 
 
 @pytest.mark.parametrize(
@@ -38,6 +54,7 @@ def test_a_pattern_matches_within_the_directory(pattern: str, matches: list[str]
         ({"exclude_path": ("[!a]",)}, r"\[\^a\] for not a"),
         ({"exclude_path": ("!keep",)}, "cannot be negated"),
         ({"exclude_path": ("/cache",)}, "is not inside /srv/site"),
+        ({"exclude_path": ("a/**/" * 5 + "b",)}, r"has \*\* in more than 4 places"),
         ({"include_path": ("",)}, "--include-path '' cannot be used: it is empty"),
         ({"include_path": ("../etc",)}, r"has //, \. or \.\."),
         ({"into": ""}, "--into '' is not an absolute path"),

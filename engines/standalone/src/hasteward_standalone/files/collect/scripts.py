@@ -18,3 +18,8 @@ def reading_argv(script: str, *arguments: str) -> list[str]:
     few seconds to end by themselves.
     """
     return ["sh", "-c", "trap '' TERM\n" + script, "sh", *arguments]
+
+
+def as_fed(line: str) -> str:
+    """Return a line of a `feed` with the same bytes, in which no Unicode line separator is left to end it."""
+    return line.encode("utf-8", "surrogateescape").decode("ascii", "surrogateescape")

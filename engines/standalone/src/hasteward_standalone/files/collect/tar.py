@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from hasteward import Algorithm, EngineContext, Place, Refused, capture
 from hasteward_standalone.facts.patterns import Patterns, escaped
-from hasteward_standalone.files.collect.scripts import reading_argv
+from hasteward_standalone.files.collect.scripts import as_fed, reading_argv
 
 #: recorded in the catalog of a backup
 GNU, PLAIN = "gnu", "plain"
@@ -29,6 +29,8 @@ _CREATE = (
     "--pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime",
     *_ATTRIBUTES,
 )
+#: A pattern without ``?``, ``[^a]`` and ``[é]``, which match one byte of a character in some locales.
+_IN_ANY_LOCALE = re.compile(r"(?:\\.|[^?[\\]|\[[0-9A-Za-z_-]+\])*")
 _KIND = "tar --help 2>&1 | grep -q -- --xattrs-include && echo gnu; exit 0"
 #: prints whether a directory has content that only GNU tar can extract: sparse files, long names, huge files
 _SPECIAL = r"""trap 'exit 143' TERM PIPE
@@ -50,8 +52,8 @@ fi
 #: file names. With the trap, a terminated shell reaps tar, as `hasteward.streams.wrapper` demands.
 READ = r"""trap 'exit 143' TERM
 cd -- "$1" && shift || exit
-LC_CTYPE=${LC_ALL:-${LC_CTYPE:-${LANG:-}}} LC_MESSAGES=C
-export LC_CTYPE LC_MESSAGES
+LC_CTYPE=${LC_ALL:-${LC_CTYPE:-${LANG:-}}} LC_COLLATE=C LC_MESSAGES=C
+export LC_CTYPE LC_COLLATE LC_MESSAGES
 unset LC_ALL LANGUAGE TAR_OPTIONS
 begun=$(date +%s)
 exec 3>&1
@@ -102,25 +104,36 @@ class Tar:
     ) -> tuple[list[str], str]:
         """Return the options and the standard input that make tar leave out the excluded files.
 
-        `paths` are the entries that match `patterns`; the `spared` paths are saved all the same. A pattern
-        for a plain name, such as ``*.log``, becomes ``--exclude``, which every tar understands. That is not
-        possible if it also matches a spared path or ".". Paths that no option covers are listed on standard
-        input.
+        `paths` are the entries that match `patterns`; the `spared` paths are saved all the same. They are
+        listed on standard input, unless tar can be given their pattern. That is better, because it also
+        covers the files that are created from now on.
         """
-        name_patterns = []
+        handed = {}
         for pattern in patterns.relative:
-            is_single_name = re.fullmatch(r"\*\*/[^/]+", pattern)
-            matches = Patterns((pattern,)).matches
-            if is_single_name and not any(matches(path) for path in (".", *spared)):
-                name_patterns.append(pattern)
-        by_name = Patterns(tuple(name_patterns))
+            spelling = self._spelling(pattern)
+            if spelling and not any(map(Patterns((pattern,)).matches, spared)):
+                handed[pattern] = spelling
+        by_tar = Patterns(tuple(handed))
         excluded = sorted(set(paths) - set(spared))
-        feed = "\n".join(_exclusion_line(path) for path in excluded if not by_name.matches(path))
+        feed = "\n".join(_exclusion_line(path) for path in excluded if not by_tar.matches(path))
         flags = ["--no-wildcards-match-slash"] if self.gnu else []
-        flags += [f"--exclude={pattern.removeprefix('**/')}" for pattern in name_patterns]
+        flags += [f"--exclude={spelling}" for spelling in handed.values()]
         if feed:
             flags += ["-X", "/dev/stdin"]
         return flags, feed
+
+    def _spelling(self, pattern: str) -> str:
+        """Return a relative pattern as tar's ``--exclude`` takes it; "" if tar may read it otherwise."""
+        at_any_depth = pattern.startswith("**/")
+        body = pattern.removeprefix("**/").removesuffix("/**")
+        names = body.split("/")
+        # tar calls the directory itself ".", and has no **.
+        if "**" in names or (at_any_depth and Patterns((names[0],)).matches(".")):
+            return ""
+        # Other tars let a * match slashes.
+        if not _IN_ANY_LOCALE.fullmatch(body) or not (self.gnu or (at_any_depth and len(names) == 1)):
+            return ""
+        return body if at_any_depth else f"./{body}"
 
     @property
     def extract(self) -> Sequence[str]:
@@ -131,10 +144,11 @@ class Tar:
 def _exclusion_line(path: str) -> str:
     """Return the line of a ``tar -X`` file that excludes `path`.
 
-    tar would drop a trailing space, so that becomes ``[ ]``. Line breaks and tabs become ``?``.
+    tar would drop a trailing space, so that becomes ``[ ]``. A control character, which may end a line,
+    becomes its class.
     """
     line = re.sub(r" \Z", "[ ]", f"./{escaped(path)}")
-    return re.sub(r"[^\S ]", "?", line)
+    return as_fed(re.sub(r"[\x00-\x1f]", "[[:cntrl:]]", line))
 
 
 def find_tar(context: EngineContext, where: Place) -> Tar:

@@ -452,7 +452,7 @@ class _BackupPass:
         at_any_depth = [f"**/{name}" for name in _OWN_NAMES]
         exclude = []
         for folder in self._folders:
-            patterns = (*folder.builtin_exclusions, *at_any_depth, *folder.exclude.relative)
+            patterns = (*folder.builtin_exclusions, *at_any_depth, *folder.exclude.for_restic())
             exclude += [f"{escaped(real[folder.name])}/{pattern}" for pattern in patterns]
         with contextlib.ExitStack() as stack:
             scratch = ""

@@ -179,7 +179,7 @@ class Stage:
         self.context.check_lease()
         place = self.saved.place(target.folder)
         into = f"{target.path}/{self._restic_folder}"
-        self.saved.tree.restore_path(place, into, include=target.wanted.extracted.relative)
+        self.saved.tree.restore_path(place, into, include=target.wanted.extracted.for_restic())
         # restic's folder is still closed to other users, so none of them can put a link in the way
         self.ownership.apply(Path(into, PurePosixPath(place).name))
         self._run(changing_argv(_TAKE, into, PurePosixPath(place).name, f"{target.path}/{self.name}"))
