@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from hasteward import Container, InvalidInput
@@ -38,6 +40,23 @@ def test_named_volumes_are_directories_that_root_reads() -> None:
 
     assert use is not None
     assert (use.options["path"], use.user, use.is_database) == (("/data", "/data2"), "0", False)
+
+
+@pytest.mark.parametrize(
+    ("labels", "paths"),
+    [
+        ({}, ("/media", "/www")),
+        ({"exclude_paths": "/www, /media"}, ("/www/pages",)),
+        ({"paths": "/www/pages"}, ("/www/pages",)),
+    ],
+)
+def test_bind_mounts_are_saved_unless_a_label_chooses(labels: dict[str, str], paths: tuple[str, ...]) -> None:
+    mounts = {"/media": "/mnt/media", "/www": "/srv/www", "/www/pages": "/volumes/pages"}
+
+    use = use_of(replace(container("wiki", volumes=("/www/pages",), **labels), mounts=mounts))
+
+    assert use is not None
+    assert (use.options["path"], use.options["exclude_path"]) == (paths, ())
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -221,20 +222,35 @@ def test_jobs_back_up_volumes_by_policy_and_miss_a_container_until_it_is_retired
     assert outcomes(machine("run")) == {"backup blog-app": ""}
 
 
-def test_data_that_no_backup_covers_is_listed_by_status_and_doctor(machine: Machine) -> None:
-    def mounting(name: str, *mounts: str, **labels: str) -> dict[str, Any]:
-        made = container(name, "wiki", **labels)
-        for source, path, *read_only in (mount.split(":") for mount in mounts):
-            kind = "bind" if source.startswith("/") else "volume"
-            made["Mounts"].append(
-                {"Type": kind, "Name": source, "Source": source, "Destination": path, "RW": not read_only}
-            )
-        return made
+def mounting(name: str, *mounts: str, **labels: str) -> dict[str, Any]:
+    made = container(name, "wiki", **labels)
+    for source, path, *read_only in (mount.split(":") for mount in mounts):
+        kind = "bind" if source.startswith("/") else "volume"
+        made["Mounts"].append(
+            {"Type": kind, "Name": source, "Source": source, "Destination": path, "RW": not read_only}
+        )
+    return made
 
+
+def test_of_a_container_s_bind_mounts_only_directories_of_data_are_saved(machine: Machine) -> None:
+    here = machine.folder
+    os.mkfifo(here / "pipe")
+    system = ("/etc/localtime:/etc/localtime", "/var/run/docker.sock:/docker", f"{here}/pipe:/pipe")
+    # Only the container can tell what these are.
+    unseen = (f"/of/another/host/data:{here}", f"/of/another/host/file:{sys.executable}")
+    machine.has(mounting("wiki-app-1", *system, *unseen, "/srv/conf:/conf:ro", policy="default"))
+
+    answer = machine("config", "show", "-c", "wiki-app")
+
+    assert [one["value"] for one in answer["data"]["settings"] if one["name"] == "path"] == [[str(here)]]
+    assert answer["warnings"] == []
+
+
+def test_data_that_no_backup_covers_is_listed_by_status_and_doctor(machine: Machine) -> None:
     no_data = ("/run/app.sock:/socket", "/srv/conf:/conf:ro", f"{machine.folder}/docker:/file")
     data = ("pages:/www/pages", "/srv/www:/www", "/srv/cache:/cache", f"{machine.folder}/saved:/saved")
     machine.has(
-        mounting("wiki-app-1", *no_data, *data, policy="default", exclude_paths="/cache"),
+        mounting("wiki-app-1", *no_data, *data, policy="default", exclude_paths="/cache", paths="/www/pages"),
         mounting("wiki-cron-1", "pages:/pages"),
         mounting("blog-app-1", "posts:/posts"),
         mounting("test-app-1", "tests:/tests", exclude="true"),

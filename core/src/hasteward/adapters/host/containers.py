@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+from dataclasses import replace
 from typing import Any
 
 from hasteward.domain.errors import DependencyError, HastewardError
@@ -20,8 +21,10 @@ _ANONYMOUS_VOLUME = re.compile("[0-9a-f]{64}")
 #: paths that containers mount to interact with their host, or for temporary files
 _SYSTEM_PATH = re.compile(
     r"/|/(dev|proc|sys|lib/modules|var/log)(/.*)?|(/var)?/(tmp|run(?!/media/)(/.*)?)"
-    r"|/etc/(localtime|timezone)|.*\.sock"
+    r"|/etc/(localtime|timezone)|.*\.sock|/var/lib/(docker(/volumes|/containers)?|containers(/storage)?)"
 )
+# shellcheck shell=sh
+_PRINT_FILES = r"""for p; do [ -d "$p" ] || [ ! -e "$p" ] || printf '%s\0' "$p"; done"""
 
 
 def list_containers(host: Host, program: HostRef) -> tuple[str, list[Container]]:
@@ -30,7 +33,10 @@ def list_containers(host: Host, program: HostRef) -> tuple[str, list[Container]]
     `program` is the docker or podman command, as a prefix for its subcommands; `host` runs it.
     """
     try:
-        containers = [_parse_container(description) for description in _inspect_all(host, program)]
+        containers = [
+            _without_mounted_files(host, program, _parse_container(description))
+            for description in _inspect_all(host, program)
+        ]
         info = json.loads(_run_command(host, program, "info", "--format", "{{json .}}"))
         return host_name((), info.get("Name") or info["host"]["hostname"]), containers
     except (ValueError, LookupError, TypeError, AttributeError):
@@ -75,12 +81,33 @@ def _is_named_volume(mount: Any) -> bool:
 
 
 def _may_hold_data(path: str, source: str) -> bool:
-    """Return whether a mount may hold data worth backing up: it is neither a system path nor a single file.
+    """Return whether a mount may hold data worth backing up: it is no system path, single file or socket.
 
     A single file is nearly always configuration, and cannot be saved as a directory.
     """
-    is_file = os.path.isfile(source)  # noqa: PTH113 (Path.is_file raises without access)
+    is_file = os.path.exists(source) and not os.path.isdir(source)  # noqa: PTH110, PTH112 (Path raises)
     return not (is_file or _SYSTEM_PATH.fullmatch(path) or _SYSTEM_PATH.fullmatch(source))
+
+
+def _without_mounted_files(host: Host, program: HostRef, container: Container) -> Container:
+    """Ask a labelled container which of its mounts are no directories, if this machine cannot see them.
+
+    That is so with a remote daemon, in a container, and without root. If there is no answer, the mounts stay,
+    so that a backup fails instead of leaving them out.
+    """
+    unseen = [
+        path
+        for path, source in container.mounts.items()
+        if path not in container.volumes and not os.path.exists(source)  # noqa: PTH110 (Path raises)
+    ]
+    if not (unseen and container.running and container.label("policy")):
+        return container
+    question = ("exec", "-i", "--user", "0", container.name, "sh", "-c", _PRINT_FILES, "sh", *unseen)
+    try:
+        files = _run_command(host, program, *question).decode().split("\0")
+    except DependencyError:
+        return container
+    return replace(container, mounts={path: at for path, at in container.mounts.items() if path not in files})
 
 
 def _run_command(host: Host, program: HostRef, *argv: str) -> bytes:

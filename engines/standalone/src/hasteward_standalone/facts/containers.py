@@ -28,14 +28,16 @@ _BITNAMI_MARKER = "BITNAMI_APP_NAME"
 
 
 def use_of(container: Container) -> ContainerUse | None:
-    """Return how to back up a container: its database, or else its named volumes; None if it has neither.
+    """Return how to back up a container: its database, or else its mounts; None if it has neither.
 
     Raise InvalidInput for an invalid label.
     """
     kind = _detect_db_type(container)
     excluded = container.items("exclude-paths")
-    volumes = tuple(path for path in _outermost(container.volumes) if path not in excluded)
-    paths = container.items("paths") or (volumes if kind is DbType.FILES else ())
+    volumes = [path for path in _outermost(container.volumes) if path not in excluded]
+    other_mounts = [path for path in container.mounts if path not in {*container.volumes, *excluded}]
+    mounts = _outermost(tuple(sorted((*volumes, *other_mounts))))
+    paths = container.items("paths") or (mounts if kind is DbType.FILES else ())
     # Excluding a mount outside the saved paths only says that it needs no backup, so it gives no pattern.
     inside = tuple(f"{path.rstrip('/')}/" for path in paths)
     patterns = tuple(path for path in excluded if path not in container.mounts or path.startswith(inside))

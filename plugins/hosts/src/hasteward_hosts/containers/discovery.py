@@ -65,7 +65,9 @@ class Containers:
         self.program = top.items(CONTAINERS.name)
         self._namespace = top.text(NAMESPACE.name)
         # Labelled containers are remembered, to notice when one has gone. Each daemon has its own list.
-        daemon = (os.environ.get(name, "") for name in ("DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST"))
+        daemon = [os.environ.get(name, "") for name in ("DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST")]
+        if connection := os.environ.get("CONTAINER_CONNECTION"):
+            daemon.append(connection)
         self._memory = StateFile("containers", *self.program, *daemon)
         self._engines = [engine for engine in run.plugins.engines.values() if engine.supports("in_container")]
 
@@ -278,7 +280,7 @@ class Containers:
         if offers:
             return offers[0]
         raise InvalidInput(
-            "it has neither a database that is known, nor a named volume",
+            "it has neither a database that is known, nor a volume or bind mount with data",
             hint=f"specify what to back up with the label {LABEL_PREFIX}db-type or {LABEL_PREFIX}paths",
             code="containers.label",
         )
