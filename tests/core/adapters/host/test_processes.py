@@ -303,6 +303,8 @@ def test_no_secret_of_ours_is_in_the_environment_of_the_process(context: EngineC
         "PATH": os.defpath,
         "DOCKER_HOST": "d",
     }
+    of_podman = {"XDG_DATA_HOME": "/store", "XDG_CONFIG_HOME": "/conf", "CONTAINER_CONNECTION": "db1"}
+    assert child_environment(of_podman | {"CONTAINER_PASSPHRASE": "x"}) == {"PATH": os.defpath, **of_podman}
 
 
 def test_a_program_that_is_not_there_is_named(context: EngineContext) -> None:

@@ -40,6 +40,13 @@ def test_a_container_of_compose_run_is_a_one_off() -> None:
     assert [of_compose(oneoff=value).is_one_off for value in ("True", "False")] == [True, False]
 
 
+def test_a_container_of_podman_compose_run_is_known_by_its_name() -> None:
+    labels = {"io.podman.compose.project": "shop", "com.docker.compose.service": "db"}
+    names = ("shop_db_tmp4711", "shop-db-tmp0", "shop_db_1", "db_tmp1")
+
+    assert [Container(name, labels=labels).is_one_off for name in names] == [True, True, False, False]
+
+
 def test_a_list_is_separated_by_commas() -> None:
     container = Container("db", labels={f"{LABEL_PREFIX}databases": " a b, c,, "})
 

@@ -119,6 +119,25 @@ def test_only_the_end_of_a_long_output_is_shown_without_any_part_of_a_secret() -
         ("sudo --user=dba A=b /opt/run", PASSWORD, ": ACCOUNT ALL=(dba) NOPASSWD: /opt/run"),
         ("env A=~b sudo -u dba --", PASSWORD, "omit sudo: --via 'env A=~b'"),
         ("sudo -u dba --", PASSWORD, "omit sudo: --via ''"),
+        *(
+            ("sudo -u dba", Trial(Symptom.ENDED, 1, f"sudo-rs: {words}"), "omit sudo: --via ''")
+            for words in (
+                "interactive authentication is required",
+                "A terminal is required to authenticate",
+                "I'm sorry ada. I'm afraid I can't do that",
+                "Sorry, user ada may not run sudo on db1.",
+                "maximum 3 incorrect authentication attempts",
+            )
+        ),
+        (
+            "docker exec -it db",
+            Trial(
+                Symptom.ENDED,
+                1,
+                "cannot attach stdin to a TTY-enabled container because stdin is not a terminal",
+            ),
+            "needs -T",
+        ),
         ("ssh -l dba -p 2 db1", NO_LOGIN, "--via 'ssh -p 2 ADMIN@db1 sudo -u dba'"),
         ("ssh ssh://dba@db1:2", NO_LOGIN, "--via 'ssh ssh://ADMIN@db1:2 sudo -u dba'"),
         ("ssh a@b@db1", NO_LOGIN, "--via 'ssh ADMIN@db1 sudo -u a@b'"),

@@ -57,7 +57,8 @@ def test_odd_words_stay_text_in_a_unit() -> None:
     ).splitlines()
 
     assert """Environment="ODD=it's 100%% \\"$HOME\\" `id` é; #\"""" in lines
-    assert """ExecStart="/opt/my env/python" "it's 100%% \\"$$HOME\\" `id` é; #\"""" in lines
+    shell = 'ExecStart=/bin/sh -c "exec \\"$$@\\"" sh'
+    assert shell + """ "/opt/my env/python" "it's 100%% \\"$$HOME\\" `id` é; #\"""" in lines
 
 
 @pytest.mark.parametrize("word", ["two\nlines", "back\\slash", "latin-\udce9", "long" * 250])

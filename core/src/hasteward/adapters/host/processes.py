@@ -33,10 +33,17 @@ _INHERITED_NAMES = frozenset(
         "TZ",
         "TMPDIR",
         "XDG_RUNTIME_DIR",
+        "XDG_CONFIG_HOME",
+        "XDG_DATA_HOME",
         "SSH_AUTH_SOCK",
         "SSH_AGENT_PID",
         "CONTAINER_HOST",
         "CONTAINER_SSHKEY",
+        "CONTAINER_CONNECTION",
+        "CONTAINERS_CONF",
+        "CONTAINERS_CONF_OVERRIDE",
+        "CONTAINERS_STORAGE_CONF",
+        "PODMAN_CONNECTIONS_CONF",
         "KUBECONFIG",
     }
 )

@@ -44,8 +44,13 @@ class Container:
     def is_one_off(self) -> bool:
         """Whether ``compose run`` created the container.
 
-        Such a container has the labels of its service, but is not the service.
+        Such a container has the labels of its service, but is not the service. podman-compose marks it only
+        by its name, ``PROJECT_SERVICE_tmp4711``.
         """
+        if project := self.labels.get("io.podman.compose.project"):
+            temporary = rf"{re.escape(project)}[_-]{re.escape(self.service)}[_-]tmp\d+"
+            if re.fullmatch(temporary, self.name):
+                return True
         return self.labels.get(f"{_COMPOSE}oneoff", "").lower() == "true"
 
     @property

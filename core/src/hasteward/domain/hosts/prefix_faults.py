@@ -23,11 +23,15 @@ _SHELLS = _POSIX_SHELLS | {"fish", "csh", "tcsh"}
 _SU_VALUE_OPTIONS = frozenset({"-s", "--shell", "-g", "--group", "-G", "-w", "-c", "--command"})
 _SUDO_USER = re.compile(r" (?:-[A-Za-z]*?u ?|--user[= ])(\S+)")
 _SUDO_OPTIONS = re.compile(r"^( -[A-Za-z]*?[ug] ?\S+| --(user|group) \S+| -\S+| \w+=\S*)*")
+#: the words of sudo and of sudo-rs
 _SUDO_REFUSAL = re.compile(
-    r"a (password|terminal) is required|no tty present|not allowed to (execute|run)|not in the sudoers file"
+    r"(a password|a terminal|interactive authentication) is required|no tty present"
+    r"|not allowed to (execute|run)|may not run|not in the sudoers file|I'm afraid I can't do that"
+    r"|incorrect authentication attempts",
+    re.IGNORECASE,
 )
 _NO_LOGIN = re.compile(r"account is currently not available|allows sftp connections only")
-_NO_TERMINAL = re.compile(r"input device is not a TTY")
+_NO_TERMINAL = re.compile(r"input device is not a TTY|cannot attach stdin to a TTY-enabled container")
 _NO_SH = re.compile(r"""['"\u2018 ]sh['"\u2019]?: .*(not found|No such file)""")
 #: Above this, ssh reports a signal or a failure of its own, such as a lost connection.
 _HIGHEST_COMMAND_STATUS = 128

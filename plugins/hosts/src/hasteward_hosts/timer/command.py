@@ -27,8 +27,9 @@ SCHEDULER = per_run(
 )
 #: these say where programs, our restic, our state and the clusters are; none holds a secret
 _KEPT_VARIABLES = (
-    *("HOME", "PATH", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"),
-    *("KUBECONFIG", "DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST"),
+    *("HOME", "PATH", "XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"),
+    *("KUBECONFIG", "DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST", "CONTAINER_CONNECTION"),
+    *("CONTAINERS_CONF", "CONTAINERS_CONF_OVERRIDE", "CONTAINERS_STORAGE_CONF", "PODMAN_CONNECTIONS_CONF"),
 )
 #: variables with settings or credentials, which the timer does not get
 _LOST_PREFIXES = ("HASTEWARD_", "RESTIC_", "AWS_", "B2_", "AZURE_", "GOOGLE_", "RCLONE_")

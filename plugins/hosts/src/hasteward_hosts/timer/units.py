@@ -18,6 +18,7 @@ _LONGEST_COMMAND = 990
 #: a line cannot hold these, and the kinds of cron disagree about a backslash
 _UNFIT = re.compile(r"[\x00-\x1f\x7f\\\ud800-\udfff]")
 _AFTER = ("network-online.target", "remote-fs.target", "docker.service", "podman-restart.service")
+_THROUGH_SHELL = ("/bin/sh", "-c", 'exec "$@"', "sh")
 
 #: With ``skip`` after this flag, the jobs that save logs have a timer of their own.
 LOG_JOBS = "--log-jobs"
@@ -90,7 +91,8 @@ def service(call: TimerCall, *, system: bool) -> str:
         *(f"Environment={_quoted(f'{name}={value}')}" for name, value in call.environment.items()),
         "# just after a boot, also the databases that systemd cannot wait for need time to start",
         "ExecStartPre=-/bin/sh -c 'IFS=. read -r up _ </proc/uptime; [ $$up -ge 120 ] || sleep 120'",
-        f"ExecStart={_command(*call.argv)}",
+        "# under SELinux, systemd itself may not start a program in a home directory, but a shell may",
+        f"ExecStart={_command(*_THROUGH_SHELL, *call.argv)}",
         *alarm,
         "# a run that was stopped is made up for",
         "SuccessExitStatus=130 SIGTERM",
