@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from hasteward_sql.mysql.dump import gaps as mysql
+from hasteward_sql.mysql.collect.staleness import channel_staleness
 from hasteward_sql.postgresql.dump import gaps as postgresql
 
 HOUR, GIB = 3600, 1024**3
@@ -52,4 +52,4 @@ def test_a_standby_is_stale_only_for_a_cause(facts: dict[str, Any], causes: list
 def test_a_replica_is_stale_only_for_a_cause(status: dict[str, str], causes: list[str]) -> None:
     well = dict.fromkeys(("Seconds_Behind_Master", "SQL_Delay", "Last_IO_Errno", "Last_SQL_Errno"), "0")
     well |= {"Master_Host": "db-0", "Slave_IO_Running": "Yes", "Slave_SQL_Running": "Yes"}
-    assert [gap.subject for gap in mysql.staleness(well | status)] == causes
+    assert [found.cause for found in channel_staleness(well | status)] == causes

@@ -108,7 +108,6 @@ class GaleraEngine(EngineSpec):
             shares=True,
             ignores=frozenset({"as_superuser"}),
             capture=DumpLayout("datadir.tar", "mariadb-datadir-tar-1"),
-            prefers_dump=True,
             rights={
                 Capability.TRIAGE: _BASE_PERMISSIONS,
                 Capability.DUMP: _BASE_PERMISSIONS,

@@ -237,21 +237,19 @@ def test_the_command_of_a_repair_shows_the_rows_in_the_files_of_the_losing_branc
         (branch,) = answer["data"]["branches"]
         command = shlex.split(branch["command"])[1:]
 
-        # the member's own dump needs no permission to create a pod
-        dumped = site.hasteward("export", "-i", "2", "-o", "dumped.sql", role="view")
         kill_at(site, command, "recovering the files of db-2")
         abandoned = scratch_pods(site)
         compared = site.tool.answer(*command, HASTEWARD_CONTEXT="repair")
         site.tool.answer(*command, "--database", "shop", "--table", "item", "-o", str(tmp_path / "rows.sql"))
         site.sql("db-0", (tmp_path / "rows.sql").read_text())
-        extracted = site.hasteward("export", "-i", "2", "-o", "extracted.sql")
+        site.hasteward("export", "-i", "2", "-o", str(tmp_path / "extracted.sql"))
 
         databases = {database["name"]: database for database in compared["data"]["databases"]}
         counts = {table["name"]: table["counts"] for table in databases["shop"]["tables"]}
         assert (counts["item"]["missing"], counts["item"]["conflicts"]) == (1, 1)
         assert "recovering the files of db-2" in compared["said"]
         assert site.sql("db-0", "SELECT word FROM shop.item WHERE n >= 100") == "winner\nonly here\n"
-        assert extracted["data"]["snapshot"] != dumped["data"]["snapshot"]
+        assert "only here" in (tmp_path / "extracted.sql").read_text()
         assert captured_marks(site, 2, tmp_path) == {"before", "minor"}
         assert len(abandoned) == 1
         assert scratch_pods(site) == abandoned

@@ -227,7 +227,7 @@ class Database:
                 lambda found: self._has_row(found) or ["0"],
             ),
             (r"UPDATE_TIME.*CREATE_TIME", lambda _: self._change_times()),
-            (r"^XA RECOVER|REFERENTIAL_CONSTRAINTS|^SET ", lambda _: []),
+            (r"^XA RECOVER|REFERENTIAL_CONSTRAINTS|^SET |INTO @applied", lambda _: []),
             (r"^SHOW PROCESSLIST", lambda _: ["7\troot\tlocalhost\tshop\tQuery\t0\tx\tSHOW PROCESSLIST"]),
             (r"FROM mysql\.user", lambda _: [_hex(name, "%", "N") for name in self.accounts]),
             (r"^SELECT '(hasteward \w+)'", lambda found: [found[1]]),

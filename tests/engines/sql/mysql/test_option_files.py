@@ -17,6 +17,7 @@ import pytest
 from hasteward import HostRef, Refused, RunFailed
 from hasteward.streams.wrapper import READ_MARK, download_argv
 from hasteward_galera.facts import shell
+from hasteward_sql.mysql.collect.client import FIND_PROGRAMS
 from hasteward_sql.mysql.facts.login_options import LOGIN_OPTIONS, LoginOptions
 
 from tests.engines.sql.mysql.support.mysql_kit import PROGRAMS, PROGRAMS_5_7, MySQL, needs_mysql
@@ -39,6 +40,25 @@ RELEASES = {
     "MySQL": [PROGRAMS / name for name in MYSQL_PROGRAMS],
     "MySQL 5.7": [PROGRAMS_5_7 / name for name in MYSQL_PROGRAMS],
 }
+#: what people have in their option files; the default schema is dropped
+HABITS = """[mysql]
+pager=less -SFX
+database=shop
+safe_updates
+select-limit=1
+show-warnings
+auto-vertical-output
+table
+raw
+force
+[mysqldump]
+routines
+events
+triggers
+add-drop-table
+hex-blob
+lock-tables
+"""
 PASSWORD = "s3 #cret"
 SHOP = rf"""
 CREATE DATABASE shop; USE shop;
@@ -119,6 +139,44 @@ def test_files_and_groups_are_read_as_the_client_reads_them(tmp_path: Path, sh: 
     )
     ports = [line.partition("=")[2].strip() for line in passed]
     assert ports == re.findall(r" --port=(\d+)", own.stdout.decode())[-8:] == list("12345678")
+
+
+def test_the_optional_includes_and_the_group_suffix_of_the_newest_mariadb_count(tmp_path: Path) -> None:
+    client = RELEASES["MariaDB 11.8"][0]
+    if not client.exists():
+        pytest.skip("no MariaDB 11.8: run tools/setup")
+    (tmp_path / "more").mkdir()
+    (tmp_path / "more/a.cnf").write_text(
+        "[client_a]\nport=2\n[mariadb-dump_a]\nport=3\n[client_b]\nport=90\n"
+    )
+    (tmp_path / ".my.cnf").write_text(f"[client]\nport=1\n?includedir {tmp_path}/more\nport=4\n")
+
+    passed = login_lines(tmp_path, client, MARIADB_GROUP_SUFFIX="_a")
+
+    assert passed == ["port=1", "port=2", "port=3", "port=4"]
+
+
+@pytest.mark.parametrize(
+    ("address", "options", "expected"),
+    [
+        (["--protocol=tcp", "--host=db.invalid"], "", ["--ssl"]),
+        ([], "host = db.invalid\nskip-ssl", ["--ssl", "--skip-ssl"]),
+        (["--protocol=socket", "--host=localhost"], "", []),
+        ([], "", []),
+    ],
+)
+def test_clients_whose_default_is_no_tls_are_asked_for_it_on_the_network(
+    tmp_path: Path, address: list[str], options: str, expected: list[str]
+) -> None:
+    (tmp_path / ".my.cnf").write_text(f"[client]\n{options}\n")
+    argv = ["sh", "-c", FIND_PROGRAMS, "sh", "--print-defaults", *address]  # connects to nothing
+
+    done = subprocess.run(
+        argv, env={"HOME": str(tmp_path), "PATH": "/usr/bin:/bin"}, input=b"", capture_output=True, check=True
+    )
+
+    answer = done.stdout.decode().split("\n@@\n")[1]
+    assert [word for word in answer.split() if word.endswith("-ssl")] == expected
 
 
 def test_a_file_that_includes_itself_ends(tmp_path: Path) -> None:
@@ -247,6 +305,13 @@ def test_a_wrapper_works_unless_it_lets_other_options_in(site: Site, tmp_path: P
     ):
         wrap(option, name=name)
         assert steward.backup().sections
+
+    (tmp_path / ".my.cnf").write_text(files + HABITS)
+    before = site.sql(CONTENT)
+    steward.backup()
+    site.sql("DROP DATABASE shop")
+    steward.restore()
+    assert site.sql(CONTENT) == before
 
     (tmp_path / ".my.cnf").write_text(f"{files}no-data\n")
     with pytest.raises(Refused, match=f"{tmp_path}/.my.cnf sets no-data"):

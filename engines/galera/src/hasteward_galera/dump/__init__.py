@@ -58,6 +58,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
         context.reporter.emit(Gap("dump.uncompared", chosen.doubt, hint=Suggestion("triage", cluster.flags)))
     try:
         server = mysql.connect(context, pod_of(cluster, chosen.member), user="root", password=root_password)
+        mysql.catch_up(context, server)
         proof = mysql.dump(
             noted(context, chosen.notes),
             cluster,

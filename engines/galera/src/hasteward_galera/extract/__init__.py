@@ -52,6 +52,7 @@ def extract(context: EngineContext, cluster: ClusterRef, source: RestoreSource, 
             proof = mysql.dump(approved, cluster, server, sink)
         except RunFailed as error:
             error.add_hint(_raw_export_command(cluster, source))
+            error.add_hint(_earlier_dump_command(cluster))
             raise
     catalog = {**proof.catalog, **settings, "galera": True, "extracted_from": source.snapshot_id}
     return replace(proof, member=member, catalog=catalog)
@@ -89,6 +90,14 @@ def _plan(cluster: ClusterRef, source: RestoreSource, helper: Helper) -> Plan:
             Step("delete the pod"),
         ),
         notes=("no member of the cluster is changed",),
+    )
+
+
+def _earlier_dump_command(cluster: ClusterRef) -> str:
+    """Return the command that lists the dump which a repair took while the member was still running."""
+    return Hint(
+        Suggestion("get backups", cluster.flags, type="diverged"),
+        "   # may list a dump without the member's last commits, for --snapshot",
     )
 
 

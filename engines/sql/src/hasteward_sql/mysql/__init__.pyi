@@ -19,11 +19,12 @@ from .collect.log_settings import purge_lines as purge_lines
 from .collect.look import read_look as read_look
 from .collect.server_setup import read_setup as read_setup
 from .collect.server_setup import server_options as server_options
+from .collect.staleness import catch_up as catch_up
+from .collect.staleness import report_staleness as report_staleness
 from .comparison.compare import compare_backups as compare_backups
 from .comparison.compare import compare_with_server as compare_with_server
 from .comparison.compare import without_position as without_position
 from .contents import list_contents as list_contents
-from .dump.gaps import report_staleness as report_staleness
 from .dump.lock_diagnosis import announcing_locks as announcing_locks
 from .dump.run import FORMAT as FORMAT
 from .dump.run import dump as dump

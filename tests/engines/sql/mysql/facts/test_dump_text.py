@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward import InvalidInput, Unproven
-from hasteward_sql.mysql.collect.privilege_checks import missing_backup_privileges
-from hasteward_sql.mysql.facts.privileges import Privileges, escape_wildcards, with_quoted_grantee
+from hasteward_sql.mysql.facts.privileges import Denial, Privileges, escape_wildcards, with_quoted_grantee
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite, definers_in
 from hasteward_sql.mysql.facts.table_filter import (
     detached_definition,
@@ -113,14 +112,25 @@ def test_only_the_most_specific_grant_on_a_schema_counts() -> None:
     assert (have.account, have.unlimited, lacks) == (("u", "%"), False, [[], ["TRIGGER"], wanted])
 
 
-def test_partial_revokes_that_hide_nothing_do_not_stop_a_backup() -> None:
-    grants = [
-        "GRANT SELECT, INSERT, SHOW VIEW, EVENT, TRIGGER ON *.* TO `a`@`%`",
-        "REVOKE INSERT, EVENT, TRIGGER ON `mysql`.* FROM `a`@`%`",
-        "REVOKE INSERT ON `shop`.* FROM `a`@`%`",
-        "REVOKE SELECT ON `pay`.* FROM `a`@`%`",
+def test_a_denial_beats_every_grant() -> None:
+    have = Privileges(
+        (
+            "GRANT ALL PRIVILEGES ON *.* TO `a`@`%`",
+            "DENY PROCESS ON *.* TO `a`@`%`",
+            "DENY ALL PRIVILEGES ON `pay`.* TO `role`",
+            "DENY INSERT, SELECT (`a, ON b)`, `c`) ON `hr`.`staff` TO PUBLIC",
+            "DENY EXECUTE ON FUNCTION `shop`.`f` TO `a`@`%`",
+        )
+    )
+
+    assert have.revoked() == [
+        Denial(("PROCESS",)),
+        Denial(("ALL PRIVILEGES",), "pay"),
+        Denial(("INSERT", "SELECT"), "hr", "staff"),
     ]
-    assert missing_backup_privileges(grants, ["pay"]) == []
+    lacks = [have.lacks(["SELECT", "EVENT"], schema) for schema in (None, "shop", "pay", "hr")]
+    assert lacks == [[], [], ["SELECT", "EVENT"], ["SELECT"]]
+    assert (have.unlimited, have.has_any(["PROCESS"])) == (False, False)
 
 
 def test_the_grantee_of_mysql_5_7_gets_backticks_and_nothing_else_changes() -> None:

@@ -49,7 +49,8 @@ def test_a_session_sets_only_what_the_server_sets_otherwise() -> None:
         (["GRANT USAGE ON *.* TO `b`@`%`", "GRANT SELECT ON `shop`.* TO `b`@`%`"], ["SELECT", "SHOW VIEW"]),
         ([SEES_ALL.replace("TRIGGER, ", "")], ["TRIGGER"]),
         (["GRANT SELECT, SHOW VIEW ON *.* TO `b`", "GRANT TRIGGER, EVENT ON *.* TO `role`"], []),
-        ([SEES_ALL, "REVOKE SELECT ON `pay`.* FROM `b`@`localhost`"], ["REVOKE SELECT ON `pay`.*"]),
+        ([SEES_ALL, "REVOKE SELECT ON `pay`.* FROM `b`@`localhost`"], []),
+        ([SEES_ALL, "DENY INSERT, TRIGGER ON *.* TO PUBLIC"], ["TRIGGER"]),
     ],
 )
 def test_an_account_with_too_few_privileges_is_told_which_are_missing(

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from typing import NamedTuple
 
 from hasteward import (
     FED_DESCRIPTOR,
@@ -56,12 +57,17 @@ from hasteward_sql.mysql.facts.session_settings import (
 #: program, all in one exec to save round trips. A line "@@" follows the options and the answer. The input is
 #: the option file with our password, which comes last and so wins. If both kinds are installed, a MySQL
 #: server (no "MariaDB" in its version, here in hexadecimal) is dumped with the MySQL programs.
+#: Before 10.10, MariaDB's programs use TLS that a server offers only if asked. So "ssl" is put before the
+#: user's options, which can still turn it off, if the address may be on the network.
 _FIND_PROGRAMS = r"""have() { command -v "$1" >/dev/null 2>&1; }
 c= d=
 for n in mariadb mysql; do have "$n" && { c=$n; break; }; done
 for n in mariadb-dump mysqldump; do have "$n" && { d=$n; break; }; done
 [ -n "$c" ] && [ -n "$d" ] || { echo "${c:--} ${d:--}"; exit 0; }
-o=$(login_options "$c") && a=$(run "$c" "$@")
+o=$(login_options "$c") && {
+  case "$* $o" in *--protocol=socket*) ;; *host[\ =]*) o=$(printf '%s\n' '[client-mariadb]' ssl "$o") ;; esac
+  a=$(run "$c" "$@")
+}
 r=$?
 case $r$a in
   0*4D617269614442*) ;;
@@ -141,8 +147,10 @@ _TLS_OF_MARIADB = {
 }
 #: since this version of MariaDB, SUPER does not include SET USER
 _SUPER_SPLIT = (11,)
+_DENY_SINCE = (13, 1)
 #: MySQL 5.7 lets only a user with SUPER set these for a session
 _RESTRICTED_IN_MYSQL_5 = ("explicit_defaults_for_timestamp",)
+_GRANT_VERBS = ("GRANT ", "REVOKE ", "DENY ")
 _ESCAPED = re.compile(r"\\(.)")
 Row = tuple[str | None, ...]
 
@@ -223,6 +231,11 @@ class Server:
         return not self.privileges.lacks(["SELECT"], "mysql")
 
     @property
+    def has_deny(self) -> bool:
+        """Whether the server has the statement DENY, which it shows only to a user who `sees_accounts`."""
+        return self.flavour is Flavour.MARIADB and self.release >= _DENY_SINCE
+
+    @property
     def sets_definers(self) -> bool:
         """Whether the user can create views and programs for other accounts."""
         enough = ["SET USER", "SET_USER_ID", "SET_ANY_DEFINER"]
@@ -258,17 +271,21 @@ class Server:
         """
         return [
             program,
-            *self._file_options(password_file),
+            *self._file_options(program, password_file),
             *self.connection(),
             "--default-character-set=utf8mb4",
             _PACKET,
             *options,
         ]
 
-    def _file_options(self, path: str) -> list[str]:
-        """Return the option that makes a client read `feed` at `path`, and none of the user's files."""
-        if self.login_options and self.login_options.has_wrapper:
-            return []
+    def _file_options(self, program: str, path: str) -> list[str]:
+        """Return the option that makes `program` read `feed` at `path`, and none of the user's files.
+
+        Behind a wrapper it reads those files anyway, and the options undo the user's habits in them.
+        """
+        login = self.login_options
+        if login and login.has_wrapper:
+            return list(login.dumper_resets if program == self.dumper else login.client_resets)
         if self.login_options is None and not self.option_files:
             return [f"--defaults-extra-file={path}"] if self.password else []
         return [f"--defaults-file={path}" if self.feed else "--no-defaults"]
@@ -403,10 +420,16 @@ class Server:
         """Return the output of statements in the client's batch format, or raise RunFailed."""
         return self._checked_output(self.attempt(context, sql))
 
-    def attempt(self, context: EngineContext, sql: str, *, column_names: bool = False) -> Captured:
-        """Run statements up to the first that fails, and return the client's output and exit status."""
+    def attempt(
+        self, context: EngineContext, sql: str, *, column_names: bool = False, force: bool = False
+    ) -> Captured:
+        """Run statements, and return the client's output and exit status.
+
+        The client stops at the first error unless `force` is set.
+        """
         command = self._query_command(sql, column_names=column_names)
-        return capture(context, command.place, command.argv, feed=command.feed)
+        argv = [*command.argv, "--force"] if force else command.argv  # -e would undo an earlier --force
+        return capture(context, command.place, argv, feed=command.feed)
 
     def _query_command(self, sql: str, *, column_names: bool = False) -> Question:
         """Return the client command that runs `sql` in batch mode, with the password on standard input."""
@@ -564,6 +587,29 @@ def one_line(text: str) -> str:
     return " ".join(text.split())[-500:]
 
 
+class _FoundPrograms(NamedTuple):
+    """What `FIND_PROGRAMS` prints. `output` has the answer to the query, and the dump program's help."""
+
+    client: str
+    dumper: str
+    options: str
+    output: bytes
+
+    @classmethod
+    def parse(cls, answer: Captured, place: Place) -> _FoundPrograms:
+        """Split the script's output. Raise ProgramMissing if it has printed "-" for a program."""
+        programs, _, rest = answer.stdout.partition(b"\n")
+        options, _, output = rest.partition(b"\n@@\n")
+        client, _, dumper = programs.decode().partition(" ")
+        if "-" in {client, dumper}:
+            raise ProgramMissing(
+                f"there is no {'client' if client == '-' else 'dump program'} of MySQL or MariaDB in {place}",
+                hint="install mariadb and mariadb-dump, or mysql and mysqldump, there",
+                code="sql.no_client",
+            )
+        return cls(client, dumper, options.decode(errors="surrogateescape"), output)
+
+
 def connect(
     context: EngineContext, place: Place, *, user: str, password: str, address: Address | None = None
 ) -> Server:
@@ -592,25 +638,24 @@ def connect(
     has_wrapper = shows_wrapper(answer.stderr) and not password
     if has_wrapper:
         answer = _find_programs(context, blank, _FIND_WRAPPERS, sql)
-    programs, _, output = answer.stdout.partition(b"\n")
-    options_text, _, output = output.partition(b"\n@@\n")
-    client, _, dumper = programs.decode().partition(" ")
-    if "-" in {client, dumper}:  # the script prints "-" for a program that it has not found
-        raise ProgramMissing(
-            f"there is no {'client' if client == '-' else 'dump program'} of MySQL or MariaDB in {place}",
-            hint="install mariadb and mariadb-dump, or mysql and mysqldump, there",
-            code="sql.no_client",
-        )
-    options = options_text.decode(errors="surrogateescape")
-    login_options = LoginOptions.behind_wrapper(options) if has_wrapper else LoginOptions(options)
+    found = _FoundPrograms.parse(answer, place)
+    login_options = LoginOptions.behind_wrapper(found.options) if has_wrapper else LoginOptions(found.options)
+    if login_options.client_resets:  # The user's options have shaped that answer.
+        answer = _find_programs(context, replace(blank, login_options=login_options), _FIND_WRAPPERS, sql)
+        found = _FoundPrograms.parse(answer, place)
     blank = replace(
-        blank, client=client, dumper=dumper, algorithm=answer.algorithm, login_options=login_options
+        blank,
+        client=found.client,
+        dumper=found.dumper,
+        algorithm=answer.algorithm,
+        login_options=login_options,
     )
     blank._checked_output(answer)  # noqa: SLF001  its own
-    server = _with_facts(blank, output, requires_tls=requires_tls)
-    if server.privileges.unlimited:
-        return server
-    server = replace(server, grants=_read_grants(context, server))
+    server = _with_facts(blank, found.output, requires_tls=requires_tls)
+    if not server.privileges.unlimited:
+        server = replace(server, grants=_read_grants(context, server))
+    if server.has_deny and server.sees_accounts:
+        server = _with_unlisted_denial(context, server)
     if server.flavour is Flavour.MYSQL and not server.privileges.has_any(ADMINS):
         # Only an administrator may set these variables. Our sessions set none that is missing from `found`.
         restricted = _RESTRICTED_IN_MYSQL_5 if server.is_mysql_5 else RESTRICTED
@@ -657,7 +702,7 @@ def _with_facts(blank: Server, output: bytes, *, requires_tls: bool) -> Server:
         galera=variables.pop("wsrep_on", "") == "ON",
         found=variables,
         zone="" if zone in {None, "SYSTEM"} else str(zone),
-        grants=tuple(with_quoted_grantee(line) for line in lines if line.startswith(("GRANT ", "REVOKE "))),
+        grants=tuple(with_quoted_grantee(line) for line in lines if line.startswith(_GRANT_VERBS)),
     )
 
 
@@ -670,6 +715,14 @@ def _find_programs(context: EngineContext, blank: Server, finder: str, sql: str)
         # the client would otherwise wait minutes for a host that drops packets
         argv.append("--connect-timeout=10")
     return capture(context, blank.place, ["sh", "-c", finder, *argv], feed=blank.feed)
+
+
+def _with_unlisted_denial(context: EngineContext, server: Server) -> Server:
+    """Add a DENY on the schema ``mysql`` to the grants if the server applies one, which it never lists."""
+    answer = server.attempt(context, "SELECT 1 FROM mysql.global_priv LIMIT 0")
+    if "ERROR 1142 " not in answer.stderr:
+        return server
+    return replace(server, grants=(*server.grants, f"DENY SELECT ON `mysql`.* TO {server.grantee}"))
 
 
 def _read_grants(context: EngineContext, server: Server) -> tuple[str, ...]:

@@ -1,17 +1,18 @@
 """Checks that a user has the privileges for a backup or a restore, and compares grants.
 
 The user of a backup must see everything that is selected, because a server silently hides the objects on
-which the user has no privilege.
+which the user has no privilege. What the server hides in spite of the grants is left to `hidden_objects`.
 """
 
 from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 
 from hasteward import EngineContext, Refused, Selection, some_of
-from hasteward_sql.mysql.collect.catalog import SYSTEM, Schema, is_ours, read_schemas
+from hasteward_sql.mysql.collect.catalog import Schema, is_ours, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
 from hasteward_sql.mysql.facts.privileges import Privileges
 from hasteward_sql.mysql.facts.quoting import identifier
@@ -21,31 +22,22 @@ _ROLE = re.compile(r"GRANT (`.*?`) TO ")
 _NEEDED_TO_SEE = ("SELECT", "SHOW VIEW", "TRIGGER", "EVENT")
 
 
-def missing_backup_privileges(grants: Iterable[str], excluded: Collection[str] = ()) -> list[str]:
-    """Return what keeps a user with these `grants` from seeing all objects for a backup.
-
-    The list has a REVOKE statement for each partial revoke, except on system schemas and `excluded` schemas,
-    and then the names of the missing global privileges.
-    """
-    privileges = Privileges(tuple(grants))
-    revokes = []
-    for schema, revoked in privileges.revoked().items():
-        lost = [privilege for privilege in revoked if privilege in _NEEDED_TO_SEE]
-        if lost and schema not in SYSTEM and schema not in excluded:
-            revokes.append(f"REVOKE {', '.join(lost)} ON {identifier(schema)}.*")
-    return revokes + privileges.lacks(_NEEDED_TO_SEE)
+def missing_backup_privileges(grants: Iterable[str]) -> list[str]:
+    """Return the global privileges that a user with these `grants` lacks for a backup of everything."""
+    return Privileges(tuple(grants)).lacks(_NEEDED_TO_SEE)
 
 
 def check_backup_privileges(context: EngineContext, server: Server, selection: Selection) -> None:
     """Raise Refused if the server would hide schemas, views, triggers or events from this user's dump."""
     if selection.databases:
-        check_schema_privileges(server, needed_to_see(server), selection.databases)
+        granted = tuple(line for line in server.grants if line.startswith("GRANT "))
+        check_schema_privileges(replace(server, grants=granted), needed_to_see(server), selection.databases)
         return
-    missing = missing_backup_privileges(server.grants, selection.exclude_databases)
+    missing = missing_backup_privileges(server.grants)
     if not missing:
         return
-    if any(privilege.startswith("REVOKE ") for privilege in missing):
-        hint = "use a user without partial revokes"
+    if any(not denial.schema for denial in server.privileges.revoked()):
+        hint = f"REVOKE DENY {', '.join(missing)} ON *.* FROM that user; or use another: --db-user NAME"
     else:
         hint = f"GRANT {', '.join(missing)} ON *.* TO that user; or use another: --db-user NAME"
     listed = (name for name in read_schemas(context, server) if not is_ours(name))

@@ -129,7 +129,8 @@ def programs_options(server: Server, schema: Schema) -> list[str]:
     """Return the options that dump only the triggers, routines and events of a schema."""
     # with --opt, MariaDB's program sets an SQL mode that MySQL no longer has
     only = ["--skip-opt", "--create-options", "--no-data", "--no-create-info", "--no-create-db"]
-    kinds = ["--triggers", "--routines", "--events"]
+    # --events fails for a user who is denied EVENT, and who then sees none
+    kinds = ["--triggers", "--routines", *(["--events"] if schema.events else [])]
     return [*_common_options(server), *only, *kinds, *_ignore_options([schema]), "--", schema.name]
 
 

@@ -26,6 +26,7 @@ from hasteward import (
 from hasteward_sql.mysql.collect.accounts import untouched_accounts
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, CrossSchemaKey, Schema
 from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.hidden_objects import without_hidden
 from hasteward_sql.mysql.collect.lock import locked
 from hasteward_sql.mysql.collect.privilege_checks import check_backup_privileges, without_password_hashes
 from hasteward_sql.mysql.collect.server_setup import read_setup
@@ -67,7 +68,7 @@ def dump(
     with naming_locks(context, server), locked(context, server, reading=True) as locked_context:
         check_backup_privileges(locked_context, server, selection)
         check_program(locked_context, server)
-        source = read_source(locked_context, server, selection)
+        source = read_source(locked_context, server, without_hidden(locked_context, server, selection))
         if not is_recovered:
             warn_of_unmatched(locked_context, source.available, selection)
         warn_of_keys(locked_context, server, source.available, selection)

@@ -36,21 +36,74 @@ _TLS = ("ssl", "tls")
 _TRANSPORT = ("compres", "zstd")
 _ALLOWED = tuple(f"{beginning}*" for beginning in (*_ADDRESS, *_LOGIN, *_TLS, *_TRANSPORT))
 #: Behind a wrapper, the programs read the files themselves. These options are then tolerated too: we give
-#: them on the command line, or they concern only a terminal or a buffer.
+#: them on the command line, they are the default, or they concern only a terminal or a buffer.
 _HARMLESS = (
     "user",
     "default?character?set",
     "max?allowed?packet",
     "net?buffer?length",
     "connect?timeout",
+    # the dump program
+    "opt",
     "quick",
     "quote?names",
+    "extended?insert",
+    "create?options",
     "single?transaction",
     "column?statistics",
+    "set?gtid?purged",
     "no?tablespaces",
+    "*lock?tables",
+    "*add?locks",
+    "*dump?date",
+    # the client
     "prompt",
     "*auto?rehash",
+    "*pager",
+    "no?beep",
+    "histignore",
+    "syslog",
+    "sigint?ignore",
+    "*reconnect",
+    "*progress?reports",
+    "*local?infile",
+    "*column?names",
+    "line?numbers",
+    "unbuffered",
+    "comments",
+    "select?limit",
+    "max?join?size",
 )
+#: Switches that are off by default, and that the command line can turn off again behind a wrapper.
+_CLIENT_SWITCHES = (
+    "safe-updates",
+    "i-am-a-dummy",
+    "show-warnings",
+    "auto-vertical-output",
+    "vertical",
+    "table",
+    "html",
+    "xml",
+    "raw",
+    "binary-as-hex",
+    "column-type-info",
+    "named-commands",
+    "ignore-spaces",
+    "force",
+)
+_DUMPER_SWITCHES = (
+    "routines",
+    "events",
+    "triggers",
+    "hex-blob",
+    "complete-insert",
+    "add-drop-table",
+    "add-drop-database",
+    "force",
+)
+#: the groups that only one of the two programs reads, with any suffix
+_DUMPER_GROUP = re.compile(r"\s*(?:mysqldump|mariadb-dump)", re.IGNORECASE)
+_CLIENT_GROUP = re.compile(r"\s*(?:mysql(?!dump)|mariadb-client)", re.IGNORECASE)
 
 # shellcheck disable=SC2018,SC2019,SC2086  # names are ASCII, and `echo $1` trims the name of a group
 # shellcheck disable=SC2088,SC2094  # the tilde is a pattern, and no file is written
@@ -65,6 +118,7 @@ _HARMLESS = (
 #: unless a wrapper prevents that, because the client would act on an option such as "tee" first. Like the
 #: clients, the function ignores a file that everybody can write, and includes beyond ten levels. A password
 #: without a value is left out, because the client would prompt for it. MariaDB ignores the case of a name.
+#: MariaDB's ``?includedir`` is ``!includedir`` without an error for unreadable files.
 #: A last comment names MySQL's login file, if there is one.
 #: ``option_lines FILE LEVELS`` keeps the current group in $3, which recursion does not overwrite.
 _FUNCTIONS = r"""option_lines() {{
@@ -79,27 +133,27 @@ _FUNCTIONS = r"""option_lines() {{
     n=${{n#skip?}}; n=${{n#disable?}}
     case ${{n#enable?}} in
       \[*) l=${{l#?}}; set -- "$1" "$2" "${{l%%]*}}"; continue ;;
-      '!include'*) ;;
+      [?!]include*) ;;
       {wanted}) is_read "$3" || continue ;;
       *) continue ;;
     esac
     [ "$safe" = "$1" ] || case $(ls -lLd "$1") in ????????w*) return 0 ;; *) safe=$1 ;; esac
     p=${{l#*[[:space:]]}}; p=${{p#"${{p%%[![:space:]]*}}"}}; p=${{p%"${{p##*[![:space:]]}}"}}
     case $l in
-      '!includedir'*) for f in "$p"/.*.cnf "$p"/*.cnf; do option_lines "$f" ".$2"; done ;;
+      ?includedir*) for f in "$p"/.*.cnf "$p"/*.cnf; do option_lines "$f" ".$2"; done ;;
       '!'*) option_lines "$p" ".$2" ;;
       *) printf '#%s\n[%s]\n%s\n' "$1" "$3" "$l" ;;
     esac
   done <"$1"
 }}
 is_read() {{ case $groups in *" $1 "*) ;; *) echo "$groups" | grep -iqF " $(echo $1) " ;; esac; }}
-listed() {{ "$@" --help </dev/null 2>&1 | grep -A2 '^Default options are read'; }}
+listed() {{ "$@" --help </dev/null 2>&1 | grep -A2 '^Default options'; }}
 login_options() (
-  set +eu; LC_ALL=C safe= s=$MYSQL_GROUP_SUFFIX
+  set +eu; LC_ALL=C safe= s=${{MARIADB_GROUP_SUFFIX-$MYSQL_GROUP_SUFFIX}}
   {check}
   h=$(listed "$1" --no-defaults)
   [ -n "$h" ] || h=$(listed "$1")
-  [ -n "$h" ] || {{ echo "$1 does not list its option files" >&2; exit 1; }}
+  [ -n "$h" ] || {{ echo "$1 lists no option files" >&2; exit 1; }}
   h=${{h#*:?}} groups="${{h##*:}} mysqldump mariadb-dump mysqldump$s mariadb-dump$s "
   while case $h in *.cnf*) ;; *) false ;; esac; do
     f=${{h%%.cnf*}}.cnf h=${{h#*.cnf}}
@@ -143,17 +197,31 @@ class LoginOptions:
     """What `LOGIN_OPTIONS` has printed: the `text` of an option file, which may hold passwords.
 
     With `has_wrapper`, the client and the dump program cannot be given that file, and read the user's own.
+    `client_resets` and `dumper_resets` are then the options that undo what else those files set.
     """
 
     text: str = ""
     has_wrapper: bool = False
+    client_resets: tuple[str, ...] = ()
+    dumper_resets: tuple[str, ...] = ()
 
     @classmethod
     def behind_wrapper(cls, all_options: str) -> LoginOptions:
         """Return the login in what `ALL_OPTIONS` has printed. Raise Refused if others could do harm."""
+        client_resets, dumper_resets = [], []
         for option in _OPTION.finditer(all_options):
-            is_harmless = any(fnmatchcase(option["name"].lower(), pattern) for pattern in _HARMLESS)
-            if not is_harmless and not _is_allowed(option):
+            name = option["name"].lower().replace("_", "-")
+            switch = _SWITCH.sub("", name)
+            is_for_client = bool(_CLIENT_GROUP.match(option["group"]))
+            if _is_allowed(option) or any(fnmatchcase(name, pattern) for pattern in _HARMLESS):
+                continue
+            if is_for_client and name == "database":
+                client_resets.append("--database=information_schema")  # MySQL's client accepts no empty name
+            elif is_for_client and switch in _CLIENT_SWITCHES:
+                client_resets.append(f"--loose-skip-{switch}")
+            elif _DUMPER_GROUP.match(option["group"]) and switch in _DUMPER_SWITCHES:
+                dumper_resets.append(f"--skip-{switch}")
+            else:
                 raise Refused(
                     f"{option['file']} sets {option['name']}, which could change what is read or written,"
                     " and a wrapper around the client programs makes them read that file",
@@ -161,7 +229,9 @@ class LoginOptions:
                     code="sql.wrapper",
                 )
         login = _OPTION.sub(lambda option: option[0] if _is_allowed(option) else "", all_options)
-        return cls(login, has_wrapper=True)
+        return cls(
+            login, has_wrapper=True, client_resets=tuple(client_resets), dumper_resets=tuple(dumper_resets)
+        )
 
     @property
     def loose_text(self) -> str:

@@ -13,9 +13,12 @@ from hasteward_sql.mysql.facts.scanner import NAME_STR, unquoted
 ALL = "ALL PRIVILEGES"
 #: The privileges that are needed to load tables, to maintain the marker table, and to rename both.
 TABLE_PRIVILEGES = ("SELECT", "INSERT", "DELETE", "CREATE", "ALTER", "DROP")
-_LINE = re.compile(
-    rf"(GRANT|REVOKE) ([^`(]*?) ON (\*|{NAME_STR})\.\* (?:TO|FROM) ((?:{NAME_STR}|[^\s`])+)", re.DOTALL
+_LINE = re.compile(rf"GRANT ([^`(]*?) ON (\*|{NAME_STR})\.\* TO ((?:{NAME_STR}|[^\s`])+)", re.DOTALL)
+#: MariaDB's DENY and MySQL's partial revoke. Those on routines do not match.
+_DENIAL = re.compile(
+    rf"(?:DENY|REVOKE) ((?:{NAME_STR}|[^`])*?) ON (\*|{NAME_STR})\.(\*|{NAME_STR}) (?:TO|FROM) ", re.DOTALL
 )
+_COLUMN_LIST = re.compile(rf" ?\((?:{NAME_STR}|[^`)])*\)")
 _GRANTEE = re.compile(rf" TO ({NAME_STR})@({NAME_STR})")
 #: MySQL 5.7 prints an account in single quotes, and escapes nothing in it
 _GRANTEE_IN_QUOTES = re.compile(
@@ -28,11 +31,26 @@ _WILDCARDS = {"%": ".*", "_": "."}
 class _GrantLine(NamedTuple):
     """A line of SHOW GRANTS, such as ``GRANT SELECT, INSERT ON `shop`.* TO `app`@`%```."""
 
-    verb: str
     privileges: str
     #: A schema or a pattern in backticks, or ``*`` for the whole server.
     scope: str
     grantee: str
+
+
+@dataclass(frozen=True, slots=True)
+class Denial:
+    """Privileges that a user lacks in spite of its grants: on the server, on a `schema`, or on a `table`.
+
+    A denial on some columns counts for their table.
+    """
+
+    privileges: tuple[str, ...]
+    schema: str = ""
+    table: str = ""
+
+    def covers(self, privilege: str) -> bool:
+        """Return whether this privilege is denied."""
+        return privilege in self.privileges or ALL in self.privileges
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,17 +78,32 @@ class Privileges:
     def lacks(self, wanted: Iterable[str], schema: str | None = None) -> list[str]:
         """Return the `wanted` privileges that the user lacks on `schema`, or globally if it is None."""
         granted = self._granted_on(schema)
-        revoked = self.revoked().get(schema or "", ())
-        return [name for name in wanted if name in revoked or granted.isdisjoint({name, ALL})]
+        denials = [denial for denial in self.revoked() if self.applies_to(denial, schema)]
+        return [
+            name
+            for name in wanted
+            if granted.isdisjoint({name, ALL}) or any(denial.covers(name) for denial in denials)
+        ]
 
     def has_any(self, wanted: Iterable[str]) -> bool:
         """Return whether the user has at least one of these global privileges."""
-        return bool({*wanted, ALL} & self._granted_on(None))
+        return any(not self.lacks([name]) for name in wanted)
 
-    def revoked(self) -> dict[str, list[str]]:
-        """Return, by schema, the privileges that MySQL's partial revokes take away from global grants."""
-        revokes = [line for line in self._lines() if line.verb == "REVOKE"]
-        return {unquoted(line.scope): line.privileges.split(", ") for line in revokes}
+    def revoked(self) -> list[Denial]:
+        """Return what MariaDB's DENY and MySQL's partial revokes take away from the grants."""
+        denials = []
+        for match in filter(None, map(_DENIAL.match, self.grants)):
+            listed, *names = match.groups()
+            privileges = tuple(re.split(", ?", _COLUMN_LIST.sub("", listed)))
+            schema, table = ("" if name == "*" else unquoted(name) for name in names)
+            denials.append(Denial(privileges, schema, table))
+        return denials
+
+    def applies_to(self, denial: Denial, schema: str | None) -> bool:
+        """Return whether `denial` concerns any part of `schema`; for None, whether it is global."""
+        if not denial.schema or denial.schema == schema:
+            return True
+        return schema is not None and not denial.table and bool(self._specificity(denial.schema, schema))
 
     def pattern_for(self, schema: str) -> str:
         """Return what a GRANT must name to cover this schema alone."""
@@ -83,7 +116,7 @@ class Privileges:
         return 1 if pattern in {schema, escape_wildcards(schema)} else 0
 
     def _lines(self) -> list[_GrantLine]:
-        """Parse the grants and revokes on the server and on whole schemas, and skip all other lines."""
+        """Parse the grants on the server and on whole schemas, and skip all other lines."""
         return [_GrantLine(*match.groups()) for match in map(_LINE.match, self.grants) if match]
 
     def _granted_on(self, schema: str | None) -> set[str]:
@@ -94,8 +127,6 @@ class Privileges:
         granted: set[str] = set()
         by_grantee: dict[str, list[tuple[int, list[str]]]] = {}
         for line in self._lines():
-            if line.verb != "GRANT":
-                continue
             if line.scope == "*":
                 granted.update(re.split(", ?", line.privileges))
             elif schema is not None:

@@ -37,7 +37,7 @@ _PASSED = (
 )
 #: never passed on: they would override the options, or the settings of our sessions
 _DROPPED_POSTGRESQL = ("PGHOSTADDR", "PGSERVICE", "PGOPTIONS")
-_DROPPED_MYSQL = ("MYSQL_HOME", "MARIADB_HOME", "MYSQL_GROUP_SUFFIX")
+_DROPPED_MYSQL = ("MYSQL_HOME", "MARIADB_HOME", "MYSQL_GROUP_SUFFIX", "MARIADB_GROUP_SUFFIX")
 _LOCAL = ("localhost", "127.0.0.1", "::1")
 #: the variables that can name a server, and their values for the one that a client finds without them
 _DEFAULTS = {
@@ -50,8 +50,9 @@ _DEFAULTS = {
     "MARIADB_HOST": _LOCAL,
     "MYSQL_TCP_PORT": ("3306",),
     "MYSQL_GROUP_SUFFIX": (),
+    "MARIADB_GROUP_SUFFIX": (),
 }
-_CONNECTION = re.compile(rb"^\s*(?:!include|(?:loose[-_])?(?:host|port|socket|user)\s*=)", re.MULTILINE)
+_CONNECTION = re.compile(rb"^\s*(?:[!?]include|(?:loose[-_])?(?:host|port|socket|user)\s*=)", re.MULTILINE)
 
 
 def apply_environment(
