@@ -1,78 +1,79 @@
-"""What a program sees of a public name, as a line of text. Each release records its own, in its checkout.
+"""The names that the manual shows, each as a line of text.
 
-``python public_names.py MODULE... | sort -u`` made `names.txt` (0.1.0). ``python public_names.py --offered
-MODULE... MODULE:NAME... | sort -u`` made the later ones: every module, what its ``__all__`` offers, and
-the names that the manual showed. Of parameters, `=` marks an optional one and `!` a keyword-only one. After
-`:` stand the members of an enumeration.
+Run with a release, ``python public_names.py CHECKOUT`` prints that release's `manual_names.txt`. A line has
+the parameters of a function or class in parentheses, where `=` marks an optional one and `!` a keyword-only
+one. The other members of a class follow the colon, and its methods have lines of their own.
 """
 
 from __future__ import annotations
 
-import ast
 import enum
 import importlib
 import inspect
+import re
 import sys
 from collections.abc import Iterator
-from types import ModuleType
+from pathlib import Path
 from typing import Any
 
+#: the public modules, and the pages that describe them
+PAGES = {
+    "hasteward": ("docs/developers/api.md", "docs/developers/hooks.md"),
+    "hasteward.testing": ("docs/developers/api-testing.md",),
+    "hasteward.app.front": ("docs/developers/api-front.md",),
+    "hasteward_sql": ("engines/sql/README.md",),
+    "hasteward_sql.mysql": ("engines/sql/README.md",),
+    "hasteward_sql.postgresql": ("engines/sql/README.md",),
+}
+_MARKS = {
+    inspect.Parameter.KEYWORD_ONLY: "!",
+    inspect.Parameter.VAR_POSITIONAL: "*",
+    inspect.Parameter.VAR_KEYWORD: "**",
+}
 
-def parameters(function: Any) -> list[str]:
-    """Each with its marks; none of what is written in C."""
-    marks = {inspect.Parameter.KEYWORD_ONLY: "!", inspect.Parameter.VAR_POSITIONAL: "*"}
-    marks[inspect.Parameter.VAR_KEYWORD] = "**"
-    try:
-        found = inspect.signature(function).parameters.values()
-    except ValueError:
+
+def parameters(value: Any) -> list[str]:
+    """Return the marked parameters of a function, or of a class that a program can create."""
+    function = getattr(value, "__func__", value)
+    is_abstract = isinstance(value, enum.EnumMeta) or getattr(value, "_is_protocol", False)
+    if is_abstract or not (inspect.isfunction(function) or inspect.isclass(function)):
         return []
-    return [f"{marks.get(one.kind, '')}{one.name}{'' if one.default is one.empty else '='}" for one in found]
+    try:
+        signature = inspect.signature(function)
+    except ValueError:  # it is written in C
+        return []
+    marked = []
+    for parameter in signature.parameters.values():
+        optional = "" if parameter.default is parameter.empty else "="
+        marked.append(f"{_MARKS.get(parameter.kind, '')}{parameter.name}{optional}")
+    return marked
 
 
-def described(path: str, thing: Any) -> Iterator[str]:
-    """The line of a name, and those of what a class adds to it."""
-    thing = getattr(thing, "__func__", thing)
-    if isinstance(thing, enum.EnumMeta):
-        yield f"{path}: {' '.join(thing.__members__)}"
-    elif inspect.isclass(thing):
-        taken = [] if getattr(thing, "_is_protocol", False) else parameters(thing)
-        yield f"{path}({' '.join(taken)})"
-        known = {one.strip("!*=") for one in taken}
-        for name, value in sorted(vars(thing).items()):
-            if not name.startswith(("_", "test_")) and name not in known:
-                yield from described(f"{path}.{name}", value)
-    else:
-        yield f"{path}({' '.join(parameters(thing))})" if inspect.isfunction(thing) else path
+def _line(path: str, value: Any, members: list[str]) -> str:
+    taken = " ".join(parameters(value))
+    return path + (f"({taken})" if taken else "") + (f": {' '.join(members)}" if members else "")
 
 
-def defined(module: ModuleType) -> Iterator[str]:
-    """Names that get their value in the module itself."""
-    for node in ast.parse(inspect.getsource(module)).body:
-        if isinstance(node, ast.FunctionDef | ast.ClassDef):
-            yield node.name
-        elif isinstance(node, ast.Assign | ast.AnnAssign):
-            targets = node.targets if isinstance(node, ast.Assign) else [node.target]
-            yield from (one.id for one in targets if isinstance(one, ast.Name))
+def _lines(path: str, value: Any, shown: set[str]) -> Iterator[str]:
+    """Yield the line of a name, and those of its methods. Only members among the words `shown` count."""
+    own = vars(value) if inspect.isclass(value) else {}
+    taken = {parameter.strip("!*=") for parameter in parameters(value)}
+    members = sorted(name for name in own.keys() & shown - taken if not name.startswith(("_", "test_")))
+    methods = [name for name in members if inspect.isroutine(own[name]) and parameters(getattr(value, name))]
+    yield _line(path, value, [name for name in members if name not in methods])
+    for method in methods:
+        yield _line(f"{path}.{method}", getattr(value, method), [])
 
 
-def lines(module: ModuleType) -> Iterator[str]:
-    """Of all that the module defines, and the names that it passes on."""
-    own = {name for name in defined(module) if not name.startswith("_")}
-    for name in own:
-        yield from described(f"{module.__name__}.{name}", getattr(module, name))
-    yield from (f"{module.__name__}.{name}" for name in {*getattr(module, "__all__", ())} - own)
-
-
-def offered(target: str) -> Iterator[str]:
-    """The lines of ``MODULE:NAME``, or of a module and its ``__all__``."""
-    path, _, name = target.partition(":")
-    module = importlib.import_module(path)
-    yield path
-    for each in [name] if name else getattr(module, "__all__", ()):
-        yield from described(f"{path}.{each}", getattr(module, each))
+def shown_names(checkout: Path) -> Iterator[str]:
+    for module_name, pages in PAGES.items():
+        module = importlib.import_module(module_name)
+        text = "\n".join((checkout / page).read_text(encoding="utf-8") for page in pages)
+        code = " ".join(re.findall(r"```.*?```|`[^`]+`", text, re.DOTALL))
+        shown = set(re.findall(r"\w+", code))
+        for name in sorted(shown.intersection(module.__all__)):
+            yield from _lines(f"{module_name}:{name}", getattr(module, name), shown)
 
 
 if __name__ == "__main__":
-    only_offered = sys.argv[1] == "--offered"
-    for argument in sys.argv[1 + only_offered :]:
-        print(*offered(argument) if only_offered else lines(importlib.import_module(argument)), sep="\n")
+    print(*shown_names(Path(sys.argv[1])), sep="\n")

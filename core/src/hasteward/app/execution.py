@@ -618,7 +618,31 @@ class Execution:
     def _write_report(self, text: str) -> None:
         """Write the report file. A failure is only a warning."""
         try:
-            with output_file.opened(self.report_file, f"{self.run.id}-report", force=True) as file:
+            with output_file.opened(self.report_file, force=True) as file:
                 file.write(memoryview(text.encode()))
         except HastewardError as error:
             self.warn("report.failed", f"there is no run report: {error.message}")
+
+    # -- older forms ---------------------------------------------------------------------------------------
+
+    def start(
+        self,
+        act: Callable[[], tuple[Any, ExitCode]],
+        *,
+        prepare: Callable[[], None] = lambda: None,
+        may_idle: bool = False,
+        observed: bool = False,
+    ) -> Finished:
+        """Call `prepare`, `begin_if_observed` unless `may_idle`, `act`, and then `finish` or `fail`."""
+        try:
+            prepare()
+            if not may_idle:
+                self.begin_if_observed(always=observed)
+            data, status = act()
+        except (Exception, KeyboardInterrupt) as failure:  # noqa: BLE001  everything ends as one error
+            return self.fail(failure)
+        return self.finish(data, status)
+
+    def carry_out(self, act: Callable[[], tuple[Any, ExitCode]]) -> Finished:
+        """Like `start`, but observers hear of the run only if `act` calls `begin`."""
+        return self.start(act, may_idle=True)

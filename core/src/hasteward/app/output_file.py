@@ -33,7 +33,7 @@ class Files(Protocol):
     def check(self, name: str, *, force: bool) -> None:
         """Raise InvalidInput if the file cannot be written."""
 
-    def opened(self, name: str, run: str, *, force: bool) -> contextlib.AbstractContextManager[Writer]:
+    def opened(self, name: str, *, force: bool) -> contextlib.AbstractContextManager[Writer]:
         """Write the file, which appears only if the block ends without an error."""
 
 
@@ -119,11 +119,10 @@ def _is_stream(path: Path) -> bool:
 
 
 @contextlib.contextmanager
-def opened(name: str, run: str, *, force: bool) -> Iterator[Writer]:
+def opened(name: str, *, force: bool) -> Iterator[Writer]:
     """Write to `name`. The file appears, complete and synced to disk, only if the block ends without an
     error.
     """
-    del run  # unused, but part of the released signature
     if name == STDOUT:
         yield _CheckedWriter(sys.stdout.buffer, "standard output")
         with _converting_errors("standard output"):

@@ -11,7 +11,7 @@ from hasteward.domain.errors import InvalidInput
 
 
 def test_while_it_is_written_there_is_nothing_that_a_kill_could_leave(tmp_path: Path) -> None:
-    with output_file.opened(str(tmp_path / "dump.sql"), "run", force=False) as file:
+    with output_file.opened(str(tmp_path / "dump.sql"), force=False) as file:
         file.write(memoryview(b"secrets"))
         assert list(tmp_path.iterdir()) == []
 
@@ -20,7 +20,7 @@ def test_while_it_is_written_there_is_nothing_that_a_kill_could_leave(tmp_path: 
 
 def test_a_file_that_has_appeared_meanwhile_stays(tmp_path: Path) -> None:
     path = tmp_path / "dump.sql"
-    with pytest.raises(InvalidInput, match="exists"), output_file.opened(str(path), "run", force=False):
+    with pytest.raises(InvalidInput, match="exists"), output_file.opened(str(path), force=False):
         path.write_text("by hand")
 
     assert [path.read_text() for path in tmp_path.iterdir()] == ["by hand"]

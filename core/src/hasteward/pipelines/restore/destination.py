@@ -112,21 +112,6 @@ def require_in_backup(manifest: Manifest, databases: Sequence[str], table: str) 
         )
 
 
-def emptied_tables(manifest: Manifest, options: RestoreOptions) -> list[str]:
-    """Return the tables that the restore would leave empty, because their rows are not in the backup.
-
-    There are none with ``--as`` or ``--table`` (`only_adds`), which replace no database.
-    """
-    if options.only_adds:
-        return []
-    without_rows = DumpCatalog(manifest.catalog).without_rows
-    restored = [name for name in without_rows if not options.databases or name in options.databases]
-    tables: list[str] = []
-    for database in restored:
-        tables.extend(f"{database}.{table}" for table in without_rows[database])
-    return tables
-
-
 def plan_notes(snapshot: Snapshot, cluster: ClusterRef, options: RestoreOptions) -> Iterator[str]:
     """Yield the notes for a restore's plan: whose data goes where, and what the backup leaves out."""
     if options.from_cluster:

@@ -106,7 +106,7 @@ class MissingRows:
         )
 
     def warning(self) -> Warned:
-        """Return what to say after the restore. An older release that follows a Job shows only this."""
+        """Return what to say after the restore."""
         text = f"the rows of {self.names} are not restored, because they could not be read for this backup"
         whereabouts = self._whereabouts or f"; {_NO_HOLDER}"
         return Warned("restore.unread_table", f"{text}{whereabouts}")

@@ -119,7 +119,7 @@ def _snapshot_facts(data: BackupData, paint: Paint, *, members: bool, verbose: b
 
 
 def _growth(data: BackupData) -> str:
-    """Describe what the backup has added. A PVC's Job of an earlier release reports no compressed size."""
+    """Describe what the backup has added. The compressed size may be unknown."""
     if data.stored is None:
         return f"{size(data.added)} new, before compression"
     return f"{size(data.stored)} added to the repository"

@@ -78,7 +78,7 @@ class RowDiffRequest(CompareParameters):
         with ExitStack() as stack:
             script = None
             if self.file and not run.dry_run:
-                output = run.world.output.opened(self.file, run.run.id, force=self.force)
+                output = run.world.output.opened(self.file, force=self.force)
                 script = _ScriptSink(stack.enter_context(output))
             comparison = ComparisonRun(
                 ClusterHistory(engine, context, self.cluster.cluster, repository),

@@ -88,7 +88,7 @@ class ExportRequest:
             result = ExportResult("", "", 0, 0, proven=False, seconds=0.0)
         else:
             context = run.context(self.cluster)
-            with run.world.output.opened(self.file, run.run.id, force=self.force) as output:
+            with run.world.output.opened(self.file, force=self.force) as output:
                 result = export(
                     context,
                     repository,

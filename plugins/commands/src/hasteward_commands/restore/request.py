@@ -109,7 +109,6 @@ class RestoreData(Result):
     take_over: str = ""
     recovery: PointInTimeData | None = None
     skipped: tuple[SkippedObjectData, ...] = ()
-    # These are plain values, because an older release cannot read a Job's result with a new class in it.
     missing_rows: tuple[str, ...] = ()
     missing_rows_hints: tuple[str, ...] = ()
     passed_over: tuple[dict[str, Any], ...] = ()

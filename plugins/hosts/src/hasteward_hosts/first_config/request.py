@@ -220,10 +220,10 @@ class FirstConfigRequest:
                 url = notifications.ask_for_url(self.console, self.mail_server)
             if url:
                 recovery.document["notify"] = [url]
-            self._prepare(run, force=present is not None)
+            self._prepare(force=present is not None)
             if aside:
-                _write(run, aside, present or b"")
-            _write(run, self.file, recovery.text().encode(), force=present is not None)
+                _write(aside, present or b"")
+            _write(self.file, recovery.text().encode(), force=present is not None)
             record_takeover(self.file, run.clock.now())
             outcome = next_steps(recovery, self.file, partial(_first_problem, run))
         return FirstConfigData(
@@ -286,10 +286,10 @@ class FirstConfigRequest:
             for request, about in discovered
         )
         if not run.dry_run:
-            self._prepare(run, force=False)
+            self._prepare(force=False)
             if missing:
                 run.repository(self.repository).init()
-            _write(run, self.file, text.encode())
+            _write(self.file, text.encode())
         shown = without_passwords(self.repository.location)
         return FirstConfigData(
             file=str(self.file),
@@ -345,7 +345,7 @@ class FirstConfigRequest:
     def _password_file(self) -> str:
         return str(self.values.get(password.FILE) or "")
 
-    def _prepare(self, run: Execution, *, force: bool) -> None:
+    def _prepare(self, *, force: bool) -> None:
         """Create the configuration's folder, check that the file can be written, and write a new password."""
         try:
             self.file.parent.mkdir(parents=True, exist_ok=True)
@@ -355,7 +355,7 @@ class FirstConfigRequest:
             ) from error
         output_file.check(str(self.file), force=force)
         if self.new_password:
-            _write(run, Path(self._password_file), f"{self.new_password}\n".encode())
+            _write(Path(self._password_file), f"{self.new_password}\n".encode())
 
 
 @dataclass(frozen=True, slots=True)
@@ -395,7 +395,7 @@ def _first_problem(run: Execution, request: ClusterRequest) -> tuple[str, str]:
     return "", ""
 
 
-def _write(run: Execution, path: Path, content: bytes, *, force: bool = False) -> None:
+def _write(path: Path, content: bytes, *, force: bool = False) -> None:
     """Write a file atomically, readable only by its owner. Only `force` replaces an existing file."""
-    with output_file.opened(str(path), run.run.id, force=force) as file:
+    with output_file.opened(str(path), force=force) as file:
         file.write(memoryview(content))

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import getpass
 import os
-import secrets
 import shlex
 import shutil
 import signal
@@ -320,7 +319,7 @@ def _write(texts: Mapping[str, str]) -> None:
             # a masked unit is a link to /dev/null, which must not be written through
             if Path(name).is_symlink():
                 Path(name).unlink()
-            with output_file.opened(name, secrets.token_hex(8), force=True) as file:
+            with output_file.opened(name, force=True) as file:
                 file.write(memoryview(text.encode()))
             Path(name).chmod(0o644)
 

@@ -192,7 +192,7 @@ class _Output:
     def write(self, data: bytes) -> None:
         """Append data to the file and to its digest. The first call opens the file."""
         if self._file is None:
-            opened = self._run.world.output.opened(self._name, self._run.run.id, force=self._force)
+            opened = self._run.world.output.opened(self._name, force=self._force)
             self._file = self._stack.enter_context(opened)
         self._digest.update(data)
         self._file.write(memoryview(data))

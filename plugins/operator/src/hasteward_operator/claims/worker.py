@@ -226,12 +226,12 @@ class _RemoteOutput:
         """Do nothing: the output file is on the user's machine, and was checked there."""
 
     @contextlib.contextmanager
-    def opened(self, name: str, run: str, *, force: bool) -> Iterator[Writer]:
+    def opened(self, name: str, *, force: bool) -> Iterator[Writer]:
         """Yield a writer that sends the data to the user's machine, which opens the real file.
 
         So the arguments are not needed here. `digest` is set only if the block ends without an error.
         """
-        del name, run, force
+        del name, force
         yield self
         self.digest = self._digest.hexdigest()
 
