@@ -1,8 +1,8 @@
 """Histories of a real MariaDB server with saved logs, branches and losses.
 
-Run with a release and its own `tests/support`, this fills the folder that its argument names with the content
-of that release's `mariadb.tar.xz`. Each history has a subfolder with the disks /srv and /mnt, and with the
-release's answers in `answers.json`.
+Run with a release and its own `tests/support`, this fills the folder that its first argument names with the
+content of that release's `mariadb.tar.xz`. Further arguments select some of the `PLAYS`. Each history has a
+subfolder with the disks /srv and /mnt, and with the release's answers in `answers.json`.
 """
 
 from __future__ import annotations
@@ -42,17 +42,23 @@ schedule = "*/5 * * * *"
 SCHEMA = """CREATE DATABASE shop;
 CREATE TABLE shop.orders (id INT PRIMARY KEY, note TEXT); CREATE TABLE shop.letters LIKE shop.orders"""
 LETTERS = "INSERT INTO shop.letters SELECT seq, REPEAT('letter ', 300) FROM shop.seq_1_to_1000"
+#: a dump with six digits rounds both values
+READINGS = """CREATE TABLE shop.readings (id INT PRIMARY KEY, note TEXT, value FLOAT);
+INSERT INTO shop.readings VALUES (1, 'small', 1.2345678), (2, 'large', 16777216)"""
+VISITS = """CREATE TABLE shop.visits (id INT PRIMARY KEY, note TEXT) ENGINE=MyISAM;
+INSERT INTO shop.visits VALUES (1, 'a visit')"""
+JOBS = "INSERT INTO shop.jobs SELECT {first} + seq, REPEAT('job ', 20) FROM shop.seq_1_to_999 LIMIT {count}"
 
 
 class Recorder(MariadbHost):
     """A host whose disks are copied to `destination` at some points of its history."""
 
-    def __init__(self, folder: Path, destination: Path) -> None:
+    def __init__(self, folder: Path, destination: Path, settings: str = SETTINGS) -> None:
         super().__init__(folder)
         self.destination = destination
         self.orders = 0
         (folder / "srv").mkdir()
-        (folder / "srv/config.toml").write_text(SETTINGS)
+        (folder / "srv/config.toml").write_text(settings)
         write_repository(folder / "mnt/backups", PASSWORD)
 
     def succeed(self, *argv: str, status: int = 0) -> Any:
@@ -84,7 +90,9 @@ class Recorder(MariadbHost):
 
 def _copy_disks(source: Path, destination: Path) -> None:
     for disk in ("srv", "mnt"):
-        shutil.copytree(source / disk, destination / disk, ignore=shutil.ignore_patterns(".*"))
+        shutil.copytree(
+            source / disk, destination / disk, ignore=shutil.ignore_patterns(".*", "hasteward-reserve-*")
+        )
 
 
 def play_logs(host: Recorder) -> None:
@@ -173,6 +181,62 @@ def play_losses(host: Recorder) -> None:
         host.keep("accepted-gap")
 
 
+def play_healing(host: Recorder) -> None:
+    """For one run of the log job, the server has an old copy of its data directory."""
+    old_copy = host.folder / "old-copy"
+    current = host.folder / "current"
+    with host.server(server_id=1):
+        host.sql(SCHEMA)
+        host.order()
+        host.succeed("run", "backup")
+    shutil.copytree(host.data_directory, old_copy)
+    with host.server(server_id=1):
+        host.order_and_save_logs()
+    host.data_directory.rename(current)
+    old_copy.rename(host.data_directory)
+    with host.server(server_id=1):
+        host.succeed("run", "logs", status=5)
+    host.lose_server()
+    current.rename(host.data_directory)
+    with host.server(server_id=1):
+        host.order_and_save_logs()
+        host.order_and_save_logs()
+    host.keep("healed-break")
+
+
+def play_inexact_rows(host: Recorder) -> None:
+    with host.server(server_id=1):
+        host.sql(f"{SCHEMA}; {READINGS}; {VISITS}")
+        host.order()
+        (gap,) = host.back_up()["gaps"]
+        host.order_and_save_logs()
+        host.keep("float-and-myisam")
+
+        host.succeed("accept", "-c", "shop", "--gap", gap["id"], "--yes")
+        host.order()
+        host.back_up()
+        host.order_and_save_logs()
+        host.keep("accepted-myisam")
+
+
+def play_ordinary_changes(host: Recorder) -> None:
+    """`jobs` is a queue that is emptied every other night. `letters` is renamed before the last backup."""
+    with host.server(server_id=1):
+        host.sql(f"{SCHEMA}; {LETTERS}; CREATE TABLE shop.jobs LIKE shop.orders")
+        host.order()
+        for night, waiting in enumerate((3, 0, 400, 0, 300)):
+            host.sql("DELETE FROM shop.jobs")
+            host.sql(JOBS.format(first=1000 * night, count=waiting))
+            if night == 4:
+                host.sql("RENAME TABLE shop.letters TO shop.mail")
+            host.answer("backup", "-c", "shop")
+        host.order_and_save_logs()
+        host.keep("queue-and-move")
+
+
+PLAYS = (play_logs, play_branches, play_losses, play_healing, play_inexact_rows, play_ordinary_changes)
+
+
 def record_answers(history: Path, scratch: Path) -> None:
     """Answer the questions in a history's `answers.json`, on copies of its disks."""
     file = history / "answers.json"
@@ -198,13 +262,17 @@ def record_answers(history: Path, scratch: Path) -> None:
     file.write_text(json.dumps(answers, indent=1))
 
 
-def record(destination: Path) -> None:
+def record(destination: Path, names: list[str]) -> None:
     with tempfile.TemporaryDirectory() as scratch:
-        for play in (play_logs, play_branches, play_losses):
-            play(Recorder(Path(scratch, play.__name__), destination))
-        for history in destination.iterdir():
-            record_answers(history, Path(scratch))
+        for play in PLAYS:
+            if names and play.__name__ not in names:
+                continue
+            histories = Path(scratch, f"of-{play.__name__}")
+            play(Recorder(Path(scratch, play.__name__), histories))
+            for history in histories.iterdir():
+                record_answers(history, Path(scratch))
+            shutil.copytree(histories, destination, dirs_exist_ok=True)
 
 
 if __name__ == "__main__":
-    record(Path(sys.argv[1]))
+    record(Path(sys.argv[1]), sys.argv[2:])

@@ -15,12 +15,20 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
+import earlier
 from earlier import EarlierClock
 from own_machine import NOBODY, Machine
 
 PASSWORD = "released"
 CONFIG = "/srv/config.toml"
-_VARIABLES = {"RESTIC_PASSWORD": PASSWORD, "XDG_STATE_HOME": "/srv/state", "TMPDIR": "/var/tmp"}
+_VARIABLES = {
+    "RESTIC_PASSWORD": PASSWORD,
+    "XDG_STATE_HOME": "/srv/state",
+    "TMPDIR": "/var/tmp",
+    "PYTHONPATH": "/srv/site",  # a history may have an engine of its own
+}
+#: of the release or of today, whichever runs this module
+_CHECKOUT = Path(earlier.__file__).parents[2]
 _SOCKET = "/var/mariadb.sock"
 _SERVER_OPTIONS = (
     "--no-defaults",
@@ -51,6 +59,11 @@ class MariadbHost(Machine):
         (self.etc / "hosts").write_text("127.0.0.1 localhost db1\n")
         self.data_directory = folder / "var/mariadb"
 
+    def _box(self) -> list[str | Path]:
+        """The host's own /var would hide a checkout below this machine's."""
+        checkout: list[str | Path] = ["--ro-bind", _CHECKOUT, _CHECKOUT]
+        return super()._box() + (checkout if _CHECKOUT.is_relative_to("/var") else [])
+
     def answer(self, *argv: str, at: datetime | None = None) -> Any:
         """Run a command, now or `at` an earlier time, and return its whole JSON document."""
         program = ["hasteward"]
@@ -79,6 +92,8 @@ class MariadbHost(Machine):
             summary = "GROUP_CONCAT(id ORDER BY id)" if table == "orders" else "COUNT(*)"
             query = f"SELECT {summary}, SUM(CRC32(CONCAT(id, note))) FROM shop.{table}"  # noqa: S608  our own table
             rows[table] = self.sql(query)
+        if "readings" in rows:
+            rows["floats"] = self.sql("SELECT CAST(value AS DOUBLE) FROM shop.readings ORDER BY id")
         return rows
 
     @contextmanager

@@ -20,7 +20,7 @@ from tests.compatibility.console_routes import routes
 HERE = Path(__file__).parent
 RECORDS = {
     release: tomllib.loads((HERE / release / "command_line.toml").read_text())
-    for release in ("c8f2157f", "4866807c", "985aa077", "a798272d", "9a6f843c")
+    for release in ("c8f2157f", "4866807c", "985aa077", "a798272d", "9a6f843c", "4a3ececa")
 }
 SCHEMAS = Path(__file__).parents[2] / "docs" / "reference" / "schema"
 pytestmark = [pytest.mark.usefixtures("no_settings"), pytest.mark.no_cover]
@@ -103,7 +103,14 @@ def unpacked(archive: Path) -> dict[str, bytes]:
 
 @pytest.mark.parametrize(
     ("release", "commands"),
-    [("c8f2157f", 31), ("4866807c", 43), ("985aa077", 48), ("a798272d", 48), ("9a6f843c", 49)],
+    [
+        ("c8f2157f", 31),
+        ("4866807c", 43),
+        ("985aa077", 48),
+        ("a798272d", 48),
+        ("9a6f843c", 49),
+        ("4a3ececa", 49),
+    ],
 )
 def test_the_json_of_every_command_has_only_grown(release: str, commands: int) -> None:
     released = {name: json.loads(text) for name, text in unpacked(HERE / release / "schemas.tar.xz").items()}
@@ -122,7 +129,7 @@ def broken(before: set[str], today: set[str], *, sent: str) -> set[str]:
     return (before - today - demands) | (demands - before)
 
 
-@pytest.mark.parametrize("release", ["4866807c", "985aa077", "a798272d", "9a6f843c"])
+@pytest.mark.parametrize("release", ["4866807c", "985aa077", "a798272d", "9a6f843c", "4a3ececa"])
 @pytest.mark.always
 def test_the_console_has_its_pages_and_its_api_has_only_grown(release: str) -> None:
     def offered(console: Any) -> Iterator[str]:
@@ -146,7 +153,7 @@ def test_the_console_has_its_pages_and_its_api_has_only_grown(release: str) -> N
     assert not broken(before, set(offered(routes())), sent=" request ")
 
 
-@pytest.mark.parametrize("release", ["4866807c", "985aa077", "a798272d", "9a6f843c"])
+@pytest.mark.parametrize("release", ["4866807c", "985aa077", "a798272d", "9a6f843c", "4a3ececa"])
 def test_the_custom_resources_have_only_grown(release: str) -> None:
     def offered(text: bytes) -> Iterator[str]:
         spec = yaml.safe_load(text)["spec"]

@@ -1,4 +1,4 @@
-"""Today's code reads the saved logs, branches and losses that 9a6f843c has stored for a real MariaDB.
+"""Today's code reads the saved logs, branches and losses that releases have stored for a real MariaDB.
 
 `mariadb.tar.xz` has the disks of a host at these points of `mariadb_histories`, with that release's answers:
 
@@ -9,11 +9,19 @@
 - `open-fork`: the old primary was backed up after a failover. In `accepted-fork`, its branch was given up.
 - `open-gap`: a table was emptied, and the backup before is pinned. In `closed-gap`, the table is back.
 - `accepted-gap`: the table was dropped later, and that gap was accepted.
+
+Since 4a3ececa, there are also:
+
+- `healed-break`: the log job has recorded a break, and its next run has found the log whole again.
+- `float-and-myisam`: the dump has rounded FLOAT values, and a MyISAM table is a gap. In `accepted-myisam`,
+  that gap was accepted.
+- `queue-and-move`: the manifests have learnt that a table is a queue, and another table was renamed.
 """
 
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -36,11 +44,19 @@ HISTORIES = (
     "closed-gap",
     "accepted-gap",
 )
+LATER_HISTORIES = ("healed-break", "float-and-myisam", "queue-and-move", "accepted-myisam")
+#: as ``RELEASE/HISTORY``
+ALL_HISTORIES = (
+    *(f"9a6f843c/{name}" for name in HISTORIES),
+    *(f"4a3ececa/{name}" for name in (*HISTORIES, *LATER_HISTORIES)),
+)
+#: other histories or tests restore much the same
+_RARELY_RESTORED = ("pieces", "closed-gap", "accepted-gap", "queue-and-move")
 #: The outcomes that have changed, by history and options. The release took the newest backup without regard
 #: to its branch, even if that branch was given up, and left out the saved logs of the other branch.
 CORRECTED = {
-    ("open-fork", "--at latest"): (["snapshot.forked"], ""),
-    ("accepted-fork", "--at latest"): ([], "1,2,3,4"),
+    ("9a6f843c/open-fork", "--at latest"): (["snapshot.forked"], ""),
+    ("9a6f843c/accepted-fork", "--at latest"): ([], "1,2,3,4"),
 }
 
 
@@ -54,8 +70,21 @@ class UpgradedHost(MariadbHost):
 
 @pytest.fixture
 def host(history: str, tmp_path: Path) -> UpgradedHost:
-    unpack("9a6f843c", "mariadb.tar.xz", tmp_path)
-    return UpgradedHost(tmp_path / history)
+    release, _, name = history.partition("/")
+    unpack(release, "mariadb.tar.xz", tmp_path)
+    return UpgradedHost(tmp_path / name)
+
+
+def histories(*, long: Callable[[str], bool]) -> pytest.MarkDecorator:
+    """Run a test for every history, and mark it as `long` for some."""
+    cases = [pytest.param(name, marks=[pytest.mark.long] if long(name) else []) for name in ALL_HISTORIES]
+    return pytest.mark.parametrize("history", cases)
+
+
+def is_repeated(history: str) -> bool:
+    """Return whether a history is also recorded for an earlier release, or differs little from another."""
+    release, _, name = history.partition("/")
+    return release == "4a3ececa" and name in {*HISTORIES, "accepted-myisam"}
 
 
 def alerts(answer: Any) -> set[str]:
@@ -84,7 +113,7 @@ def backups(answer: Any) -> list[dict[str, Any]]:
     return rows
 
 
-@pytest.mark.parametrize("history", HISTORIES)
+@histories(long=is_repeated)
 def test_the_backups_and_their_gaps_are_listed_and_no_alert_is_new(host: UpgradedHost) -> None:
     today = {name: host.answer(*command, at=host.upgrade_time) for name, command in LISTINGS.items()}
 
@@ -94,7 +123,7 @@ def test_the_backups_and_their_gaps_are_listed_and_no_alert_is_new(host: Upgrade
     assert today["backups"]["data"]["openGaps"] == host.released["backups"]["data"]["openGaps"]
 
 
-@pytest.mark.parametrize("history", HISTORIES)
+@histories(long=is_repeated)
 def test_a_prune_removes_no_snapshot_that_the_release_keeps(host: UpgradedHost) -> None:
     before = host.snapshot_ids()
 
@@ -105,20 +134,7 @@ def test_a_prune_removes_no_snapshot_that_the_release_keeps(host: UpgradedHost) 
     assert kept_by_release - set(host.snapshot_ids()) == set()
 
 
-@pytest.mark.parametrize(
-    "history",
-    [
-        pytest.param("pieces", marks=pytest.mark.long),
-        "reset",
-        "lost-server",
-        "replaced-server",
-        "open-fork",
-        "accepted-fork",
-        "open-gap",
-        pytest.param("closed-gap", marks=pytest.mark.long),
-        pytest.param("accepted-gap", marks=pytest.mark.long),
-    ],
-)
+@histories(long=lambda name: is_repeated(name) or name.endswith(_RARELY_RESTORED))
 def test_a_new_server_gets_the_rows_that_the_release_restores(host: UpgradedHost, history: str) -> None:
     for restore in host.released["restores"]:
         options = restore["options"]
@@ -128,3 +144,16 @@ def test_a_new_server_gets_the_rows_that_the_release_restores(host: UpgradedHost
             assert (outcome["errors"], order_ids) == corrected
         else:
             assert outcome == restore["outcome"], options
+
+
+@pytest.mark.parametrize("history", ["4a3ececa/queue-and-move"])
+def test_the_next_backups_are_compared_with_those_that_know_a_queue_and_a_move(host: UpgradedHost) -> None:
+    with host.server(server_id=99):
+        assert host.answer("restore", "-c", "shop", "--yes")["exitCode"] == 0
+        unchanged = host.answer("backup", "-c", "shop")
+        host.sql("TRUNCATE shop.mail")
+        emptied = host.answer("backup", "-c", "shop")
+
+    assert (unchanged["exitCode"], unchanged["data"]["gaps"]) == (0, [])
+    (gap,) = emptied["data"]["gaps"]
+    assert (emptied["exitCode"], gap["lastWithout"]) == (5, unchanged["data"]["snapshot"])

@@ -1,4 +1,4 @@
-"""What c8f2157f, 4866807c, 985aa077, a798272d and 9a6f843c have stored is read as it was meant.
+"""What the releases from c8f2157f to 4a3ececa have stored is read as it was meant.
 
 `office.tar.xz` holds the repository after ``hasteward run`` of that commit with `config.toml` (backup,
 verdict, record of the check), and its answers to ``get``; since 4866807c also the state of its jobs and runs.
@@ -31,11 +31,13 @@ from hasteward_operator.runners.task_records import HistoryLimits, TaskRecords
 from tests.compatibility.released_files import unpack
 
 HERE = Path(__file__).parent
-since_4866807c = pytest.mark.parametrize("release", ["4866807c", "985aa077", "a798272d", "9a6f843c"])
+since_4866807c = pytest.mark.parametrize(
+    "release", ["4866807c", "985aa077", "a798272d", "9a6f843c", "4a3ececa"]
+)
 pytestmark = pytest.mark.usefixtures("no_settings")
 
 
-@pytest.fixture(params=["c8f2157f", "4866807c", "985aa077", "a798272d", "9a6f843c"])
+@pytest.fixture(params=["c8f2157f", "4866807c", "985aa077", "a798272d", "9a6f843c", "4a3ececa"])
 def release(request: pytest.FixtureRequest) -> str:
     return str(request.param)
 
@@ -77,6 +79,7 @@ def test_the_last_check_is_known(office: Any, release: str) -> None:
         "985aa077": "2026-12-31T03:33",
         "a798272d": "2027-01-01T19:40",
         "9a6f843c": "2027-01-03T12:36",
+        "4a3ececa": "2027-01-05T14:04",
     }
 
     (repository,) = office("get", "repositories")["repositories"]

@@ -144,7 +144,7 @@ def test_its_output_can_be_applied_twice_and_replaces_no_lost_repository(
 
 @pytest.mark.servers
 @pytest.mark.long
-@pytest.mark.parametrize("release", ["4866807c", "985aa077", "a798272d", "9a6f843c"])
+@pytest.mark.parametrize("release", ["4866807c", "985aa077", "a798272d", "9a6f843c", "4a3ececa"])
 def test_the_installation_of_a_release_upgrades_in_place(
     release: str, chart: Path, bare: Lab, there: Callable[..., str]
 ) -> None:
