@@ -26,6 +26,7 @@ from hasteward.kit.kubernetes.helper_starts import ENDED, POLL_SECONDS, remove_p
 from hasteward.kit.kubernetes.lease import holder_of, is_dead_here
 from hasteward.kit.kubernetes.trial_pods import TRIAL_SUFFIX
 from hasteward.kit.kubernetes.waiting import Wait
+from hasteward.kit.scratch.space import SPACE_FUNCTIONS
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PODS, ApiNotFound, Json, PodRef
 from hasteward.streams.wrapper import READ_MARK, STREAM_MARK
@@ -47,9 +48,17 @@ _STREAM_PATTERNS = " ".join(f"-e '[{mark[0]}]{mark[1:]}[-:]'" for mark in (STREA
 _EXIT_WHEN_IDLE = f"""
 i=0
 while [ "$i" -lt 10 ]; do
-  sleep "$1"
+  sleep "$1" & wait $!
   if grep -qs {_STREAM_PATTERNS} /proc/[0-9]*/cmdline; then i=0; else i=$((i + 1)); fi
 done
+"""
+#: the exit status of a helper pod that has ended before its volume was full; the number of ENOSPC
+OUT_OF_SPACE = 28
+#: Precedes `_EXIT_WHEN_IDLE`, and watches the folder $2. All processes of a container end with its first one.
+_EXIT_WHEN_SHORT = f"""{SPACE_FUNCTIONS}
+trap 'exit {OUT_OF_SPACE}' USR1
+measure "$2"
+await_shortage "$2" && kill -USR1 $$ &
 """
 
 
@@ -98,7 +107,7 @@ class Helper:
 
     `seconds` is the pod's deadline; Kubernetes ends it then, even if hasteward is dead. `idle` ends it
     earlier, after so many seconds without a stream of ours, so that the pod of a dead run does not occupy its
-    volumes until the deadline.
+    volumes until the deadline. Such a pod also exits with `OUT_OF_SPACE` before its scratch PVC is full.
 
     `labels` are for network policies and MUST NOT match a selector of the database's Services. `cluster` is
     recorded in labels, so that a later run finds the pod if this one dies. `scratch` are the only writable
@@ -173,6 +182,9 @@ def _command(helper: Helper) -> list[str]:
     """Return the container's command, which only keeps the pod alive until it is idle or its time is up."""
     if helper.idle:
         check_interval = max(1, helper.idle // 10)  # the script exits after ten idle checks
+        # The kubelet limits a folder on the node, but many storage classes let a PVC fill a shared disk.
+        if claimed := [scratch.path for scratch in helper.scratch if scratch.claim]:
+            return ["sh", "-c", _EXIT_WHEN_SHORT + _EXIT_WHEN_IDLE, "sh", str(check_interval), claimed[0]]
         return ["sh", "-c", _EXIT_WHEN_IDLE, "sh", str(check_interval)]
     return ["sleep", str(helper.seconds)]
 

@@ -2,12 +2,13 @@
 
 A small shell process, the guard, waits beside the server. When hasteward ends the guard's input or dies, the
 guard stops the server and deletes the folder. If the guard is killed too, a later run cleans up
-(`remove_abandoned_folders`).
+(`remove_abandoned_folders`). The guard also stops the server and empties the folder before the disk is full.
 """
 
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -18,6 +19,7 @@ from hasteward.domain.events import Warned
 from hasteward.domain.hosts.prefix import command_line
 from hasteward.domain.units import size
 from hasteward.kit.processes.questions import capture
+from hasteward.kit.processes.streaming import Ending, drain
 from hasteward.kit.scratch.cleanup import (
     NOBODY,
     TEMPLATE,
@@ -25,19 +27,38 @@ from hasteward.kit.scratch.cleanup import (
     remove_abandoned_folders,
     remove_dead_recoveries,
 )
-from hasteward.kit.scratch.host import KEPT_FILE, RECOVERY_PREFIX, REMOVE_SCRIPT, as_user, find_folders
+from hasteward.kit.scratch.host import (
+    KEPT_FILE,
+    RECOVERY_PREFIX,
+    REMOVE_SCRIPT,
+    STOP_FUNCTIONS,
+    as_user,
+    find_folders,
+)
+from hasteward.kit.scratch.space import SPACE_FUNCTIONS, shortage_error
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef, Place
-from hasteward.ports.kubernetes import Channel, ExecStream, ExitStatus, Output
+from hasteward.ports.kubernetes import Channel, ExecStream, Output
 
 #: $1 is a folder to search for programs first, or ""
 _WITH_PATH = 'cd / && PATH=${1:+$1:}$PATH && export PATH && shift && exec "$@"'
 #: Finds the available KiB in the output of df, before the percentage. The name of a device may have spaces.
 _FREE_KIB = r"2s/.* \([0-9][0-9]*\)  *[0-9]*[-%] .*/\1/p"
+#: what the guard prints when it has stopped the server for lack of space
+_SHORTAGE = "shortage"
+# shellcheck disable=SC2115  # mktemp has made $d
+#: Runs beside the guard. It leaves the hidden files: the marks, and option files without which a client would
+#: connect to the live server. It goes on, because a writer that was not started in the folder does too.
+_WATCH = f"""while await_shortage "$d" >/dev/null && [ ! -f "$d/{KEPT_FILE}" ]; do
+  echo {_SHORTAGE}; stop_all
+  for f in "$d"/.[!.]*; do [ ! -d "$f" ] || rm -rf "$f"; done
+  rm -rf "$d"/*; sleep 0.1
+done"""
 #: The guard: creates the folder, prints its path, and removes it when standard input ends.
-#: $1 is set for a recovery. $2 is the KiB that are needed: /tmp is often a small tmpfs.
+#: $1 is set for a recovery. $2 is the KiB that are needed: /tmp is often a small tmpfs. With 0,
+#: the free space is not watched.
 _GUARD = f"""umask 077
-trap '' TERM HUP PIPE
+trap '' TERM HUP PIPE{STOP_FUNCTIONS}{SPACE_FUNCTIONS}
 l=/tmp n={TEMPLATE} needed=$2
 fits() {{ [ "$(df -P -k "$1" | sed -n '{_FREE_KIB}')" -ge "$needed" ]; }} 2>/dev/null
 if [ -z "$TMPDIR" ] && ! fits /tmp && [ -w /var/tmp ] && fits /var/tmp; then l=/var/tmp; fi
@@ -47,8 +68,11 @@ if [ -n "$1" ]; then
   exec 9<"$d"; flock 9; : >"$d/.guarded"
   [ -e "$l/${{d##*/}}" ] || ln -s "$d" "$l"
 fi
+[ "$needed" = 0 ] || measure "$d"
 printf '%s\\n' "$d"
+[ "$needed" = 0 ] || {{ {_WATCH} 9<&- 2>/dev/null & }}
 cat >/dev/null
+[ "$needed" = 0 ] || {{ kill -KILL $!; wait; }} 2>/dev/null
 [ -z "$1" ] || [ ! -f "$d/{KEPT_FILE}" ] || exit 0{REMOVE_SCRIPT}"""
 #: prints where `_GUARD` would create the folder of a recovery
 _RECOVERY_PARENT = 'l=/tmp; [ ! -w /var/tmp ] || l=/var/tmp; cd / && cd "${TMPDIR:-$l}" && pwd'
@@ -85,7 +109,9 @@ def scratch_folder(
     folder.
 
     The folder is below TMPDIR. Without TMPDIR it is in /tmp, or in /var/tmp if only that has the space.
-    Raises Untried unless `room` bytes are free, because a full disk would affect others.
+    Raises Untried unless `room` bytes are free, because a full disk would affect others. If the disk runs
+    short later, the server is stopped, and Untried replaces the result or the error of the block. A `room` of
+    0 is for files that a backup or a restore needs, whatever space they take.
 
     Programs are searched for in `programs` first. They run as the current user; root becomes nobody, unless
     `as_root` is set because the server runs only as root.
@@ -103,13 +129,14 @@ def scratch_folder(
     is_local = beside is None or beside.is_local
     with_path = ["sh", "-c", _WITH_PATH, "sh", programs]
     mode = "recovery" if beside else ""
-    needed_kib = room // 1024 + 1
+    needed_kib = math.ceil(room / 1024)
     argv = [*with_path, "sh", "-c", _GUARD, "sh", mode, str(needed_kib)]
     with (
         context.host.run(host, argv, stall_seconds=context.tuning.stall_seconds) as guard,
         contextlib.ExitStack() as lock,
     ):
         folder = _read_folder_path(guard, _how_to_set_tmpdir(beside))
+        shortage = shortage_error(folder, _more_space_hint(beside))
         try:
             if beside is None:
                 with contextlib.suppress(OSError):  # where there are no locks, no run removes it either
@@ -122,8 +149,12 @@ def scratch_folder(
             if free < room:
                 raise _no_space_error(folder, free, room, beside)
             yield ScratchLocation(place, folder, host)
-        finally:
-            _end_guard(context, guard, folder)
+        except BaseException as error:
+            if _end_guard(context, guard, folder) and isinstance(error, Exception):
+                raise shortage from error
+            raise
+        if _end_guard(context, guard, folder):
+            raise shortage
 
 
 def require_scratch_space(context: EngineContext, room: int, *, beside: HostRef, user: str = "") -> None:
@@ -151,10 +182,14 @@ def _no_space_error(folder: str, free: int, room: int, beside: HostRef | None) -
     the lack of space says nothing about the backup.
     """
     state = f"{folder} has {size(free)} free"
-    hint = f"set TMPDIR to a folder with more space{_how_to_set_tmpdir(beside)}"
+    hint = _more_space_hint(beside)
     if beside is None:
         return Untried(f"{state}, but the restore test needs {size(room)}", hint=hint)
     return Refused(f"{state}, but the recovery needs {size(room)}", hint=hint, code="recovery.space")
+
+
+def _more_space_hint(beside: HostRef | None) -> str:
+    return f"set TMPDIR to a folder with more space{_how_to_set_tmpdir(beside)}"
 
 
 def _how_to_set_tmpdir(beside: HostRef | None) -> str:
@@ -209,15 +244,20 @@ def _free_bytes(context: EngineContext, place: HostRef, folder: str) -> int:
     return available_kib * 1024
 
 
-def _end_guard(context: EngineContext, guard: ExecStream, folder: str) -> None:
-    """Close the guard's input and wait while it stops the server and deletes `folder`. Warn if that fails."""
+def _end_guard(context: EngineContext, guard: ExecStream, folder: str) -> bool:
+    """Close the guard's input and wait while it stops the server and deletes `folder`. Warn if that fails.
+
+    Return whether the guard had stopped the server before, for lack of space.
+    """
+    printed = bytearray()
+    ending = Ending()
     try:
         guard.finish_input()
-        status = guard.receive()
-        while not isinstance(status, ExitStatus | None):
-            status = guard.receive()
-        problem = status.message if status else ""
+        drain(guard, ending, printed.extend)
+        ended = ending.broken or ending.status
+        problem = ended.message if ended else ""
     except HastewardError as error:
         problem = error.message
     if problem:
         context.reporter.emit(Warned("scratch.left", f"{folder} may not have been deleted: {problem}"))
+    return _SHORTAGE.encode() in printed

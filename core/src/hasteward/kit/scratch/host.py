@@ -20,39 +20,45 @@ from hasteward.ports.host import HostRef
 RECOVERY_PREFIX = "hasteward-scratch.at-"
 #: a folder with this file stays
 KEPT_FILE = ".kept"
-# shellcheck disable=SC2046,SC2086,SC2115  # lists of process ids and their files; the first line checks $d
-#: Stops the server of the folder $d and all else that was started there, and deletes it. A live server that
-#: is process 1 of a container restarts if an orphan dies of a signal, so there helpers first get time to end.
-REMOVE_SCRIPT = rf"""
-case ${{d##*/}} in hasteward-scratch.?*) ;; *) exit 1 ;; esac
-[ ! -f "$d/{KEPT_FILE}" ] || printf ' leftover' >>"$d/{KEPT_FILE}"
-has() {{ tr '\0' '\n' <"$2" | grep -qF "$1"; }}
-started() {{
+# shellcheck disable=SC2046,SC2086  # lists of process ids and their files
+#: Defines ``stop_all``, which stops the server of the folder $d and all else that was started there. A live
+#: server that is process 1 of a container restarts if an orphan dies of a signal, so there helpers first get
+#: time to end.
+STOP_FUNCTIONS = r"""
+has() { tr '\0' '\n' <"$2" | grep -qF "$1"; }
+started() {
   set -- /proc/[0-9]*/environ
   # much faster, but the grep of BusyBox stops at a NUL
   if printf 'a\0b' | grep -qF b; then set -- $(grep -lF "TMPDIR=$d" "$@"); fi
-  for f do [ -r "$f" ] && has "TMPDIR=$d" "$f" && basename "${{f%/*}}"; done
-}}
-stop() {{
+  for f do [ -r "$f" ] && has "TMPDIR=$d" "$f" && basename "${f%/*}"; done
+}
+stop() {
   s=$1 i=$2; shift 2
   kill "-$s" "$@"
   for p do
     # its new parent may not reap it, so a zombie counts as ended
     while grep -q '^State:.[^Z]' "/proc/$p/status" && [ $((i -= 1)) -gt 0 ]; do sleep 0.1; done
   done
-}}
-server() {{
+}
+server() {
   for f in "$d/pid" "$d"/*/*.pid; do
     # by now the id may be that of another process
-    [ -f "$f" ] && read -r p <"$f" && has "${{d##*/}}" "/proc/$p/cmdline" || continue
+    [ -f "$f" ] && read -r p <"$f" && has "${d##*/}" "/proc/$p/cmdline" || continue
     stop QUIT 80 "$p"; stop KILL 50 "$p"
   done
-}}
-{{
+}
+stop_all() {
   server; h=$(started)
   if [ -n "$h" ] && [ -O /proc/1 ]; then stop 0 80 $h; server; h=$(started); fi
-  [ -z "$h" ] || {{ stop TERM 20 $h; stop KILL 50 $(started); }}
-}} >/dev/null 2>&1
+  [ -z "$h" ] || { stop TERM 20 $h; stop KILL 50 $(started); }
+} >/dev/null 2>&1
+"""
+# shellcheck disable=SC2115  # the first line checks $d
+#: Stops all that runs in the folder $d, and deletes it. It needs `STOP_FUNCTIONS`.
+REMOVE_SCRIPT = rf"""
+case ${{d##*/}} in hasteward-scratch.?*) ;; *) exit 1 ;; esac
+[ ! -f "$d/{KEPT_FILE}" ] || printf ' leftover' >>"$d/{KEPT_FILE}"
+stop_all
 # the mark goes last, so that what a kill leaves is still listed
 rm -rf "$d"/* 2>/dev/null || {{ chmod -R u+rwx "$d"; rm -rf "$d"/*; }} || exit
 rm -rf "$d" || exit
@@ -131,8 +137,7 @@ def remove_folder(context: EngineContext, host: HostRef, path: str, owner: str) 
     This runs with the privileges of the folder's `owner` (a uid), because the owner controls what is in it.
     """
     place = host if owner == "0" else as_user(context, host, owner)
-    answer = capture(
-        context, place, ["sh", "-c", f"trap 'exit 143' TERM; cd /; d=$1{REMOVE_SCRIPT}", "sh", path]
-    )
+    script = f"trap 'exit 143' TERM; cd /; d=$1{STOP_FUNCTIONS}{REMOVE_SCRIPT}"
+    answer = capture(context, place, ["sh", "-c", script, "sh", path])
     if answer.exit_status:
         raise RunFailed(f"cannot remove {path} in {host}: {answer.stderr.strip()}", code="scratch.left")

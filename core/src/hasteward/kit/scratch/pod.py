@@ -12,14 +12,22 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import InvalidInput, Refused
-from hasteward.kit.kubernetes.helper_pods import Helper, Scratch, abandoned_helpers, end_helper, helper_pod
+from hasteward.domain.errors import HastewardError, InvalidInput, Refused
+from hasteward.kit.kubernetes.helper_pods import (
+    OUT_OF_SPACE,
+    Helper,
+    Scratch,
+    abandoned_helpers,
+    end_helper,
+    helper_pod,
+)
 from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.kit.processes.questions import capture
 from hasteward.kit.scratch.folder import ScratchLocation
+from hasteward.kit.scratch.space import shortage_error
 from hasteward.ports.context import EngineContext
 from hasteward.ports.drill import DrillOptions
-from hasteward.ports.kubernetes import NETWORK_POLICIES, ApiConflict, ApiNotFound, Json, PodRef
+from hasteward.ports.kubernetes import NETWORK_POLICIES, PODS, ApiConflict, ApiNotFound, Json, PodRef
 
 _FOLDER = "/scratch"
 _POLICY = "hasteward-scratch"
@@ -30,6 +38,8 @@ _POD_SECONDS = 24 * 3600
 _IDLE_SECONDS = 600
 #: seconds to wait until the policy is enforced
 _POLICY_SECONDS = 10
+#: seconds that the kubelet may need to report the end of a container
+_STATUS_SECONDS = 2
 #: Prints which of "$@" (each HOST:PORT) can be reached. First it tests itself on a closed local port: exit
 #: status 3 means that the image cannot test connections.
 _REACH = """
@@ -68,6 +78,7 @@ def scratch_pod(
 
     `sources` are the addresses of the source cluster's members, as HOST:PORT. Raises Refused if the pod can
     reach any of them, or the API server. Scratch pods that dead runs have left are deleted first.
+    The pod ends before its volume is full, and Untried then replaces the error of the block.
     """
     namespace = scratch_namespace(options)
     cluster = helper.cluster
@@ -91,7 +102,24 @@ def scratch_pod(
     )
     with helper_pod(context, namespace, helper) as pod:
         _require_isolated(context, pod, sources)
-        yield ScratchLocation(pod, _FOLDER)
+        try:
+            yield ScratchLocation(pod, _FOLDER)
+        except HastewardError as error:
+            if _has_run_out_of_space(context, pod):
+                hint = "--scratch-storage-class CLASS   # with more space; or --programs DIR for this machine"
+                raise shortage_error(str(pod), hint) from error
+            raise
+
+
+def _has_run_out_of_space(context: EngineContext, pod: PodRef) -> bool:
+    """Return whether the pod has ended itself because its volume was nearly full."""
+    context.clock.sleep(_STATUS_SECONDS)
+    with contextlib.suppress(HastewardError):  # the error of the work is then all that is known
+        status = context.kubernetes.get(PODS, pod.namespace, pod.name).get("status") or {}
+        for container in status.get("containerStatuses") or ():
+            ended = (container.get("state") or {}).get("terminated") or {}
+            return ended.get("exitCode") == OUT_OF_SPACE
+    return False
 
 
 def _ensure_policy(context: EngineContext, namespace: str) -> Json:

@@ -51,10 +51,18 @@ _LOCATE = r"""TZ=UTC $p --no-defaults $o --local-load="$TMPDIR/tmp" - <replayed 
 """
 # shellcheck disable=SC2086  # $o is a list of options
 #: The SQL q follows the events, if they could all be printed.
-#: A second session reports progress while the server answers.
+#: A second session reports progress while the server answers, and no statement waits for space or a lock.
 _REPLAY = r"""exec 5<replay && mv replay replayed || exit
-while [ ! -e ended ] && echo 'SELECT 1;'; do sleep 0.25; done | "$@" --unbuffered 2>/dev/null |
-  while read -r l; do read -r l </proc/self/fdinfo/5; echo "$l"; done &
+while [ ! -e ended ] && echo 'SHOW PROCESSLIST; SELECT 1;'; do sleep 0.25; done |
+  "$@" --unbuffered 2>/dev/null | {
+  waits=
+  while read -r l; do
+    case $l in
+      *[[:blank:]]Query[[:blank:]]*[0-9][[:blank:]]'Waiting for '*) waits=1 ;;
+      1) [ -n "$waits" ] || { read -r l </proc/self/fdinfo/5; echo "$l"; }; waits= ;;
+    esac
+  done
+} &
 {
   $p --no-defaults $o --local-load="$TMPDIR/tmp" - \
     <&5 2>said && ! grep -q ERROR said && printf '%s\n' "$q"
