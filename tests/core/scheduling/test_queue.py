@@ -42,16 +42,43 @@ def queue(*tasks: Task, limit: int = 10) -> Queue:
 
 def test_the_most_urgent_kind_starts_first() -> None:
     kinds = [kind for kind in TaskKind if kind is not TaskKind.LOGS]
-    tasks = [Task(kind, NOW, ClusterRef("cnpg", "shop", f"pg-{kind}"), kind) for kind in kinds]
-    waiting = queue(*reversed(tasks), limit=1)
+    tasks = [Task(kind, NOW, ClusterRef("cnpg", "shop", f"pg-{kind}"), "local") for kind in kinds]
+    waiting = queue(*reversed(tasks[:-1]), limit=1)
 
     started = []
     while found := waiting.start(NOW):
         started += found
         waiting.ended(found[0], ended())
+        if found[0].kind is TaskKind.PRUNE:  # earlier, it would have run beside a restore test
+            waiting.put(tasks[-1])
 
     assert [task.kind for task in started] == kinds
     assert (list(waiting.waiting), list(waiting.running)) == ([], [])
+
+
+def test_a_restore_test_holds_up_no_backup_by_its_place_or_through_a_waiting_prune() -> None:
+    test, other_test, prune = task(TaskKind.VERIFY), task(TaskKind.VERIFY, DB), task(TaskKind.PRUNE, None)
+    waiting = queue(test, other_test, prune, limit=1)
+    assert waiting.start(NOW) == [test]
+    later = NOW + 2 * MAX_WAIT
+    first, second = task(TaskKind.BACKUP, due=120), task(TaskKind.BACKUP, DB, due=120)
+    waiting.put(first)
+    waiting.put(second)
+
+    assert (waiting.start(later), waiting.start(later)) == ([first], [])
+    waiting.ended(first, ended())
+    assert waiting.start(later) == [second]
+
+
+def test_a_restore_test_waits_for_the_end_of_the_last_one_of_its_schedule() -> None:
+    last, following = task(TaskKind.VERIFY), task(TaskKind.VERIFY, due=1)
+    waiting = queue(last)
+    waiting.start(NOW)
+    waiting.put(following)
+
+    assert waiting.start(NOW) == []
+    waiting.ended(last, ended())
+    assert waiting.start(NOW) == [following]
 
 
 def test_of_a_kind_the_one_that_has_been_due_for_longest_starts_first() -> None:
@@ -372,7 +399,8 @@ def test_every_task_runs_once_and_none_is_lost(
 
 def assert_compatible(running: list[Task], limit: int) -> None:
     """No task uses the cluster or the repository of another one, unless both may."""
-    assert len(running) <= limit
+    tests = [one for one in running if one.kind is TaskKind.VERIFY]
+    assert max(len(tests), len(running) - len(tests)) <= limit
     clusters = [
         one.cluster for one in running if one.cluster and one.kind not in {TaskKind.COPY, TaskKind.VERIFY}
     ]

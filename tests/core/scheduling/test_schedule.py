@@ -372,3 +372,12 @@ def test_days_are_selected_as_by_a_cronjob(text: str, days: list[int]) -> None:
 def test_a_star_does_not_hide_an_invalid_day_beside_it(text: str) -> None:
     with pytest.raises(InvalidInput, match="is not a schedule"):
         Schedule.parse(text)
+
+
+@pytest.mark.parametrize(
+    ("start", "deadline"), [("04:00", "05:00"), ("04:30", "05:00"), ("04:31", "06:00"), ("04:59", "06:00")]
+)
+def test_a_restore_test_has_until_it_is_due_again_but_at_least_half_a_period(
+    start: str, deadline: str
+) -> None:
+    assert Schedule.parse("@hourly").deadline(at(f"2026-03-01T{start}Z")) == at(f"2026-03-01T{deadline}Z")

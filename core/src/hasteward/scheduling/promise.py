@@ -52,6 +52,8 @@ class TaskKind(StrEnum):
 
 #: the kinds that are promised for a repository, not for a cluster
 MAINTENANCE_KINDS = (TaskKind.PRUNE, TaskKind.CHECK)
+#: the restore tests, which may take hours
+TEST_KINDS = (TaskKind.VERIFY, TaskKind.NATIVE_VERIFY)
 #: the kinds that put backups into a repository
 WRITING_KINDS = (TaskKind.BACKUP, TaskKind.COPY)
 

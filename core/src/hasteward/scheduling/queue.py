@@ -6,6 +6,8 @@
 - If a task must wait for a cluster or repository, no task behind it may use that either. A task that has
   waited for an hour starts before all others, except restores, their plans and repairs. So every task
   starts at some time.
+- A restore test holds up only other tests, and a prune or check of its repository. Nothing else waits for its
+  place within the limit, or behind a prune or check that waits for it.
 - Logs are saved beside all other tasks, within a limit of their own. Only a prune or check holds them up,
   and their next scheduled run is their retry.
 - A repair that follows an interrupted one starts even if the limit is reached, because failover may be off.
@@ -32,6 +34,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.snapshots.gaps import NOT_RETRIED
 from hasteward.scheduling.backoff import backoff
+from hasteward.scheduling.promise import TEST_KINDS
 from hasteward.scheduling.tasks import Outcome, Series, Task, TaskKind
 from hasteward.scheduling.timers import Timers
 
@@ -68,7 +71,11 @@ _Line = list[tuple[_QueuePosition, Series]]
 
 
 class Queue:
-    """The waiting and running tasks. At most `limit` tasks run at once, and as many that save logs."""
+    """The waiting and running tasks.
+
+    At most `limit` tasks run at once, and as many that save logs. Restore tests that run already do not count
+    when other tasks start.
+    """
 
     def __init__(self, limit: int) -> None:
         self.limit = limit
@@ -170,7 +177,8 @@ class Queue:
         """
         saving = [task for task in self.running if task.kind is TaskKind.LOGS and now - task.due < _BRIEF]
         others = [task for task in self.running if task not in saving]
-        next_tasks = self._choose_tasks(now, others)
+        next_tasks = self._choose_tasks(self._in_starting_order(now), others)
+        next_tasks += self._choose_beside_tests(now, [*others, *next_tasks])
         beside_logs = _Reservations(saving)
         beside_others = _Reservations([*others, *next_tasks])
         lined_up = (self._waiting[series] for _, series in self._lines[TaskKind.LOGS])
@@ -178,16 +186,31 @@ class Queue:
         free_slots = max(0, self.limit - len(saving))
         return [*filter(beside_logs.allows, next_tasks), *islice(logs, free_slots)]
 
-    def _choose_tasks(self, now: datetime, running: Collection[Task]) -> list[Task]:
+    def _choose_beside_tests(self, now: datetime, running: Collection[Task]) -> list[Task]:
+        """Return the tasks that only the `running` restore tests hold up, and that can run beside them."""
+        tests = [task for task in running if task.kind in TEST_KINDS]
+        if not tests:
+            return []
+        beside_tests = _Reservations(tests)
+        started = {task.series for task in running}
+        lined_up = (
+            series
+            for series in self._in_starting_order(now, without=TEST_KINDS)
+            if series not in started and beside_tests.allows(self._waiting[series])
+        )
+        return self._choose_tasks(lined_up, [task for task in running if task.kind not in TEST_KINDS])
+
+    def _choose_tasks(self, lined_up: Iterable[Series], running: Collection[Task]) -> list[Task]:
         """Return the waiting tasks that fit within the limit and whose cluster and repositories are free."""
         free_slots = self.limit - len(running)
         if free_slots <= 0:
             return []
         reservations = _Reservations(running)
         chosen = []
-        for series in self._in_starting_order(now):
+        for series in lined_up:
             task = self._waiting[series]
-            if reservations.allows(task):
+            is_tested_already = task.kind in TEST_KINDS and self.runs(series)
+            if reservations.allows(task) and not is_tested_already:
                 chosen.append(task)
                 if len(chosen) == free_slots:
                     break
@@ -302,11 +325,11 @@ class Queue:
                 retry = max(retry, task.due + _STATS_DELAY)
             self.put(replace(task, due=retry))
 
-    def _in_starting_order(self, now: datetime) -> Iterator[Series]:
+    def _in_starting_order(self, now: datetime, without: Collection[TaskKind] = ()) -> Iterator[Series]:
         """Return the waiting series in the order in which they may start.
 
         The urgent kinds come first, then the tasks that have waited for longer than `MAX_WAIT`, oldest first,
-        and then the rest by kind. The tasks that save logs are not among them.
+        and then the rest by kind. The tasks that save logs are not among them, nor the kinds `without`.
         """
         urgent = [self._lines[kind] for kind in _URGENT]
         # This partial key sorts before every task that is due at that time or later.
@@ -314,7 +337,7 @@ class Queue:
         overdue = []
         rest = []
         for kind, line in self._lines.items():
-            if kind not in _URGENT and kind is not TaskKind.LOGS:
+            if kind not in {*_URGENT, TaskKind.LOGS, *without}:
                 overdue_count = bisect_left(line, overdue_limit)
                 overdue.append(islice(line, overdue_count))
                 rest.append(islice(line, overdue_count, None))

@@ -118,6 +118,15 @@ class Schedule:
                 return times[index - 1] + seconds
             day -= _DAY
 
+    def deadline(self, start: datetime) -> datetime:
+        """Return when a restore test that begins at `start` must have ended: when it is due again.
+
+        One that begins nearer to its next time than to its last, as after a downtime, stands in for the next.
+        """
+        following = self.next(start)
+        is_early = following - start < start - self.latest(start)
+        return self.next(following) if is_early else following
+
     def _times_on(self, day: date) -> tuple[datetime, ...]:
         """Return the scheduled times on a UTC day. Days without runs are ruled out first, which is cheap."""
         if not _scheduled_days_around(self.text, day):

@@ -18,6 +18,7 @@ from hasteward.plugins import load
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import EVENTS, PODS, Json
 from hasteward.ports.request import Confirmation
+from hasteward.scheduling.schedule import Schedule
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.entry import FakeEntryPoint
@@ -489,3 +490,16 @@ def test_jobs_that_others_have_created_or_changed_are_ignored(api: FakeKubernete
         api.add(JOBS, body | {"metadata": body["metadata"] | {"name": f"odd-{number}"} | change})
 
     assert runner.tasks() == {BACKUP: None}
+
+
+def test_only_a_restore_test_must_end_before_it_is_due_again(api: FakeKubernetes, runner: JobRunner) -> None:
+    hourly = Schedule.parse("@hourly")
+    policy = ClusterPolicy(
+        "default", repositories=("near",), backup=hourly, verify=hourly, verify_namespace="x"
+    )
+    test = Task(TaskKind.VERIFY, NOON, BOX, "near")
+
+    for task in (test, BACKUP):
+        runner.start(task, FOUND, policy)
+
+    assert [job(api, task)["spec"]["activeDeadlineSeconds"] for task in (test, BACKUP)] == [3600, 24 * 3600]

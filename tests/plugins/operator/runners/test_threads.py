@@ -16,7 +16,8 @@ from hasteward.app.world import World
 from hasteward.domain.errors import ExitCode
 from hasteward.plugins import load
 from hasteward.ports.discovery import FoundCluster
-from hasteward.ports.kubernetes import CONFIG_MAPS, SECRETS, ApiUnavailable, Json, Resource
+from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, SECRETS, ApiUnavailable, Json, Resource
+from hasteward.scheduling.schedule import Schedule
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.entry import FakeEntryPoint
@@ -239,3 +240,25 @@ def test_wait_returns_when_all_tasks_have_ended(stage: Stage) -> None:
     runner.wait(30)
 
     assert runner.tasks()[BACKUP] is not None
+
+
+def test_a_restore_test_that_is_due_again_is_stopped_and_has_failed(stage: Stage) -> None:
+    runner = stage.runner()
+    stage.done(runner, BACKUP)
+    policy = ClusterPolicy(
+        "default", repositories=("near",), verify=Schedule.parse("@hourly"), verify_namespace="x"
+    )
+    test = Task(TaskKind.VERIFY, NOON, CLUSTER, "near")
+
+    def pass_the_hour(_call: str) -> None:
+        stage.toy.kubernetes.on_call = lambda _: None
+        stage.clocks[0].sleep(3600)
+
+    stage.toy.kubernetes.on_call = pass_the_hour
+    runner.start(test, FOUND, policy)
+    runner.wait(60)
+
+    outcome = runner.tasks()[test]
+    assert outcome is not None
+    assert (outcome.status, outcome.error) == (None, "job.deadline")
+    assert stage.toy.kubernetes.list(PODS, "x") == []

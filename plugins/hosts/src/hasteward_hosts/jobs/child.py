@@ -20,7 +20,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from multiprocessing.connection import Connection
 from types import FrameType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from hasteward.adapters.programs import ProgramExit
 from hasteward.adapters.system import SystemClock, leave_no_core_dump
@@ -40,6 +40,23 @@ _GRACE_SECONDS = 120.0
 _POLL_SECONDS = 0.2
 
 
+class TimeLimit(NamedTuple):
+    """After how many `seconds` a child is stopped, and the `error` that it then ends with."""
+
+    seconds: float
+    error: RunFailed
+
+    @classmethod
+    def of_timeout(cls, seconds: float) -> TimeLimit:
+        """Return the limit of a job's `timeout`."""
+        error = RunFailed(
+            f"it did not end within the job's timeout of {duration(seconds)}, and was stopped",
+            hint="its log shows where it waited; if it only needs longer, raise timeout",
+            code="job.timeout",
+        )
+        return cls(seconds, error)
+
+
 def pickle_job(job: Job, outer: Execution, *, verbose: bool) -> bytes | None:
     """Pickle a job for a child process; return None if a plugin's request cannot be pickled.
 
@@ -54,13 +71,17 @@ def pickle_job(job: Job, outer: Execution, *, verbose: bool) -> bytes | None:
         return None
 
 
-def run_in_child(order: bytes, reporter: object, seconds: float | None, stop: Callable[[], bool]) -> Envelope:
+def run_in_child(
+    order: bytes, reporter: object, limit: TimeLimit | None, stop: Callable[[], bool]
+) -> Envelope:
     """Run the pickled job `order` in a child process, and return its answer.
 
-    The child is stopped after `seconds` or when `stop` returns True, and killed if its cleanup takes too
+    The child is stopped at its `limit` or when `stop` returns True, and killed if its cleanup takes too
     long. Its calls of `emit`, `hide` and `detail` go to `reporter`. Raises RunFailed if it times out or gives
     no answer.
     """
+    if limit and limit.seconds <= 0:  # other clusters have used up the time
+        raise limit.error
     ours, theirs = socket.socketpair()
     with ours, Connection(socket.dup(ours.fileno())) as link:
         with theirs:
@@ -70,7 +91,7 @@ def run_in_child(order: bytes, reporter: object, seconds: float | None, stop: Ca
                 pass_fds=[theirs.fileno(), *filter(_is_inherited, range(3, 256))],
                 process_group=0,
             )
-        deadline = time.monotonic() + (seconds or float("inf"))
+        deadline = time.monotonic() + (limit.seconds if limit else float("inf"))
         answer = None
         stopped = False
         timed_out = False
@@ -90,12 +111,8 @@ def run_in_child(order: bytes, reporter: object, seconds: float | None, stop: Ca
             pass
         finally:
             status = _wait_or_kill(child, patience=0 if stopped and answer is None else _GRACE_SECONDS)
-    if timed_out and (answer is None or answer.exit_code == ExitCode.INTERRUPTED):
-        raise RunFailed(
-            f"it did not end within the job's timeout of {duration(seconds or 0)}, and was stopped",
-            hint="its log shows where it waited; if it only needs longer, raise timeout",
-            code="job.timeout",
-        )
+    if limit and timed_out and (answer is None or answer.exit_code == ExitCode.INTERRUPTED):
+        raise limit.error
     if answer is None:
         raise RunFailed(
             f"its process {ProgramExit(status).ending}, without an answer",

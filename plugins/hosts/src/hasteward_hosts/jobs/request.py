@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import groupby
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, Protocol
 
 from hasteward.app.output.report import as_hasteward_error, envelope, report
 from hasteward.app.output.results import Envelope
@@ -18,6 +18,7 @@ from hasteward.domain.events import Event, PhaseStarted, Progress, StepDone, War
 from hasteward.domain.run import RunInfo, RunOutcome
 from hasteward_commands.backup.after_hook import run_pending_hooks
 from hasteward_hosts.jobs.results import (
+    Deadline,
     Job,
     JobData,
     JobsData,
@@ -43,11 +44,31 @@ _SHORT_WAIT_SECONDS = 0.2
 
 @dataclass(frozen=True, slots=True)
 class Shared:
-    """What the overlapping runs of ``serve --local`` share. `ended` is called with each job's answer."""
+    """What overlapping runs of one process share, as in ``serve --local``.
+
+    `ended` is called with each job's answer, and `unhooked` with a job's name after its last hook.
+    """
 
     scheduler: Scheduler
     locks: JobLocks
-    ended: Callable[[Job, Envelope], None]
+    ended: Callable[[Job, Envelope], None] = lambda _job, _answer: None
+    unhooked: Callable[[str], None] = lambda _name: None
+
+
+class BesideTests(Protocol):
+    """Makes the backups that fall due while a run of the timer is in a restore test."""
+
+    @property
+    def locks(self) -> JobLocks:
+        """The locks that the run must use, so that those backups share them."""
+
+    def during(
+        self, test: str, *, pending: Collection[str], stopping: threading.Event
+    ) -> AbstractContextManager[None]:
+        """Start backups during the block of the job named `test`, and wait for them after it.
+
+        `pending` are the keys of the jobs that the run has yet to do itself. `stopping` interrupts them.
+        """
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +89,7 @@ class JobsRequest:
     alarm: Alarm | None = None
     #: called with the results of a run that has no observers
     notify: Callable[[JobsData], None] | None = None
+    beside_tests: BesideTests | None = None
 
     def perform(self, run: Execution) -> JobsData:
         """Run the jobs in order, and return their results. An interruption ends all of them.
@@ -102,10 +124,18 @@ class JobsRequest:
                 for index in indexes:
                     runner.skip(index, "another run is saving these logs", remember=False)
             else:
+                if self.beside_tests and job.command == "verify":
+                    pending = {later.key for later in self.jobs[indexes[-1] :]}
+                    stack.enter_context(
+                        self.beside_tests.during(job.name, pending=pending, stopping=runner.stopping)
+                    )
                 runner.run_job(indexes)
+        if self.shared:
+            self.shared.unhooked(job.name)
 
     def _locks(self, run: Execution) -> JobLocks:
-        return self.shared.locks if self.shared else JobLocks(run.world.host(), self.file)
+        sharing = self.shared or self.beside_tests
+        return sharing.locks if sharing else JobLocks(run.world.host(), self.file)
 
     @contextmanager
     def _locked(self, run: Execution) -> Iterator[Mapping[str, Refused]]:
@@ -144,13 +174,13 @@ class _JobRunner:
         self._jobs = request.jobs
         #: the result of each finished job, by its index in `_jobs`
         self._answers: dict[int, Envelope] = {}
-        self._stopping = request.shared.scheduler.stopping if request.shared else threading.Event()
+        self.stopping = request.shared.scheduler.stopping if request.shared else threading.Event()
 
     @property
     def interrupted(self) -> bool:
         """Whether the run is being stopped, or one of its jobs was interrupted."""
         codes = [answer.exit_code for answer in tuple(self._answers.values())]
-        return self._stopping.is_set() or ExitCode.INTERRUPTED in codes
+        return self.stopping.is_set() or ExitCode.INTERRUPTED in codes
 
     def data(self, indexes: Sequence[int]) -> JobsData:
         """Return the results of these jobs. A job that was not started has no answer."""
@@ -244,15 +274,16 @@ class _JobRunner:
         """Run one job for each of its clusters.
 
         Normally they run one by one in this process. They go through the scheduler, and so into child
-        processes, if several run at once, if a timeout must be able to stop them, or if ``serve --local``
+        processes, if several run at once, if a time limit must be able to stop them, or if ``serve --local``
         shares its scheduler with this run (`request.shared`).
         """
         request = self._request
         limits = self._jobs[indexes[0]].limits
         at_once = min(len(indexes), request.parallel, limits.parallel or request.parallel)
         can_use_children = self._run.world.child_processes and not self._run.dry_run
-        if request.shared or (can_use_children and (at_once > 1 or limits.timeout)):
-            self._run_in_parallel(indexes, limits.parallel or len(indexes))
+        deadline = limits.deadline(self._run.clock.now())
+        if request.shared or (can_use_children and (at_once > 1 or limits.timeout or deadline)):
+            self._run_in_parallel(indexes, limits.parallel or len(indexes), deadline)
             return
         for index in indexes:
             if not self.interrupted:
@@ -276,7 +307,7 @@ class _JobRunner:
         remembered = job.key and not self._run.dry_run
         return JobHistory(job.key).running(job.task, self._run.begun) if remembered else nullcontext()
 
-    def _run_in_parallel(self, indexes: Sequence[int], limit: int) -> None:
+    def _run_in_parallel(self, indexes: Sequence[int], limit: int, deadline: Deadline | None) -> None:
         """Run these jobs through the scheduler, at most `limit` at a time, and wait for them.
 
         Each job that ends submits the next. An interrupt stops them, and their cleanup is waited for.
@@ -296,17 +327,17 @@ class _JobRunner:
 
         def submit() -> None:
             with guard:
-                index = None if self._stopping.is_set() else next(waiting, None)
+                index = None if self.stopping.is_set() else next(waiting, None)
                 if index is not None:
                     scheduler.submit(self._jobs[index], self._run.begun, partial(work, index))
                     submitted.append(index)
 
         def work(index: int) -> None:
             try:
-                if not self._stopping.is_set():
+                if not self.stopping.is_set():
                     job = self._jobs[index]
                     reporter = _JobReporter(self._run.recorder, job, index, transferred, estimates)
-                    self._run_job(reporter, self._run_in_child)
+                    self._run_job(reporter, partial(self._run_in_child, deadline=deadline))
             finally:
                 submit()
                 finished[index].set()
@@ -321,7 +352,7 @@ class _JobRunner:
                 submit()
             wait()
         except KeyboardInterrupt:
-            self._stopping.set()
+            self.stopping.set()
             wait()
 
     def _run_in_process(self, job: Job, reporter: _JobReporter) -> Envelope:
@@ -329,12 +360,12 @@ class _JobRunner:
         outer = self._run
         return job.start(outer.world, reporter, asked_by=outer.asked_by, dry_run=outer.dry_run)
 
-    def _run_in_child(self, job: Job, reporter: _JobReporter) -> Envelope:
+    def _run_in_child(self, job: Job, reporter: _JobReporter, deadline: Deadline | None) -> Envelope:
         """Run the job in a child process, or in this process if that is not possible, and return its answer.
 
         A child that times out or dies gives a failed answer.
         """
-        from hasteward_hosts.jobs.child import pickle_job, run_in_child
+        from hasteward_hosts.jobs.child import TimeLimit, pickle_job, run_in_child
 
         outer = self._run
         begun = self._run.clock.now()
@@ -345,8 +376,12 @@ class _JobRunner:
             if can_use_child:
                 reporter.emit(Warned("job.unlimited", "its command cannot be stopped, nor given a timeout"))
             return self._run_in_process(job, reporter)
+        limits = [TimeLimit.of_timeout(job.limits.timeout)] if job.limits.timeout else []
+        if deadline:
+            limits.append(TimeLimit((deadline.time - begun).total_seconds(), deadline.error()))
         try:
-            return run_in_child(pickled_job, reporter, job.limits.timeout, self._stopping.is_set)
+            limit = min(limits, key=lambda limit: limit.seconds, default=None)
+            return run_in_child(pickled_job, reporter, limit, self.stopping.is_set)
         except Exception as error:  # noqa: BLE001  the outermost frame of this thread
             run_pending_hooks(outer)  # a killed backup has not run its `after_backup` program
             # Build the answer directly. A new run would announce the job to the observers a second time.
@@ -374,7 +409,7 @@ class _JobRunner:
         status = ExitCode(answer.exit_code)
         # a job that was killed while we are stopping has not failed by itself
         was_interrupted = status is ExitCode.INTERRUPTED or (
-            self._stopping.is_set() and code_of(answer) == KILLED
+            self.stopping.is_set() and code_of(answer) == KILLED
         )
         if was_interrupted:
             self._answers[index] = replace(answer, exit_code=ExitCode.INTERRUPTED)

@@ -22,10 +22,30 @@ from hasteward_commands.backup.request import BackupData
 from hasteward_hosts.jobs.state.history import JobHistory, has_only_waited
 
 if TYPE_CHECKING:
+    from datetime import datetime
+
     from hasteward.app.execution import Execution
     from hasteward.app.observing.hook_programs import HookPrograms
     from hasteward.app.world import World
     from hasteward.ports.context import Reporter
+    from hasteward.scheduling.schedule import Schedule
+
+
+@dataclass(frozen=True, slots=True)
+class Deadline:
+    """The `time` at which a restore test is stopped, and the `reason`."""
+
+    time: datetime
+    reason: str
+    hint: str
+
+    def error(self) -> RunFailed:
+        """Return the error of a test that has not ended by then."""
+        return RunFailed(
+            f"the restore test was stopped without a verdict, because {self.reason}",
+            hint=self.hint,
+            code="job.timeout",
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,10 +54,27 @@ class Limits:
 
     `timeout` is in seconds, for each cluster. `parallel` limits how many of its clusters run at the same
     time, in addition to the limit of the run.
+
+    A scheduled restore test has its `schedule`, and in `backups` those of the backups that cannot run beside
+    it. It must end before any of them is due.
     """
 
     timeout: float | None = None
     parallel: int | None = None
+    schedule: Schedule | None = None
+    backups: tuple[Schedule, ...] = ()
+
+    def deadline(self, start: datetime) -> Deadline | None:
+        """Return when a job that begins at `start` is stopped, for all of its clusters; None if never."""
+        if self.schedule is None:
+            return None
+        own = self.schedule.deadline(start)
+        backup = min((schedule.next(start) for schedule in self.backups), default=own)
+        if backup < own:
+            hint = "they share pre_hook or post_hook: give those to only one job, or leave the test more time"
+            return Deadline(backup, "a backup is due", hint)
+        hint = "its log shows where it waited; if it only needs longer, give it a schedule with longer pauses"
+        return Deadline(own, "it is due again", hint)
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,14 +27,12 @@ from hasteward_hosts.jobs.reporting.run_parts import (
     remind,
     standing_keys,
 )
-from hasteward_hosts.jobs.request import JobsRequest, Shared
+from hasteward_hosts.jobs.request import BesideTests, JobsRequest, Shared
+from hasteward_hosts.jobs.sessions import SCHEDULE
 from hasteward_hosts.jobs.state.former_clusters import FormerClusters
 from hasteward_hosts.jobs.state.history import KILLED, JobAttempt, JobHistory, next_time
 from hasteward_hosts.jobs.state.locks import JobLocks
 from hasteward_hosts.jobs.text import jobs_text
-
-#: the value of `asked_by` for a run that was started by its schedule, not by a person
-SCHEDULE = "schedule"
 
 
 def work(inputs: Inputs) -> Work:
@@ -58,7 +56,7 @@ def work(inputs: Inputs) -> Work:
         if not only and (alarm := alarm_of(settings)):
             update_alarm(alarm, settings, planned)
         locks = JobLocks(run.world.host(), file.path)
-        planned = _with_log_jobs(planned, settings.text("log_jobs"))
+        planned = entries = _with_log_jobs(planned, settings.text("log_jobs"))
         if by_schedule:
             planned = select_due_jobs(planned, run.begun, dry_run=run.dry_run, run=run)
             # Only save logs while another run is active: our hooks could unmount what it still uses.
@@ -74,7 +72,20 @@ def work(inputs: Inputs) -> Work:
         raise
     if by_schedule and only_saves_logs(planned) and not is_log_timer:
         remind(inputs, file)
-    return work_on(inputs, file, planned, by_schedule=by_schedule)
+    beside_tests = _beside_tests(inputs, file, planned, entries, locks) if by_schedule else None
+    return work_on(inputs, file, planned, by_schedule=by_schedule, beside_tests=beside_tests)
+
+
+def _beside_tests(
+    inputs: Inputs, file: Jobs, due: Sequence[PlannedJob], entries: Sequence[PlannedJob], locks: JobLocks
+) -> BesideTests | None:
+    """Return what makes the backups among the timer's `entries` during a restore test, if one is `due`."""
+    run = inputs.execution
+    if run.dry_run or not run.world.child_processes or all(entry.job.command != "verify" for entry in due):
+        return None
+    from hasteward_hosts.jobs.beside_tests import BackupsBesideTests
+
+    return BackupsBesideTests(inputs, file, entries, locks)
 
 
 def _with_log_jobs(planned: Sequence[PlannedJob], choice: str) -> list[PlannedJob]:
@@ -186,10 +197,24 @@ def select_due_jobs(
             repeatedly_killed.append((last.begun, entry))
         else:
             due_jobs.append(entry)
+    due_jobs = _backups_before_tests(due_jobs)
     if repeatedly_killed:
         _begun, longest_waiting = min(repeatedly_killed, key=lambda death: death[0])
         due_jobs.append(longest_waiting)
     return due_jobs
+
+
+def _backups_before_tests(planned: Sequence[PlannedJob]) -> list[PlannedJob]:
+    """Return the jobs in their order, except that no restore test precedes a backup."""
+    ordered: list[PlannedJob] = []
+    for entry in planned:
+        if entry.job.command == "backup":
+            tests = [earlier for earlier in ordered if earlier.job.command == "verify"]
+            ordered = [earlier for earlier in ordered if earlier.job.command != "verify"]
+            ordered += [entry, *tests]
+        else:
+            ordered.append(entry)
+    return ordered
 
 
 def _owes_skipped_backup(entry: PlannedJob, last: JobAttempt | None, run: Execution | None) -> bool:
@@ -238,6 +263,7 @@ def work_on(
     *,
     by_schedule: bool,
     shared: Shared | None = None,
+    beside_tests: BesideTests | None = None,
 ) -> Work:
     """Begin a run for the `planned` jobs, and return the work that carries them out.
 
@@ -276,7 +302,14 @@ def work_on(
     verbose = is_verbose(settings)
     notify = partial(notify_of_logs, inputs, file, jobs) if planned and not is_observed else None
     request = JobsRequest(
-        [view.job for view in views], file.path, parallel, verbose, shared, alarm_of(settings), notify
+        [view.job for view in views],
+        file.path,
+        parallel,
+        verbose,
+        shared,
+        alarm_of(settings),
+        notify,
+        beside_tests,
     )
     known_errors = {}
     for entry in planned:

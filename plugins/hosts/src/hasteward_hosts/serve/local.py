@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 from typing import Any, ClassVar, NamedTuple
@@ -27,17 +27,18 @@ from hasteward.cli.shared import BASIC, SHARED
 from hasteward.config.resolve import Origin, Settings, resolve
 from hasteward.config.setting import KnownSettings, engine_settings
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.events import PhaseStarted, StepDone, Warned
+from hasteward.domain.events import PhaseStarted, StepDone
 from hasteward.ports.interruption import signal_name
 from hasteward.scheduling.http import Listener, metrics
 from hasteward_commands.backup.after_hook import run_pending_hooks
-from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
+from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob, has_run_hooks
 from hasteward_hosts.jobs.reporting.configuration import blame_configuration
 from hasteward_hosts.jobs.reporting.run_parts import host_parts, remind
 from hasteward_hosts.jobs.request import Shared
 from hasteward_hosts.jobs.results import Job
 from hasteward_hosts.jobs.scheduler import Scheduler
-from hasteward_hosts.jobs.selection import SCHEDULE, only_saves_logs, select_due_jobs, work_on
+from hasteward_hosts.jobs.selection import only_saves_logs, select_due_jobs, work_on
+from hasteward_hosts.jobs.sessions import carry_out
 from hasteward_hosts.jobs.state.history import JobHistory, next_time
 from hasteward_hosts.jobs.state.locks import JobLocks
 from hasteward_hosts.serve.gauges import Gauges
@@ -93,7 +94,6 @@ class _Service:
         The flags --config, --log-format, --verbose and --quiet of ``serve`` are passed on to every run.
         """
         self._run = run
-        self._world = replace(run.world, loaded=run.plugins)
         self._catalog = Catalog(lambda: run.plugins)
         passed_on = (
             settings.resolved(setting.name)
@@ -108,7 +108,7 @@ class _Service:
         self.gauges = Gauges(run.clock)
         # Each `_step` replaces this limit with the setting `parallel`.
         scheduler = Scheduler(limit=1, clock=run.clock, on_queue_change=self.gauges.queue)
-        self._shared = Shared(scheduler, self.locks, self._job_ended)
+        self._shared = Shared(scheduler, self.locks, self._job_ended, self._job_unhooked)
         log_scheduler = Scheduler(limit=1, clock=run.clock)
         log_scheduler.stopping = scheduler.stopping
         self._shared_by_logs = Shared(log_scheduler, self.locks, self._job_ended)
@@ -168,7 +168,7 @@ class _Service:
                     session.execution.begin()
                     raise failure
 
-                self._carry_out(fail)
+                carry_out(self._run, self._settings, fail)
 
     def _step(self, now: datetime) -> float:
         """Start the due jobs, or else send reminders. Return the seconds to sleep until the next step."""
@@ -203,14 +203,13 @@ class _Service:
         """
         locks = self._shared.locks
         taken = {name for name in self._file.names if planned and locks.is_taken(name)}
-        global_hooks = (
-            self._settings.items(name) for name in ("pre_hook", "post_hook") if name in self._settings
-        )
         is_active = any(not active.saves_logs for active in self._runs.values())
-        if (is_active or not taken.isdisjoint(self._file.names_without_logs)) and any(global_hooks):
+        if (is_active or not taken.isdisjoint(self._file.names_without_logs)) and has_run_hooks(
+            self._settings
+        ):
             planned = [entry for entry in planned if entry.job.saves_logs]
         for active in self._runs.values():
-            taken |= active.jobs_with_hooks
+            taken.update(tuple(active.jobs_with_hooks))  # a copy, because other threads remove names
         return [entry for entry in planned if entry.job.name not in taken]
 
     def _start_run(self, planned: Sequence[PlannedJob], shared: Shared) -> None:
@@ -220,30 +219,21 @@ class _Service:
         def work(session: Session) -> Work:
             return work_on(session, file, planned, by_schedule=True, shared=shared)
 
-        thread = threading.Thread(target=self._carry_out, args=(work,), name="run", daemon=True)
+        thread = threading.Thread(
+            target=carry_out, args=(self._run, self._settings, work), name="run", daemon=True
+        )
         jobs_with_hooks = {entry.job.name for entry in planned if entry.job.programs}
         keys = {entry.key for entry in planned}
         self._runs[thread] = _ActiveRun(keys, jobs_with_hooks, only_saves_logs(planned))
         thread.start()
-
-    def _carry_out(self, work: Callable[[Session], Work]) -> None:
-        """Perform `work` as a scheduled ``run`` in a session of its own, and log its errors and status."""
-        session = Session("run", self._settings, arguments={}, world=self._world)
-        run = session.execution
-        run.asked_by = SCHEDULE
-        run.recorder.keep_last(100_000)  # limits the events that are kept in memory
-        try:
-            data = run.perform(work(session).request)
-        except (Exception, KeyboardInterrupt) as failure:  # noqa: BLE001  everything ends as one error
-            finished = run.fail(failure)
-        else:
-            finished = run.finish(data, data.status)
-        for error in finished.answer().errors:
-            run.recorder.emit(Warned(error.code, error.message))
-        run.recorder.emit(StepDone("run", f"{run.run.id} exited with status {finished.status:d}"))
 
     def _job_ended(self, job: Job, answer: Envelope) -> None:
         """Count a finished job in the metrics, and let it start again although its run continues."""
         self.gauges.ended(job, answer)
         for active in tuple(self._runs.values()):
             active.unfinished_keys.discard(job.key)
+
+    def _job_unhooked(self, name: str) -> None:
+        """Let a job with hooks start again although its run continues, perhaps with a long restore test."""
+        if active := self._runs.get(threading.current_thread()):
+            active.jobs_with_hooks.discard(name)

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from datetime import datetime
 
-from hasteward.scheduling.promise import POLICY, Breach, Promise, TaskKind
+from hasteward.scheduling.promise import POLICY, TEST_KINDS, Breach, Promise, TaskKind
 from hasteward.scheduling.schedule import Schedule
+from hasteward.scheduling.tasks import Task
 from hasteward_operator.policies.rules import ClusterPolicy, Method, PolicyGap
 
 
@@ -41,6 +42,14 @@ def _dump_promises(policy: ClusterPolicy) -> Iterator[tuple[Promise, Schedule | 
         yield Promise(TaskKind.VERIFY, first_repository), policy.verify
     if policy.native_verify and policy.saves_logs:
         yield Promise(TaskKind.NATIVE_VERIFY, first_repository), policy.native_verify
+
+
+def deadline_of(task: Task, policy: ClusterPolicy | None, now: datetime) -> datetime | None:
+    """Return when a scheduled restore test that begins `now` must have ended; None for any other task."""
+    if policy is None or task.kind not in TEST_KINDS:
+        return None
+    schedule = dict(promises(policy)).get(task.promise)
+    return schedule.deadline(now) if schedule else None
 
 
 def policy_breaches(

@@ -21,6 +21,7 @@ from hasteward_operator.policies.models import Restic
 from hasteward_operator.policies.objects import repository
 from hasteward_operator.policies.records import cluster_records
 from hasteward_operator.policies.rules import ClusterPolicy
+from hasteward_operator.policies.scheduled_tasks import deadline_of
 from hasteward_operator.restore_lock import TAKEN
 from hasteward_operator.runners.job_body import CONTAINER, JobSettings, job_body
 from hasteward_operator.runners.pending_jobs import PendingJobs, pods_of
@@ -49,6 +50,7 @@ class JobRunner:
         self._api = api
         self._requests = requests
         self._settings = settings
+        self._clock = clock
         self._records = TaskRecords(api, JOBS, settings.namespace, settings.history)
         #: the tasks that have ended and were not published yet
         self._ended: dict[Task, Summary] = {}
@@ -65,6 +67,10 @@ class JobRunner:
         zone = policy.time_zone if policy else ""
         # Kubernetes must not retry an interrupted resumption: the next step is to unpause the cluster.
         settings = replace(self._settings, retries=0) if task.purpose is Purpose.RESUME else self._settings
+        now = self._clock.now() if self._clock else task.due
+        if deadline := deadline_of(task, policy, now):
+            seconds = int((deadline - now).total_seconds())
+            settings = replace(settings, deadline_seconds=min(settings.deadline_seconds, seconds))
         body = job_body(settings, task.kind, command, claims, labels_of(task), zone=zone)
         return self._records.create(task, command, body)
 

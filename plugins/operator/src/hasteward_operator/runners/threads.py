@@ -11,19 +11,21 @@ import secrets
 import threading
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
+from datetime import datetime
 
 from hasteward.app.output.summary import Summary, summary_of
 from hasteward.app.recorder import Recorder
 from hasteward.app.run import run
 from hasteward.app.world import World
 from hasteward.cli.description import Description
-from hasteward.domain.errors import HastewardError
-from hasteward.domain.events import Event, Warned
+from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.events import Event, PhaseStarted, Progress, Warned
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, ApiUnavailable, Kubernetes
 from hasteward.scheduling.tasks import Outcome, Task
 from hasteward_operator.policies.rules import ClusterPolicy
+from hasteward_operator.policies.scheduled_tasks import deadline_of
 from hasteward_operator.runners.heartbeats import BEAT_SECONDS, Heartbeats
 from hasteward_operator.runners.task_records import (
     HistoryLimits,
@@ -35,11 +37,25 @@ from hasteward_operator.runners.task_records import (
 from hasteward_operator.task_commands import TaskCommands
 
 
-class _SecretCollector(Recorder):
-    """Only collects the secrets of a run, which `clean` removes from texts."""
+class _TaskReporter(Recorder):
+    """Collects the secrets of a run, which `clean` removes from texts, and ends the run at its `deadline`."""
+
+    def __init__(self, task: Task, clock: Clock, deadline: datetime | None) -> None:
+        super().__init__(str(task.kind), "", now=clock.now)
+        self._deadline = deadline
+        self._thread = threading.current_thread()
+        self.has_ended_run = False
 
     def emit(self, event: Event) -> None:
-        """Ignore the event: this recorder only collects secrets, and keeps no log."""
+        """Keep no log. After the deadline, interrupt the run once, so that it cleans up as after Ctrl-C.
+
+        No signal reaches a thread, so that happens when it reports progress. Without any, it stalls.
+        """
+        if self._deadline is None or self.has_ended_run or threading.current_thread() is not self._thread:
+            return
+        if isinstance(event, Progress | PhaseStarted) and self._now() >= self._deadline:
+            self.has_ended_run = True
+            raise KeyboardInterrupt
 
 
 class InsideRunner:
@@ -96,7 +112,8 @@ class InsideRunner:
             if not is_ours:
                 return False
         self._uncertain.discard(task)
-        thread = threading.Thread(target=self._run, args=(task, work), name=task.name, daemon=True)
+        deadline = deadline_of(task, policy, self._clock.now())
+        thread = threading.Thread(target=self._run, args=(task, work, deadline), name=task.name, daemon=True)
         self._threads[task] = thread
         thread.start()
         return True
@@ -170,15 +187,18 @@ class InsideRunner:
         if self._heartbeats.beat(tuple(self._threads)):
             self._notify()
 
-    def _run(self, task: Task, work: Description) -> None:
+    def _run(self, task: Task, work: Description, deadline: datetime | None) -> None:
         """Run a task in its thread, log its warnings, and save its summary. Secrets are removed from both."""
         begun = self._clock.now()
-        secrets = _SecretCollector(str(task.kind), "", now=self._clock.now)
-        finished = run(work, world=self._world, confirmation=work.confirmation, reporter=secrets, part_of="")
+        reporter = _TaskReporter(task, self._clock, deadline)
+        finished = run(work, world=self._world, confirmation=work.confirmation, reporter=reporter, part_of="")
         answer = finished.answer()
         for warning in answer.warnings:
-            self._log(Warned(warning.code, f"{task.name}: {secrets.clean(warning.message)}"))
-        summary = summary_of(answer, secrets.clean, finished.error)
+            self._log(Warned(warning.code, f"{task.name}: {reporter.clean(warning.message)}"))
+        summary = summary_of(answer, reporter.clean, finished.error)
+        if reporter.has_ended_run and summary.status is ExitCode.INTERRUPTED:
+            message = "the restore test was stopped, because it is due again"
+            summary = replace(summary, status=None, error="job.deadline", message=message, hint="")
         summary = self._ended[task] = replace(summary, ended=max(summary.ended, begun))
         self._save_result(task, summary)
         del self._threads[task]

@@ -54,6 +54,11 @@ _NOT_IN_JOBS |= {"last_piece", "point_in_time"}
 _ANY_CLUSTER = {setting.name: Resolved(setting, "", Origin.TABLE) for setting in (ENGINE, NAME, NAMESPACE)}
 
 
+def has_run_hooks(settings: Settings) -> bool:
+    """Return whether a whole run has a `pre_hook` or a `post_hook`, so that runs must not overlap."""
+    return any(settings.items(name) for name in ("pre_hook", "post_hook") if name in settings)
+
+
 def job_settings(verb: Command) -> dict[str, Setting]:
     """Return the settings of a command that may stand in the table of a job."""
     return {setting.name: setting for setting in verb.settings if setting.name not in _NOT_IN_JOBS}
@@ -79,6 +84,11 @@ class _JobTable:
     verifies_natively: bool = False
     all_clusters: bool = False
     saves_logs: bool = False
+
+    @property
+    def has_paired_hooks(self) -> bool:
+        """Whether the job has a `pre_hook` or a `post_hook` of its own."""
+        return HookStage.PRE in self.programs or HookStage.POST in self.programs
 
     @property
     def promise(self) -> str:
@@ -412,7 +422,7 @@ class Jobs:
             planned.repository,
             plans=DRY_RUN in job.verb.settings,
             key=planned.key,
-            limits=job.limits,
+            limits=self._limits(planned, inputs.settings) if by_schedule else job.limits,
             hooks=hooks,
             explain=partial(explanation, text, suggest, keys, retry_command),
             about=(refs[0].engine, refs[0].namespace, refs[0].name) if len(refs) == 1 else ("", "", ""),
@@ -421,6 +431,27 @@ class Jobs:
             reason_to_skip=partial(self._reason_to_skip, planned),
         )
         return JobView(runnable, text, suggest, keys)
+
+    def _limits(self, planned: PlannedJob, run_settings: Settings) -> Limits:
+        """Return the limits of a job that runs because it is due. A restore test gets its deadlines."""
+        job = planned.job
+        if job.command != "verify":
+            return job.limits
+        schedules = {
+            backup.job.schedule
+            for backup in self._backup_jobs
+            if backup.job.schedule and self.share_hooks(planned, backup, run_settings)
+        }
+        return replace(job.limits, schedule=job.schedule, backups=tuple(schedules))
+
+    def share_hooks(self, test: PlannedJob, backup: PlannedJob, run_settings: Settings) -> bool:
+        """Return whether hooks keep a backup from running beside a restore test.
+
+        Hooks come in pairs, such as mount and umount, and those of the backup would undo those of the test.
+        """
+        if has_run_hooks(run_settings) and not backup.job.saves_logs:
+            return True
+        return test.job.has_paired_hooks and backup.job.has_paired_hooks
 
     def _reason_to_skip(self, planned: PlannedJob) -> str | None:
         """Return why the job is not run now, or None. A person who starts a log job gets its answer."""
