@@ -83,4 +83,5 @@ class Rewording(Protocol):
         """Return the names of the objects whose definitions differ in text, but mean the same to the server.
 
         This is called after `dump`, and only if the inventories differ. The result MUST NOT name rows.
+        It MAY name an account that no scratch server could create, if `restore` has warned of it.
         """

@@ -45,6 +45,26 @@ def test_a_changed_cell_in_a_snapshot_is_named(steward: Any) -> None:
     assert ": rows of table " in result.differences[0]
 
 
+def test_an_account_with_a_plugin_that_only_its_provider_has_is_named_and_left_out(
+    mariadb: Any, steward: Any
+) -> None:
+    mariadb.sql(
+        """CREATE DATABASE app; CREATE TABLE app.t (n INT); CREATE USER iam; GRANT SELECT ON app.* TO iam;
+        CREATE DEFINER=iam VIEW app.v AS SELECT n FROM app.t; CREATE VIEW app.w AS SELECT n FROM app.v;
+        UPDATE mysql.global_priv SET Priv = JSON_SET(Priv, '$.plugin', 'AWSAuthenticationPlugin')
+        WHERE User = 'iam'; FLUSH PRIVILEGES"""
+    )
+    try:
+        steward.backup()
+    finally:
+        mariadb.sql("DROP DATABASE app; DROP USER iam")
+
+    result = steward.verify()
+
+    assert (result.result, result.differences) == (VerdictResult.VERIFIED, ())
+    assert "verify.accounts" in steward.reporter.warnings()
+
+
 #: Objects that depend on server settings, or whose definition the server does not return verbatim.
 SPECIAL = f"""CREATE DATABASE app; USE app;
 CREATE TABLE wide ({", ".join(f"c{n} CHAR(250) NOT NULL DEFAULT 'x'" for n in range(40))}) CHARSET latin1;

@@ -32,6 +32,7 @@ from hasteward import (
     SkippedObject,
     Unproven,
     Untried,
+    Warned,
     capture,
     some_of,
 )
@@ -47,6 +48,7 @@ from hasteward_sql.mysql.collect.server_setup import (
 from hasteward_sql.mysql.dump.definition_equivalence import DefinitionComparer
 from hasteward_sql.mysql.dump.inventory import Definition, Digests, DumpInventory, by_text
 from hasteward_sql.mysql.dump.run import dump
+from hasteward_sql.mysql.facts.compatibility import without_default_role
 from hasteward_sql.mysql.facts.manifest import catalog_of
 from hasteward_sql.mysql.facts.rejections import object_failed
 from hasteward_sql.mysql.restore.run import restore
@@ -113,6 +115,7 @@ _BUILT_IN_ENGINES: Final = frozenset({"innodb", "myisam", "memory", "csv", "mrg_
 _PLUGIN_HINT: Final = (
     "--scratch-setting plugin_load_add=LIBRARY   # with programs or an image that has the plugin"
 )
+_NO_SUCH_PLUGIN: Final = "ERROR 1524 "
 #: errors that no setting causes in a server that is not older than the source: a syntax error, a duplicate
 #: key, a row that does not fit its table
 _UNLOADABLE: Final = r"ERROR (1064|1062|1136) "
@@ -185,6 +188,7 @@ class MysqlScratch:
     server: Server
     zone_known: bool
     _digests: Digests = by_text
+    _without_plugin: Sequence[str] = ()
 
     def restore(self, source: RestoreSource, *, may_skip: bool = False) -> RestoreOutcome:
         """Restore every schema and account into the scratch server.
@@ -217,10 +221,33 @@ class MysqlScratch:
         ]
         refused = [name for name in wanted if name not in existing]
         if refused and not may_skip:
-            raise Untried(
-                f"the scratch server did not accept the accounts {', '.join(refused)}", hint=_PLUGIN_HINT
-            )
+            self._without_plugin = self._lacking_their_plugin(source, refused)
+            if others := [name for name in refused if name not in self._without_plugin]:
+                raise Untried(
+                    f"the scratch server did not accept the accounts {', '.join(others)}", hint=_PLUGIN_HINT
+                )
+            text = f"not tested, because the scratch server lacks their plugin: {some_of(refused)}"
+            context.reporter.emit(Warned("verify.accounts", text))
         return outcome
+
+    def _lacking_their_plugin(self, source: RestoreSource, refused: Sequence[str]) -> list[str]:
+        """Return the `refused` accounts for which the server says that it lacks their way to log in.
+
+        Nobody can install a provider's own plugin, and no data depends on it.
+        """
+        names = []
+        for section, chunks in source.read([f"account:{name}" for name in refused]):
+            create, _ = without_default_role(b"".join(map(bytes, chunks)).decode())
+            try:
+                self.server.load(self.context, [create.encode()], what=f"account {section.name}", short=True)
+            except RunFailed as error:
+                if _NO_SUCH_PLUGIN in error.message:
+                    names.append(section.name)
+        return names
+
+    def reworded(self, _stored: Inventory, _restored: Inventory) -> list[str]:
+        """Return what the comparison leaves out: the accounts that `restore` has warned of."""
+        return [f"{kind} {name}" for name in self._without_plugin for kind in ("account", "grants")]
 
     def dump(self, sink: DumpSink) -> DumpProof:
         """Dump the whole scratch server, so that it can be compared with the backup.
