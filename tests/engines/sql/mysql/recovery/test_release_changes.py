@@ -45,6 +45,12 @@ def adapted(releases: str, logged: LogEvent) -> LogEvent:
         ),
         ("10.11 11.8", "UPDATE t SET `vector` = 'it\\'s a vector', b = @vector /* vector */ -- vector", None),
         ("11.8 11.8", "CREATE TABLE t (v VECTOR(3))", None),
+        (
+            "11.8 12.3",
+            "UPDATE t SET to_date = STR_TO_DATE(a, b), conversion = st_collect",
+            "UPDATE t SET `to_date` = STR_TO_DATE(a, b), `conversion` = `st_collect`",
+        ),
+        ("12.3 13.0", "UPDATE t SET a = TO_DATE(b DEFAULT c ON CONVERSION ERROR, d)", None),
         ("10.11 11.4", "CREATE TABLE t (vector INT)", None),
         (
             "8.0 8.4",
@@ -115,6 +121,9 @@ def tracked(releases: str, text: str, sql_mode: int = STRICT) -> DoubtTracker:
         ("10.11 11.8", "UPDATE t SET a = format_bytes(b)", STRICT, True),
         ("10.11 11.8", "UPDATE t SET a = sys.format_bytes(b), c = 'kdf()'", STRICT, False),
         ("11.8 12.3", "ALTER TABLE p ADD FOREIGN KEY (a) REFERENCES q (a), RENAME TO t", STRICT, True),
+        ("11.8 12.3", "UPDATE t SET a = trunc(b)", STRICT, True),
+        ("12.1 12.2", "UPDATE t SET a = TO_NUMBER(b)", STRICT, True),
+        ("11.8 12.3", "UPDATE t SET a = TRUNCATE(b, 1), c = db.to_number(d)", STRICT, False),
         ("11.8 12.3", "CREATE TABLE t (a CHAR(3) REFERENCES q (a))", STRICT, True),
         ("11.8 12.3", "ALTER TABLE t ADD CONSTRAINT k FOREIGN KEY (a) REFERENCES q (a)", STRICT, False),
     ],

@@ -142,6 +142,8 @@ def _has_unnamed_key(statement: _Statement) -> bool:
 _CHANGES = (
     _reserved(Flavour.MARIADB, (11, 3), rb"sql_after_gtids|sql_before_gtids"),
     _reserved(Flavour.MARIADB, (11, 7), rb"vector"),
+    _reserved(Flavour.MARIADB, (12, 0), rb"st_collect"),
+    _reserved(Flavour.MARIADB, (12, 3), rb"conversion|to_date"),
     # A name between two dollar signs now opens a string.
     _reserved(Flavour.MYSQL, (8, 1), rb"manual|parallel|qualify|tablesample|\$\w*\$[\w$]*"),
     _reserved(Flavour.MYSQL, (9, 2), rb"library"),
@@ -158,6 +160,7 @@ _CHANGES = (
     ),
     _built_in(Flavour.MARIADB, (11, 3), rb"kdf"),
     _built_in(Flavour.MARIADB, (11, 8), rb"format_bytes|vec_(?:distance\w*|fromtext|totext)"),
+    _built_in(Flavour.MARIADB, (12, 2), rb"to_number|trunc"),
     _ReleaseChange(
         Flavour.MARIADB,
         (11, 5),
