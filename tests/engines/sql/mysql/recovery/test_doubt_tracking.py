@@ -12,6 +12,7 @@ from hasteward_sql.mysql.recovery.relatives import doubted_relatives
 
 FILL = "ALTER TABLE t ADD u CHAR(36) DEFAULT (UUID())"
 TRIGGER = "CREATE DEFINER=`a`@`%` TRIGGER g BEFORE INSERT ON p FOR EACH ROW"
+TOKENS = "CREATE TABLE t (a DECIMAL(9, 2), `U` CHAR(36) DEFAULT (UUID()), KEY (u))"
 
 
 def in_doubt(log: str, *, lower_case: bool = False) -> str:
@@ -38,6 +39,28 @@ def in_doubt(log: str, *, lower_case: bool = False) -> str:
         "LOAD DATA INFILE 'f' IGNORE INTO TABLE t (a) SET u = UUID()",
         f"CREATE TABLE IF NOT EXISTS t (a INT) | {FILL}",
         f"CREATE TABLE t (a INT) | INSERT t VALUES (1) | {FILL}",
+        "INSERT INTO t SELECT GROUP_CONCAT(a) FROM p",
+        "INSERT t VALUES (WEEK(CONCAT(a, b)))",
+        "UPDATE t SET a = EXTRACT(WEEK FROM b)",
+        "INSERT t VALUES (ROUND(100000 / 7, 8))",
+        "INSERT t SELECT CONCAT(IFNULL(AVG(a), 0), '%') FROM p",
+        "UPDATE t SET a = CAST((b + 1) / c AS CHAR(20))",
+        "UPDATE t SET a = AES_ENCRYPT(b, 'key', c)",
+        "UPDATE t SET a = ENCRYPT(b)",
+        "UPDATE t SET place = (@n := @n + 1) ORDER BY score",
+        "UPDATE t SET a = RAND()",
+        "CREATE TABLE t SELECT ROW_NUMBER() OVER (ORDER BY a) FROM p",
+        "INSERT t SELECT SUM(a) OVER (ORDER BY b ROWS 2 PRECEDING) FROM p",
+        "DELETE FROM t WHERE MATCH (a) AGAINST ('word')",
+        "INSERT t SELECT table_rows FROM INFORMATION_SCHEMA.tables",
+        "CREATE VIEW v AS SELECT user FROM `mysql`.`user` | INSERT t SELECT * FROM v",
+        "CREATE FUNCTION f(d DATE) RETURNS INT RETURN WEEK(d) | UPDATE t SET a = f(b)",
+        f"{TOKENS} | INSERT INTO t (a) VALUES (1)",
+        f"{TOKENS} | INSERT t VALUES (1, DEFAULT)",
+        f"{TOKENS} | INSERT t VALUES ()",
+        f"{TOKENS} | UPDATE t SET u = DEFAULT",
+        f"{TOKENS} | RENAME TABLE t TO p | CREATE TABLE t LIKE p | INSERT t SET a = 1",
+        "ALTER TABLE t CHANGE v u CHAR(36) DEFAULT UUID() | INSERT t SET v = 1",
         pytest.param(f"REPLACE t VALUES ('{'x' * 70_000}', USER())", id="long"),
     ],
 )
@@ -55,6 +78,15 @@ def test_values_that_the_log_lacks_put_their_table_in_doubt(log: str) -> None:
         "CREATE TABLE t (u UUID DEFAULT UUID())",
         "INSERT INTO user (`limit`) VALUES (RAND(), NOW(), @v, 'UUID()', \"UUID()\", @@time_zone)",
         f"CREATE TABLE t (a INT) | {FILL}",
+        "UPDATE t SET a = a / 2, b = ROUND(b / 3, 2), c = ROUND(c, 8), d = CONCAT(ROUND(d / e), '/')",
+        "INSERT t SELECT AVG(a), CAST(a / b AS DECIMAL(9, 2)), RANK() OVER (ORDER BY a) FROM p",
+        "INSERT INTO week (a) VALUES (WEEK(b, 3), YEARWEEK(b), b + INTERVAL 1 WEEK, 'WEEK(b)')",
+        "INSERT INTO lead (a) VALUES (AES_ENCRYPT(a, 'key'), CONCAT('a/b', 'mysql.user'))",
+        "SET STATEMENT default_week_format = 3 FOR INSERT t VALUES (WEEK(a))",
+        "UPDATE mysql.db JOIN mysql.user USING (user) SET a = 1",
+        f"{TOKENS} | INSERT INTO t (a, u) VALUES (1, 'x') | INSERT t VALUES (1, 'x') | UPDATE t SET a = 2",
+        f"{TOKENS} | ALTER TABLE t ALTER COLUMN u DROP DEFAULT | INSERT t SET a = 1",
+        f"{TOKENS} | DROP TABLE t | CREATE TABLE IF NOT EXISTS t (a INT) | INSERT t SET a = 1",
         f"{TRIGGER} SET NEW.u = UUID() | UPDATE p SET a = 1",
         f"{TRIGGER} SET NEW.u = UUID() | DROP TRIGGER g | INSERT p VALUES (1)",
     ],

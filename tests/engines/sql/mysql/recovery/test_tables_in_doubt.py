@@ -187,3 +187,27 @@ def test_a_doubt_follows_the_cascades_of_a_schema_that_was_dropped() -> None:
         site.sql("DROP DATABASE a")
 
         assert named(site.said("restore", "--at", at, "--force", "--yes")) == {"a.t", "a.items"}
+
+
+@pytest.mark.parametrize("mysql", FLAVOURS)
+def test_statements_that_may_replay_to_other_values_are_found_in_the_backups_definitions(mysql: bool) -> None:
+    with logged_site("--binlog-format=MIXED", mysql=mysql) as site:
+        site.sql(
+            """CREATE TABLE a.weeks (day DATE, week INT); CREATE TABLE a.users (n INT PRIMARY KEY) SELECT 1 n;
+            CREATE TRIGGER a.week BEFORE INSERT ON a.weeks FOR EACH ROW SET NEW.week = WEEK(NEW.day);
+            CREATE TABLE a.posts (n INT, x TEXT, FOREIGN KEY (n) REFERENCES a.users (n) ON DELETE CASCADE);
+            CREATE TRIGGER a.audit AFTER DELETE ON a.posts FOR EACH ROW SET @deleter = USER();
+            CREATE TABLE b.tokens (n INT, u CHAR(36) DEFAULT (UUID()));
+            CREATE TABLE b.notes (n INT, x CHAR(9) DEFAULT 'UUID()')"""
+        )
+        site.said("backup")
+        site.sql(
+            """SET default_week_format = 3; INSERT INTO a.weeks (day) VALUES ('2027-01-02');
+            DELETE FROM a.users; UPDATE a.t SET n = n / 2; INSERT INTO b.notes (n) VALUES (1);
+            SET binlog_format = STATEMENT; INSERT INTO b.tokens (n) VALUES (1)"""
+        )
+        at = ("--at", moment())
+
+        assert named(site.refusal(*at)) == {"a.weeks"}
+        _plan, error = site.refusal(*at, "--database", "b").split("the recovery is not exact")
+        assert named(error) == {"b.tokens"}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Container, Generator, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
@@ -29,8 +30,9 @@ from hasteward_sql.mysql.recovery.base_backups import usable_dumps
 from hasteward_sql.mysql.recovery.binlog.log_events import LogEvent
 from hasteward_sql.mysql.recovery.binlog.reader import LogReader
 from hasteward_sql.mysql.recovery.doubts import TableDoubt
-from hasteward_sql.mysql.recovery.initial_doubts import ReplayStart, read_cascades, read_start
+from hasteward_sql.mysql.recovery.initial_doubts import ReplayStart, read_cascades, read_defaults, read_start
 from hasteward_sql.mysql.recovery.missing_keys import doubt_owners
+from hasteward_sql.mysql.recovery.parsing.defaults import VolatileDefaults
 from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
 from hasteward_sql.mysql.recovery.relatives import doubted_relatives
 from hasteward_sql.mysql.recovery.release_changes import as_written
@@ -106,15 +108,14 @@ def _has_same_doubts(logs: LogReader, base: RestoreSource, best: _Candidate) -> 
 def _assess_base(logs: LogReader, base: RestoreSource, options: RecoveryOptions) -> _Candidate:
     """Read the logs from this backup to the target, and rate the backup as a base.
 
-    The logs are read again with the dump's triggers, views and routines if logged statements may spread doubt
-    through them.
+    Logged statements run the dump's triggers, views and routines again, so those are read too. In the format
+    ROW, that is put off until the logs show a statement.
     """
-    start = read_start(logs, base)
+    expects_statements = log_format(logs) != "ROW"
+    start = read_start(logs, base, with_programs=expects_statements)
     first_doubts = set(start.tracker.doubts)
     route = _read_route(logs, base, options, start)
-    # with MIXED, the server logs a statement only if its programs give the same values again
-    is_suspect = route.tracker.ever_doubted or route.left_out or log_format(logs) != "MIXED"
-    if start.needs_programs or (route.tracker.has_statements and is_suspect):
+    if not expects_statements and (start.needs_programs or route.tracker.has_statements):
         route = _read_route(logs, base, options, read_start(logs, base, with_programs=True))
     doubts = selected_doubts(route, options, only_of_base=True)
     flaws = _Flaws(
@@ -142,21 +143,26 @@ def revised_route(
 ) -> ReplayRoute:
     """Plan the replay again with what the loaded backup shows, which may put more tables in doubt.
 
-    That is the objects that its load has `skipped`, and its foreign keys. The keys are read from `scratch`,
-    because the accident may have dropped those of the live server. Return `route` itself if neither matters.
+    That is the objects that its load has `skipped`, its foreign keys and its column defaults. These are read
+    from `scratch`, because the accident may have dropped those of the live server. Return `route` itself if
+    none of them matters.
     """
+    defaults = VolatileDefaults()
+    if route.tracker.has_statements:
+        defaults = read_defaults(logs.context, scratch, route.tracker)
 
     def route_with(relatives: Mapping[ObjectName, TableDoubt]) -> ReplayRoute:
         """Read the logs again, with `relatives` (tables linked to missing rows) in doubt from the start."""
         start = read_start(logs, base, with_programs=True)
         read_cascades(logs.context, scratch, start.tracker)
+        start.tracker.defaults = copy.deepcopy(defaults)
         doubt_owners(start.tracker, skipped)
         start.tracker.relatives.update(relatives)
         for table, doubt in relatives.items():
             start.tracker.add(table, doubt)
         return _read_route(logs, base, options, start, skips_temporary=route.temporary_tables is not None)
 
-    if skipped or (route.tracker.has_statements and route.tracker.ever_doubted):
+    if skipped or defaults.columns or (route.tracker.has_statements and route.tracker.ever_doubted):
         route = route_with({})
     if not lacks_rows(catalog_of(base.manifest)):
         return route

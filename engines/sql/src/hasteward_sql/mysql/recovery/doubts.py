@@ -12,8 +12,10 @@ from dataclasses import dataclass, field, replace
 
 from hasteward_sql.mysql.facts.manifest import LackingEntry
 from hasteward_sql.mysql.facts.scanner import ANY_NAME, unquoted
+from hasteward_sql.mysql.recovery.parsing.defaults import VolatileDefaults
 from hasteward_sql.mysql.recovery.parsing.programs import StoredPrograms
-from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName, TableAccess
+from hasteward_sql.mysql.recovery.parsing.session_variables import may_depend_on_session, session_dependency
+from hasteward_sql.mysql.recovery.parsing.table_access import SERVER_SCHEMAS, ObjectName, TableAccess
 from hasteward_sql.mysql.recovery.parsing.table_changes import (
     IF_EXISTS,
     TableChange,
@@ -73,6 +75,7 @@ class DoubtTracker:
 
     programs: StoredPrograms = field(default_factory=StoredPrograms)
     lower_case: bool = False
+    defaults: VolatileDefaults = field(default_factory=VolatileDefaults)
     #: replaced, never changed, so that a caller can hold on to the doubts as of a commit
     doubts: Mapping[ObjectName, TableDoubt] = field(default_factory=dict)
     #: the names that tables have had, other than temporary tables
@@ -137,11 +140,12 @@ class DoubtTracker:
         if text in {b"BEGIN", b"COMMIT"}:
             return
         # Such a write is not parsed, to save time. It may have filled any table.
-        if is_write(text) and not self._may_matter(text):
+        if is_write(text) and not self._may_matter(selected, text):
             self.has_statements = True
             self._empty.clear()
             return
         change = self.read(selected, text)
+        self.defaults.take(change)
         if change.verb == "ALTER":
             self._drop_lacking(change.tables[0], text, transaction)
             self._track_alter(change, transaction)
@@ -194,7 +198,9 @@ class DoubtTracker:
         change = read_change(schema, statement)
         self.has_statements |= change.verb == "WRITE" or bool(change.access.writes)
         if not change.verb:
-            self.programs.define(schema, statement)
+            self.programs.define(schema, statement, session_dependency(text))
+        elif change.verb == "WRITE" or change.access.writes:
+            change.access.volatile = change.access.volatile or session_dependency(text)
         return change
 
     def parse(self, selected: bytes, text: bytes) -> TableChange:
@@ -202,12 +208,15 @@ class DoubtTracker:
         schema = self.schema_name(selected.decode(errors="replace"))
         return read_change(schema, normalised(text, lower_case=self.lower_case))
 
-    def _may_matter(self, write: bytes) -> bool:
+    def _may_matter(self, selected: bytes, write: bytes) -> bool:
         """Return whether a write could affect the tracked state, so that it is worth the cost of parsing."""
         # older servers log the loss of a MEMORY table's rows as a DELETE
         may_be_loss = self.used_since_restart is not None and write.startswith(b"DELETE FROM `")
         any_may_matter = bool(self.doubts) or self.programs.has_volatile or self.lacks_time_zones
-        return any_may_matter or may_be_loss or may_be_volatile(write)
+        if any_may_matter or may_be_loss or self.defaults.columns:
+            return True
+        is_in_server_schema = selected.decode(errors="replace").lower() in SERVER_SCHEMAS
+        return is_in_server_schema or may_be_volatile(write) or may_depend_on_session(write)
 
     def _track_write(self, change: TableChange, transaction: str) -> None:
         """Put the written tables in doubt if the statement is not deterministic or reads a table in doubt.
@@ -220,8 +229,8 @@ class DoubtTracker:
         # UPDATE IGNORE and DELETE IGNORE skip rows that have children, so a missing child changes them.
         if access.spares_parents:
             self.spared |= access.written
-        if access.volatile:
-            doubt = TableDoubt(f"{transaction} wrote it by a statement with {access.volatile}")
+        if cause := access.volatile or self.defaults.used_by(change):
+            doubt = TableDoubt(f"{transaction} wrote it by a statement with {cause}")
         elif self.lacks_time_zones and any(call.name == "convert_tz" for call in access.calls):
             doubt = TableDoubt(f"{transaction} wrote it with CONVERT_TZ() after time zones were changed")
         elif sources := access.reads & self.doubts.keys():

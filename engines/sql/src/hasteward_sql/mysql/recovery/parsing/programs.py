@@ -17,6 +17,8 @@ from hasteward_sql.mysql.recovery.parsing.table_access import (
 from hasteward_sql.mysql.recovery.parsing.table_changes import IF_EXISTS
 from hasteward_sql.mysql.recovery.parsing.volatility import volatile_call
 
+#: precedes the event of a write that a foreign key adds, which fires no trigger
+BY_CASCADE = "CASCADING "
 _DEFINITION = re.compile(
     rb"(?i)(CREATE|ALTER|DROP)\b(?:[\s=@?]|(?!(?:TABLE|EVENT)\b)%b)*?(TRIGGER|VIEW|FUNCTION|PROCEDURE)\b"
     rb"\s*%b?(%b)" % (ANY_NAME, IF_EXISTS, QUALIFIED)
@@ -37,10 +39,11 @@ class StoredPrograms:
     _views: dict[ObjectName, TableAccess] = field(default_factory=dict)
     _routines: dict[tuple[bytes, ObjectName], TableAccess] = field(default_factory=dict)
 
-    def define(self, selected: str, statement: bytes) -> None:
+    def define(self, selected: str, statement: bytes, session_dependency: str = "") -> None:
         """Record which tables a trigger, view or routine uses, if this `normalised` statement defines one.
 
         A DROP has no body, so the program then uses nothing. `selected` is the default schema.
+        `session_dependency` is what the function of that name says of the statement.
         """
         match = _DEFINITION.match(statement)
         if match is None:
@@ -50,7 +53,7 @@ class StoredPrograms:
         firing = _FIRING.match(statement, match.end())
         text = statement[(firing or match).end() :]
         body = find_access(selected if kind == b"VIEW" else name.schema, text)
-        body.volatile = volatile_call(text)
+        body.volatile = volatile_call(text) or session_dependency or body.server_state
         self.has_volatile |= bool(body.volatile)
         if kind == b"VIEW":
             self._views[name] = body
@@ -101,8 +104,8 @@ class StoredPrograms:
         for event, table in access.writes:
             if table in self._views:
                 yield TableAccess(writes={(event, base) for base in self._views[table].reads})
-            if (event, table) in self.cascades:
-                yield self.cascades[event, table]
+            if cascade := self.cascades.get((event.removeprefix(BY_CASCADE), table)):
+                yield cascade
             for events, body in self._triggers.get(table, {}).values():
                 if event in events:
                     yield body

@@ -32,9 +32,13 @@ _LOSING = re.compile(
 _READ = 64 * 1024
 
 
-def outline(text: bytes, length: int = _READ) -> bytes:
+def outline(text: bytes, length: int = _READ, *, keep_numbers: bool = False) -> bytes:
     """Return the first `length` bytes of SQL without comments, and with ``?`` for numbers and 'strings'."""
-    return _NOISE.sub(_outline_token, text[:length])
+    return _NOISE.sub(_token_or_number if keep_numbers else _outline_token, text[:length])
+
+
+def _token_or_number(match: re.Match[bytes]) -> bytes:
+    return match[0] if match[0].isdigit() else _outline_token(match)
 
 
 def _outline_token(match: re.Match[bytes]) -> bytes:

@@ -11,6 +11,7 @@ from hasteward_sql.mysql.facts.scanner import ANY_NAME, unquoted
 
 #: the pattern of a name with or without its schema
 QUALIFIED = rb"%b(?:\s*\.\s*%b)?" % (ANY_NAME, ANY_NAME)
+SERVER_SCHEMAS = frozenset({"information_schema", "performance_schema", "sys", "mysql"})
 _NAME = re.compile(ANY_NAME)
 _TOKEN = re.compile(rb"%b|[(),;]" % QUALIFIED)
 #: by verb, the events whose triggers it fires
@@ -66,6 +67,13 @@ class TableAccess:
     def written(self) -> set[ObjectName]:
         """The tables that are inserted into, updated or deleted from."""
         return {table for _, table in self.writes}
+
+    @property
+    def server_state(self) -> str:
+        """A table that is read, and describes the server itself, which a scratch server does not share."""
+        own = {table.schema.lower() for table in self.written}
+        states = (table for table in sorted(self.reads) if table.schema.lower() in SERVER_SCHEMAS - own)
+        return str(next(states, ""))
 
     def include(self, other: TableAccess) -> None:
         """Add what `other` uses."""

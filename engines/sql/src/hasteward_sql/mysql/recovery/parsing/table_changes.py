@@ -62,6 +62,8 @@ class TableChange:
     renames_columns: bool = False
     #: the table after CREATE TABLE ... LIKE
     template: ObjectName | None = None
+    #: a write as a whole; of CREATE and ALTER TABLE, the definitions or clauses with commas between them
+    text: bytes = b""
 
 
 def normalised(text: bytes, *, lower_case: bool) -> bytes:
@@ -78,7 +80,7 @@ def is_write(text: bytes) -> bool:
 def read_change(selected: str, statement: bytes) -> TableChange:
     """Parse what a `normalised` statement does to tables. `selected` is its default schema."""
     if is_write(statement):
-        return TableChange("WRITE", access=_access(selected, statement))
+        return TableChange("WRITE", access=_access(selected, statement), text=statement)
     if match := _OF_TABLE.match(statement):
         return _table_ddl(selected, match)
     if match := _TRUNCATE.match(statement):
@@ -93,7 +95,7 @@ def read_change(selected: str, statement: bytes) -> TableChange:
 def _access(selected: str, statement: bytes) -> TableAccess:
     """Return the tables that a write uses, and anything that makes it non-deterministic."""
     access = find_access(selected, statement)
-    access.volatile = volatile_write(statement)
+    access.volatile = volatile_write(statement) or access.server_state
     return access
 
 
@@ -130,6 +132,7 @@ def _table_ddl(selected: str, match: re.Match[bytes]) -> TableChange:
         is_temporary=bool(match[2]),
         references=_references(table, rest),
         template=object_name(selected, like[1]) if like else None,
+        text=rest.lstrip().removeprefix(b"("),
     )
 
 
@@ -139,7 +142,7 @@ def _alter(selected: str, table: ObjectName, text: bytes) -> TableChange:
     The partner of EXCHANGE or CONVERT PARTITION counts as a second table. The statement is repeatable unless
     a clause would fail, or do more, in a second run, as ADD without IF NOT EXISTS does.
     """
-    clauses = _clauses(text)
+    clauses = split_clauses(text)
     tables, renames, is_repeatable = [table], [], True
     for clause in clauses:
         if new_name := _NEW_NAME.fullmatch(clause):
@@ -157,10 +160,11 @@ def _alter(selected: str, table: ObjectName, text: bytes) -> TableChange:
         filled=volatile_columns(clauses),
         references=_references(table, text),
         renames_columns=bool(re.search(rb"\b(?:CHANGE|RENAME\s+COLUMN)\b", keywords(text))),
+        text=text,
     )
 
 
-def _clauses(text: bytes) -> list[bytes]:
+def split_clauses(text: bytes) -> list[bytes]:
     """Split at the commas that are outside of brackets and names."""
     clauses, start, depth = [], 0, 0
     for token in re.finditer(rb"%b|[(),]" % ANY_NAME, text):

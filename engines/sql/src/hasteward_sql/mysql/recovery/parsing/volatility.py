@@ -14,6 +14,12 @@ _FUNCTIONS = (
     rb"uuid(?:_short|_v4|_v7)?|sys_guid|sysdate|random_bytes|load_file|nextval|lastval|found_rows|row_count"
     rb"|get_lock|release_lock|is_free_lock|is_used_lock"
 )
+#: The format MIXED logs these as statements, although they depend on the order in which rows are read, on
+#: chance, or on the statistics of a full-text index.
+_UNNOTICED = (
+    rb"(?<![\w$.@])(?:row_number|rownum|ntile|lag|lead|(?:first|last|nth|any)_value|encrypt|against)\s*\("
+    rb"|\brows\s+(?:between|unbounded\s+preceding|\S+\s+preceding)\b"
+)
 #: USER and VERSION are also common names of tables, which a list of columns may follow
 _CALL = (
     rb"(?<![\w$.@])(?:(?:%b)\s*\(|(?:(?:session_|system_)?user|version)\s*\(\s*\)"
@@ -24,9 +30,14 @@ _VARIABLE = (
     rb"|foreign_key_checks|unique_checks|identity|last_insert_id|insert_id|lc_time_names|pseudo_thread_id"
     rb"|sql_auto_is_null))[\w.]+"
 )
-_IN_WRITE = re.compile(rb"(?i)%b|%b" % (_CALL, _VARIABLE))
+_IN_WRITE = re.compile(rb"(?i)%b|%b|%b" % (_CALL, _VARIABLE, _UNNOTICED))
+#: an assignment to a user variable within an expression, which counts or sums rows in their order
+_ASSIGNMENT = re.compile(rb"@\s*[\w$.]+\s*:=")
 _IN_DEFAULT = re.compile(rb"(?i)%b|%b|\brand\s*\(|(?<!@)@\w+|\bnextval\b" % (_CALL, _VARIABLE))
-_HINT = re.compile(rb"%b|user\s*\(|version\s*\(|current_[ur]|value\s+for|limit|@@" % _FUNCTIONS)
+_HINT = re.compile(
+    rb"%b|(?:user|version|rand|row_number|rownum|ntile|lag|lead|_value|encrypt|against)\s*\(|current_[ur]"
+    rb"|value\s+for|limit|fetch|preceding|following|@@|:=|_schema|(?:sys|mysql)[`\"\s]*\." % _FUNCTIONS
+)
 _QUOTED = re.compile(rb'%b|"(?:[^"\\]|\\.)*"' % NAME)
 _NAMED_TABLE = re.compile(rb"(?i)\b(?:INTO|REFERENCES)\s+\w+")
 _ADDED = re.compile(rb"(?i)\s*ADD\b\s*(?:COLUMN\b\s*)?(?:IF\s+NOT\s+EXISTS\s*)?(%b)?" % ANY_NAME)
@@ -51,11 +62,21 @@ def volatile_call(outlined: bytes) -> str:
 
 
 def volatile_write(outlined: bytes) -> str:
-    """Return why a write may replay differently, or "". The format MIXED logs all such writes as rows."""
+    """Return why a write may replay differently, or ""."""
     words = keywords(outlined)
-    if re.search(rb"(?<![.@])\bLIMIT\b", words):  # the text does not tell whether its order has ties
+    # The text does not tell whether an order has ties.
+    if re.search(rb"(?<![.@])\b(?:LIMIT|FETCH\s+(?:FIRST|NEXT))\b", words):
         return "LIMIT"
+    if _ASSIGNMENT.search(words):
+        return "a user variable that changes from row to row"
+    if re.search(rb"\bRAND\s*\(", words) and re.search(rb"\A(?:UPDATE|DELETE)\b|\bSELECT\b", words):
+        return "RAND() on rows in no fixed order"
     return _first_expression(_IN_WRITE, words)
+
+
+def volatile_default(definition: bytes) -> str:
+    """Return the function or variable in a column's default whose value the log does not hold, or ""."""
+    return _first_expression(_IN_DEFAULT, keywords(definition).partition(b"DEFAULT")[2])
 
 
 def volatile_columns(clauses: list[bytes]) -> dict[str, str]:
@@ -76,7 +97,7 @@ def volatile_columns(clauses: list[bytes]) -> dict[str, str]:
         if column is None or new_names.isdisjoint({_column_name(column), ""}):
             continue
         definition = keywords(clause[column.end() :])
-        cause = _first_expression(_IN_DEFAULT, definition.partition(b"DEFAULT")[2])
+        cause = volatile_default(definition)
         if is_unordered and re.search(rb"\bAUTO_INCREMENT\b|^\s*SERIAL\b", definition):
             cause = "AUTO_INCREMENT"
         if cause:
