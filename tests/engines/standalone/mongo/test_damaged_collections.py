@@ -13,7 +13,7 @@ from hasteward import ConnectionLost, HostRef, Refused, RunFailed
 
 from tests.engines.standalone.support.mongo_kit import (
     PREFIX,
-    PROGRAMS,
+    TOOLS,
     Mongo,
     connected,
     mongod,
@@ -84,7 +84,7 @@ def test_a_collection_is_excluded_also_without_mongoexport(
     server: Mongo, keeper: Steward, tmp_path: Path
 ) -> None:
     for program in ("mongodump", "mongorestore"):
-        (tmp_path / program).symlink_to(PROGRAMS / program)
+        (tmp_path / program).symlink_to(TOOLS / program)
     keeper.via = HostRef(("env", f"PATH={tmp_path}:/usr/bin:/bin"))
 
     keeper.backup(exclude_table_data=("orders",))

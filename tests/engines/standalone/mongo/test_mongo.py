@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import itertools
 import json
 import os
@@ -30,19 +29,14 @@ from pymongo.errors import WTimeoutError
 
 from hasteward import (
     DependencyError,
-    DumpProof,
-    DumpSink,
     HostRef,
     InvalidInput,
     Refused,
     RunFailed,
-    Section,
     Unproven,
 )
 from hasteward.domain.backups.inventory import differences
 from hasteward.domain.restore.kept_data import Unwanted
-from hasteward.domain.snapshots.listing import PROOF, SnapshotTags, SnapshotType
-from hasteward.pipelines.backup.run import save_proven
 from hasteward.pipelines.discard.run import discard, list_kept
 from hasteward.testing.reporter import Approval
 from hasteward_lab.conformance import Hasteward, cheap_repository
@@ -53,11 +47,13 @@ from hasteward_standalone.mongo.inventory import ArchiveInventory, Changes
 from tests.engines.standalone.support.mongo_kit import (
     PREFIX,
     PROGRAMS,
+    TOOLS,
     Mongo,
     connected,
     mongod,
     needs_mongo,
     replica_set,
+    save_as_0_1_0,
 )
 from tests.engines.standalone.support.standalone_kit import (
     CLUSTER,
@@ -119,6 +115,10 @@ def programs() -> Iterator[str]:
         Path(shared).chmod(0o755)
         copy = "cp -alT $0 $1 2>/dev/null || cp -afT $0 $1"
         subprocess.run(["sh", "-c", copy, PROGRAMS.parent.resolve(), f"{shared}/mongodb"], check=True)
+        if TOOLS != PROGRAMS:
+            subprocess.run(
+                ["cp", "-R", "--remove-destination", f"{TOOLS}/.", f"{shared}/mongodb/bin"], check=True
+            )
         yield f"{shared}/mongodb/bin"
 
 
@@ -282,6 +282,75 @@ def test_a_replica_set_is_restored_as_it_was_at_the_end_of_the_dump(
     assert (verdict.result, verdict.differences) == ("verified", ())
 
 
+def while_dumping(server: Mongo, keeper: Steward, act: Callable[[int], object]) -> None:
+    """Act in each dump that reads the oplog by itself, after its collections. `act` gets 0, 1, and so on."""
+    numbers = itertools.count()
+
+    def tell(argv: Any) -> None:
+        if "--collection=oplog.rs" in argv and "--limit=1" not in argv:
+            act(next(numbers))
+
+    server.client.shop.noise.insert_one({})
+    keeper.host = Watched(keeper.host, tell)
+
+
+@pytest.mark.parametrize(("created", "torn"), [(1, []), (2, [("shop.visits1",)])])
+def test_a_time_series_that_is_created_meanwhile_is_saved_by_a_second_attempt_or_is_a_gap(
+    server: Mongo, keeper: Steward, created: int, torn: list[tuple[str]]
+) -> None:
+    shop = server.client.shop
+
+    def create(attempt: int) -> None:
+        if attempt < created:
+            shop.create_collection(f"visits{attempt}", timeseries={"timeField": "at"})
+        shop.visits0.insert_one({"at": datetime(2026, 1, 1, tzinfo=UTC)})
+
+    while_dumping(server, keeper, create)
+
+    assert [gap.torn for gap in keeper.backup(exclude_table_data=("noise",)).gaps] == torn
+
+    keeper.restore(force=True)
+    assert shop.visits0.count_documents({}) == 2
+
+
+def test_renames_that_spoil_the_oplog_twice_leave_a_backup_without_it(server: Mongo, keeper: Steward) -> None:
+    shop = server.client.shop
+    shop.day0.insert_one({"_id": 1})
+    while_dumping(server, keeper, lambda attempt: shop[f"day{attempt}"].rename(f"day{attempt + 1}"))
+
+    assert keeper.backup(exclude_table_data=("noise",)).gaps == ()
+
+    assert keeper.reporter.warnings() == ["dump.again"]
+    server.wipe()
+    keeper.restore(force=True)
+    assert list(shop.day2.find()) == [{"_id": 1}]
+
+
+def test_another_host_is_reached_with_tls_if_it_offers_that(server: Mongo, keeper: Steward) -> None:
+    def encrypted() -> int:
+        return sum(server.client.admin.command("serverStatus")["transportSecurity"].values())
+
+    counts = [encrypted()]
+    for tls in ("disable", None):
+        keeper.backup(db_host=f"127.0.0.2:{free_port()},127.0.0.2:{server.port}", db_port=None, db_tls=tls)
+        counts.append(encrypted())
+
+    assert counts[0] == counts[1] < counts[2] - 1, "more than the one connection that asks"
+
+
+def test_a_login_that_reads_the_oplog_but_not_every_database_is_told_so(
+    server: Mongo, keeper: Steward
+) -> None:
+    app = application(server, keeper)
+    roles = [{"role": "read", "db": name} for name in ("local", "config")]
+    server.client.apps.command("grantRolesToUser", "app", roles=roles)
+
+    app.backup(databases=("shop",))
+    assert "dump.restricted" not in app.reporter.warnings()
+    app.backup()
+    assert "dump.restricted" in app.reporter.warnings()
+
+
 def test_a_time_series_is_replaced_only_by_force(server: Mongo, keeper: Steward, programs: str) -> None:
     shop = server.client.shop
     shop.create_collection("visits", timeseries={"timeField": "at"}, expireAfterSeconds=10**9)
@@ -294,7 +363,7 @@ def test_a_time_series_is_replaced_only_by_force(server: Mongo, keeper: Steward,
         keeper.restore()
     keeper.restore(force=True)
 
-    assert "time series shop.visits (DROPPED before the load)" in keeper.approval.plans[-1].gives_up
+    assert "time series shop.visits (DROPPED after the load)" in keeper.approval.plans[-1].gives_up
     assert server.content() == saved
     assert keeper.verify(programs=programs).result == "verified"
 
@@ -391,7 +460,7 @@ def test_after_kill_9_at_a_random_moment_the_restore_or_the_command_that_it_name
     )
     where += ("--db-port", str(server.port), "--secret-file", str(tmp_path / "word"))
     saved, dice, command = server.content(), sweeps.dice(), ("restore", *where, "--yes", "--no-keep-old")
-    with Hasteward.at(tmp_path, password="x", PATH=f"{PROGRAMS}:{os.environ['PATH']}") as tool:
+    with Hasteward.at(tmp_path, password="x", PATH=f"{TOOLS}:{PROGRAMS}:{os.environ['PATH']}") as tool:
         cheap_repository(tool.repository, "x")
         tool.told("backup", *where)
         begun = time.monotonic()
@@ -671,21 +740,6 @@ def test_a_time_series_that_a_killed_restore_was_loading_is_the_users(server: Mo
     assert (server.content(), kept_data(keeper)) == (live, [("notes", "replaced")])
 
 
-def save_as_0_1_0(keeper: Steward, archive: bytes) -> str:
-    """It stored what mongodump wrote, with the version of that program and no catalog."""
-
-    def produce(sink: DumpSink) -> DumpProof:
-        sink.write(archive)
-        section = Section("archive", "", 0, len(archive), "sha256", hashlib.sha256(archive).hexdigest())
-        return DumpProof("this host", "mongodump version: 100.13.0", (section,))
-
-    context = keeper.context()
-    names = {"engine": CLUSTER.engine, "cluster": CLUSTER.name, "namespace": CLUSTER.namespace}
-    run = {"job": context.run.job, "run": context.run.id, "format": "mongo-archive-1", "proof": PROOF}
-    tags = SnapshotTags(**names, type=SnapshotType.BACKUP, **run)
-    return save_proven(context, keeper.repository, "here/shop-db/mongodump.archive", tags, produce).snapshot
-
-
 @pytest.mark.long
 def test_a_server_without_an_oplog_and_a_backup_of_an_earlier_version(tmp_path: Path, programs: str) -> None:
     with mongod(tmp_path) as port, connected(port) as client:
@@ -697,7 +751,7 @@ def test_a_server_without_an_oplog_and_a_backup_of_an_earlier_version(tmp_path: 
         saved = server.content()
         first = keeper.backup().snapshot
         assert "not a member of a replica set" in keeper.approval.plans[0].notes[0]
-        words = [PROGRAMS / "mongodump", f"--port={port}", "--archive"]
+        words = [TOOLS / "mongodump", f"--port={port}", "--archive"]
         plain = subprocess.run(words, capture_output=True, check=True).stdout
         snapshot = save_as_0_1_0(keeper, plain)
         client.shop.orders.delete_many({})
@@ -987,7 +1041,7 @@ def test_an_export_of_one_collection_loads_with_mongorestore(server: Mongo, tmp_
     where = ["-e", "standalone", "-n", "here", "-c", "db", "--db-type", "mongo", "--db-host", "127.0.0.2"]
     where += ["--db-port", str(server.port), "--secret-file", str(tmp_path / "word"), "--database", "shop"]
     saved, archive = server.content(), str(tmp_path / "archive")
-    with Hasteward.at(tmp_path, password="x", PATH=f"{PROGRAMS}:{os.environ['PATH']}") as tool:
+    with Hasteward.at(tmp_path, password="x", PATH=f"{TOOLS}:{PROGRAMS}:{os.environ['PATH']}") as tool:
         cheap_repository(tool.repository, "x")
         tool.told("backup", *where)
         assert "no collection nope" in tool("export", *where, "--table", "nope", "-o", archive).stderr
@@ -995,7 +1049,7 @@ def test_an_export_of_one_collection_loads_with_mongorestore(server: Mongo, tmp_
     server.wipe()
 
     login = [f"--port={server.port}", "--username=root", f"--password={PASSWORD}"]
-    subprocess.run([PROGRAMS / "mongorestore", *login, f"--archive={archive}", "--oplogReplay"], check=True)
+    subprocess.run([TOOLS / "mongorestore", *login, f"--archive={archive}", "--oplogReplay"], check=True)
 
     assert server.content() == {"shop.orders": saved["shop.orders"]}
 

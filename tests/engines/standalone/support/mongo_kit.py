@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import os
 import subprocess
 import time
@@ -15,14 +16,20 @@ import pymongo
 import pytest
 from local_servers import free_port, make_certificate
 
-from tests.engines.standalone.support.standalone_kit import PASSWORD
+from hasteward import DumpProof, DumpSink, Section
+from hasteward.domain.snapshots.listing import PROOF, SnapshotTags, SnapshotType
+from hasteward.pipelines.backup.run import save_proven
+
+from tests.engines.standalone.support.standalone_kit import CLUSTER, PASSWORD, Steward
 
 PROGRAMS = Path(__file__).parents[4] / ".tools" / "mongodb" / "bin"
 needs_mongo = pytest.mark.skipif(
     not (PROGRAMS / "mongod").exists(),
     reason="no MongoDB: micromamba create -p .tools/mongodb -c conda-forge mongodb mongo-tools",
 )
-PREFIX = ("env", f"PATH={PROGRAMS}:/usr/bin:/bin")
+#: the folder of mongodump and mongorestore; the other tools are taken from `PROGRAMS` if it lacks them
+TOOLS = Path(os.environ.get("HASTEWARD_MONGO_TOOLS") or PROGRAMS).absolute()
+PREFIX = ("env", f"PATH={TOOLS}:{PROGRAMS}:/usr/bin:/bin")
 _NOT_OF_USERS = {"admin", "config", "local", "hasteward_journal"}
 
 
@@ -97,3 +104,18 @@ def replica_set(folder: Path) -> Iterator[Mongo]:
 def connected(port: int, **login: Any) -> pymongo.MongoClient[Any]:
     """A connection to the server on that port."""
     return pymongo.MongoClient("127.0.0.1", port, directConnection=True, **login)
+
+
+def save_as_0_1_0(keeper: Steward, archive: bytes) -> str:
+    """Save an archive as 0.1.0 did: what mongodump wrote, with the version of that program and no catalog."""
+
+    def produce(sink: DumpSink) -> DumpProof:
+        sink.write(archive)
+        section = Section("archive", "", 0, len(archive), "sha256", hashlib.sha256(archive).hexdigest())
+        return DumpProof("this host", "mongodump version: 100.13.0", (section,))
+
+    context = keeper.context()
+    names = {"engine": CLUSTER.engine, "cluster": CLUSTER.name, "namespace": CLUSTER.namespace}
+    run = {"job": context.run.job, "run": context.run.id, "format": "mongo-archive-1", "proof": PROOF}
+    tags = SnapshotTags(**names, type=SnapshotType.BACKUP, **run)
+    return save_proven(context, keeper.repository, "here/shop-db/mongodump.archive", tags, produce).snapshot

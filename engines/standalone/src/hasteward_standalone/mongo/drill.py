@@ -26,8 +26,8 @@ from hasteward import (
     capture,
 )
 from hasteward_sql import Address
+from hasteward_standalone.mongo.archiving import Archiver
 from hasteward_standalone.mongo.collect.client import PORT, Client
-from hasteward_standalone.mongo.dump import write
 from hasteward_standalone.mongo.inventory import ArchiveInventory, Changes
 from hasteward_standalone.mongo.restore import restore
 
@@ -76,7 +76,7 @@ class MongoScratch:
 
     def dump(self, sink: DumpSink) -> DumpProof:
         """Dump everything that was restored."""
-        return write(self.context, self.client, sink, self.client.listing(self.context), Selection())
+        return Archiver(self.context, self.client, self.client.listing(self.context), Selection()).write(sink)
 
     def inventory(self) -> ArchiveInventory:
         """Return an inventory for the archive of the backup or of the scratch server."""

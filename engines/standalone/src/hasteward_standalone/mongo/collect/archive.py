@@ -8,9 +8,10 @@ holds some of its documents or says that there are no more.
 from __future__ import annotations
 
 import json
+import re
 import struct
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from functools import cached_property
 from typing import Any, Final, NamedTuple
@@ -25,6 +26,8 @@ _TERMINATOR = b"\xff\xff\xff\xff"
 _LENGTH = struct.Struct("<i")
 #: the valid lengths of a BSON document, with room for an oplog entry around the largest
 _LENGTHS = range(5, 32 * 1024 * 1024)
+#: From these releases of both on, an archive has the documents of a time series under its own name.
+_PLAIN_SERIES_SERVER, _PLAIN_SERIES_TOOLS = (8, 3), (100, 16)
 
 
 class CollectionName(NamedTuple):
@@ -50,6 +53,11 @@ class CollectionName(NamedTuple):
         own owner.
         """
         return CollectionName(self.database, self.collection.removeprefix(BUCKETS))
+
+    @property
+    def buckets(self) -> CollectionName:
+        """The collection in which the server stores the documents of a time series with this name."""
+        return CollectionName(self.database, BUCKETS + self.collection)
 
 
 OPLOG: Final = CollectionName("", "oplog")
@@ -133,6 +141,18 @@ class Prelude:
         """Whether the archive ends with an oplog, which has the writes made during the dump."""
         return OPLOG in self.names
 
+    @property
+    def time_series(self) -> set[CollectionName]:
+        """The names of the time series."""
+        return {entry.name for entry in self.collections if entry.kind is CollectionKind.TIME_SERIES}
+
+    def name_of_buckets(self, series: CollectionName) -> CollectionName:
+        """Return the name that the tools and the server of this archive use for a time series' documents."""
+        has_new_tools = _is_at_least(str(self.header.get("tool_version")), _PLAIN_SERIES_TOOLS)
+        if has_new_tools and _is_at_least(self.version, _PLAIN_SERIES_SERVER):
+            return series
+        return series.buckets
+
     def without_validation(self, names: Sequence[CollectionName]) -> Prelude:
         """Return a prelude in which the named collections keep their validators, but switched off.
 
@@ -163,6 +183,34 @@ class End:
 
 
 Piece = Prelude | Documents | End
+
+
+def _is_at_least(version: str, release: tuple[int, int]) -> bool:
+    """Return whether `version` is that release or a later one. A build without a number counts as later."""
+    match = re.match(r"(\d+)\.(\d+)", version)
+    return match is None or (int(match[1]), int(match[2])) >= release
+
+
+def readable_by(target: Prelude, pieces: Iterable[Piece]) -> Iterator[Piece]:
+    """Yield an archive with its time series as the tools and the server that listed `target` expect them.
+
+    Some releases of mongorestore go by the server's version, and others by that in the archive. So the
+    archive's is moved to the same side of the release at which the names have changed.
+    """
+    is_new_server = _is_at_least(target.version, _PLAIN_SERIES_SERVER)
+    series: set[CollectionName] = set()
+    for piece in pieces:
+        if isinstance(piece, Prelude):
+            series = piece.time_series
+            if series and _is_at_least(piece.version, _PLAIN_SERIES_SERVER) != is_new_server:
+                version = "8.3.0" if is_new_server else "8.2.0"
+                yield replace(piece, header={**piece.header, "server_version": version})
+            else:
+                yield piece
+        elif piece.name.owner in series:
+            yield replace(piece, name=target.name_of_buckets(piece.name.owner))
+        else:
+            yield piece
 
 
 class ArchiveReader:

@@ -7,12 +7,13 @@ an oplog of ours carries commands. A login that may not apply one inserts and dr
 from __future__ import annotations
 
 import contextlib
+import itertools
 import json
 import posixpath
 import re
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import bson
@@ -25,6 +26,7 @@ from hasteward import (
     Place,
     ProgramMissing,
     RunFailed,
+    Unproven,
     capture,
     coprocess,
     download,
@@ -41,7 +43,7 @@ from hasteward_standalone.mongo.collect.archive import (
     Piece,
     Prelude,
 )
-from hasteward_standalone.mongo.collect.damage import collection_error
+from hasteward_standalone.mongo.collect.damage import DisruptedError, dump_error
 from hasteward_standalone.mongo.collect.oplog import as_pieces
 
 PORT = 27017
@@ -57,24 +59,29 @@ ONE_AT_A_TIME = "--numParallelCollections=1"
 _DUMP = r"""trap : TERM
 { said=$(trap : TERM; mongodump --archive --config=/dev/stdin "$@" 2>&1 >&3); } 3>&1 && exit
 status=$?
-printf '%s\n' "$said" | grep -E '[[:space:]](writing|done dumping) ' | tail -n 1 >&2
 printf '%s\n' "$said" | tail -n 5 >&2
 exit "$status"
 """
-#: Kills mongodump when it announces its first collection, which follows the prelude. Left to go on, it would
-#: read ahead, and a damaged collection can crash the server.
+#: Arguments: how many lines of its log mongodump may write, its options. It is killed at the next, whatever
+#: that says: it announces each collection, and it has written the prelude by then. Left to go on, it would
+#: read ahead, and a damaged collection can crash the server. One that has failed may finish its message.
 _LIST = r"""trap : TERM
 exec 3>&1
+allowed=$1; shift
 sh -c 'echo $$; exec mongodump -j 1 --archive --config=/dev/stdin "$@" 2>&1 >&3' sh "$@" | {
   trap : TERM; read -r pid; said=
   while IFS= read -r line; do
-    case $line in *'writing '*' to archive on stdout') kill -KILL "$pid"; exit 0 ;; esac
+    case ${line#*[[:space:]]} in Failed:*) allowed=-1 ;; esac
+    [ "$allowed" != 0 ] || { kill -KILL "$pid"; exit 0; }
+    allowed=$((allowed - 1))
     said="$said$line
 "
   done
   printf %s "$said" | tail -n 5 >&2; exit 1
 }
 """
+#: the most warnings that mongodump is expected to log before the prelude
+_MAX_WARNINGS = 20
 #: Arguments: seconds, a database that the login can read, the program, its options in quotes, those of the
 #: connection. An index is built in silence, so a line is printed whenever the server answers another client;
 #: one that hangs is still a stall. A new child of a shell that traps TERM can lose that signal, so the trap
@@ -106,6 +113,7 @@ _NOT_FOUND = 127
 _HEARTBEATS = 4
 _FAILED = re.compile(r"(?<=exited with 1: ).*\tFailed: ([^\n]*).*", re.DOTALL)
 _CLOSED = re.compile(r"EOF|connection reset|broken pipe|unexpectedly closed")
+_UNREACHABLE = re.compile(r"dial tcp|i/o timeout|deadline exceeded")
 _HINTS = {
     "exited with 137": "it was killed, most likely for lack of memory: raise the limit where it runs",
     "not authorized": "a backup needs the role backup; a restore needs the role restore too",
@@ -113,7 +121,6 @@ _HINTS = {
     VALIDATION_FAILED: (
         "--force restores with validationLevel off; or grant the role dbOwner, which can bypass it"
     ),
-    "renames occur|oplog overflow": "run it again: a rename, or too small an oplog, leaves no single moment",
 }
 
 
@@ -155,29 +162,40 @@ class Client:
             assert isinstance(piece, Prelude)  # noqa: S101  it is the first; for the type checker
             raise _Listed(piece)
 
-        try:
-            self._run_dump(context, _LIST, stop, options)
-        except _Listed as listed:
-            return listed.prelude
-        raise AssertionError  # an archive without a prelude is Unproven
+        for allowed_lines in itertools.count():
+            try:
+                self._run_dump(context, [*self._shell_command(_LIST), str(allowed_lines)], stop, options)
+            except _Listed as listed:
+                return listed.prelude
+            except Unproven:  # It was killed at a warning before the prelude.
+                if allowed_lines == _MAX_WARNINGS:
+                    raise
+        raise AssertionError  # the loop has no end
 
     def dump(self, context: EngineContext, take: Callable[[Piece], None], *options: str) -> None:
         """Run mongodump and pass each piece to `take`. The archive is verified only when this returns."""
-        self._run_dump(context, _DUMP, take, options)
+        self._run_dump(context, self._shell_command(_DUMP), take, options)
 
     def _run_dump(
-        self, context: EngineContext, script: str, take: Callable[[Piece], None], options: Sequence[str]
+        self,
+        context: EngineContext,
+        script: Sequence[str],
+        take: Callable[[Piece], None],
+        options: Sequence[str],
     ) -> None:
         reader = ArchiveReader()
+        last: CollectionName | None = None
 
         def write(data: bytes | memoryview) -> None:
+            nonlocal last
             for piece in reader.feed(data):
+                last = None if isinstance(piece, Prelude) else piece.name
                 take(piece)
 
-        argv = [*self._shell_command(script), *self._login_options(), *options]
-        with self.explaining_errors():
-            # A server that has crashed on a collection may be back in time for the driver's second attempt.
-            feed = self._configuration(context, retryReads="false")
+        argv = [*script, *self._login_options(), *options]
+        # A server that has crashed on a collection may be back in time for the driver's second attempt.
+        feed = self._configuration(context, retryReads="false")
+        try:
             download(
                 context,
                 self.place,
@@ -188,7 +206,30 @@ class Client:
                 feed=feed,
                 with_digest=False,
             )
+        except DisruptedError:  # raised by `take`
+            raise
+        except RunFailed as error:
+            blamed = last if error.code == "dump.failed" else None  # not if the repository has failed
+            raise dump_error(error.message, blamed) or self._explained(error) from error
         reader.finish()
+
+    def offers_tls(self, context: EngineContext) -> bool:
+        """Return whether the first member that answers accepts TLS from this client, and does not hang up."""
+        for member in self.address.host.rpartition("/")[2].split(","):
+            address = Address(member, self.address.port, Tls.REQUIRE)
+            said = replace(self, address=address, password="").greet(context)
+            if not _UNREACHABLE.search(said):
+                return not _CLOSED.search(said)
+        return True  # Nothing speaks against it, and the next command reports the failure.
+
+    def greet(self, context: EngineContext) -> str:
+        """Connect once without a login, and return the error, which shows how far that has come.
+
+        Only in the mode for load balancers does the driver not go on trying. A server rejects that mode.
+        """
+        script = "exec mongodump --archive --config=/dev/stdin --db=admin -c hasteward_none"
+        feed = self._configuration(context, loadBalanced="true", connectTimeoutMS="10000")
+        return capture(context, self.place, self._shell_command(script), feed=feed).stderr
 
     def dump_collection(
         self, context: EngineContext, take: Callable[[Piece], None], name: CollectionName, *options: str
@@ -356,16 +397,17 @@ class Client:
         try:
             yield
         except RunFailed as error:
-            if of_collection := collection_error(error.message):
-                raise of_collection from error
-            message = _FAILED.sub(r"\1", error.message)
-            hints = (hint for pattern, hint in _HINTS.items() if re.search(pattern, message))
-            hint = connection_hint(message, self.place, given=bool(self.password)) or next(hints, error.hint)
-            if "--db-user" in hint:
-                hint += ", and --auth-database NAME the database of that user"
-            if self.address.tls and not self.address.cert and _CLOSED.search(message):
-                hint += "; a server with a CA may demand a certificate of each client: --db-cert FILE"
-            raise RunFailed(message, hint=hint, code=error.code) from error
+            raise self._explained(error) from error
+
+    def _explained(self, error: RunFailed) -> RunFailed:
+        message = _FAILED.sub(r"\1", error.message)
+        hints = (hint for pattern, hint in _HINTS.items() if re.search(pattern, message))
+        hint = connection_hint(message, self.place, given=bool(self.password)) or next(hints, error.hint)
+        if "--db-user" in hint:
+            hint += ", and --auth-database NAME the database of that user"
+        if self.address.tls and not self.address.cert and _CLOSED.search(message):
+            hint += "; a server with a CA may demand a certificate of each client: --db-cert FILE"
+        return RunFailed(message, hint=hint, code=error.code)
 
 
 def _percent_encoded(text: str) -> str:

@@ -1,4 +1,4 @@
-"""Finds the collection to blame in a failure of mongodump. Pure."""
+"""Finds what to blame in a failure of mongodump. Pure."""
 
 from __future__ import annotations
 
@@ -8,12 +8,21 @@ from hasteward import RunFailed
 from hasteward_sql import or_without_rows
 from hasteward_standalone.mongo.collect.archive import CollectionName
 
-_PROGRESS = re.compile(r"\t(?:writing `?(.*?)`? to archive on stdout|done dumping .*)$", re.MULTILINE)
 _FAILURE = re.compile(r"\tFailed: (.*)")
 _DAMAGE = re.compile(r"\((?:DataCorruptionDetected|InvalidBSON|BSONObjectTooLarge|Location10334)\).*")
 _CONNECTION_LOST = re.compile(
     r"unexpectedly closed|connection reset|connection refused|incomplete read of|broken pipe"
 )
+_DISRUPTED = re.compile(r"\(QueryPlanKilled\)|\(CappedPositionLost\)|renames occur|oplog overflow")
+#: In a failure, this word means that mongodump had finished the collections.
+_OPLOG = re.compile(r"\boplog\b")
+
+
+class DisruptedError(RunFailed):
+    """Other work in the server has spoilt a dump, as by a rename. Another attempt may succeed."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__(reason, hint="run the same command again", code="dump.failed")
 
 
 class DamagedCollectionError(RunFailed):
@@ -44,18 +53,24 @@ class ServerGoneError(RunFailed):
         )
 
 
-def collection_error(output: str) -> RunFailed | None:
-    """Return the error for the collection that mongodump was reading, if its `output` may blame that.
+def dump_error(output: str, last: CollectionName | None) -> RunFailed | None:
+    """Return the error for a failure of mongodump whose `output` shows a known cause.
 
-    The server's own collections are never blamed, because they cannot be left out.
+    `last` is the last collection in the archive so far. That is the one that was being read, because
+    mongodump ends a collection even if it fails there. The server's own collections are never blamed,
+    because they cannot be left out.
     """
-    progress = _PROGRESS.findall(output)
-    failure = _FAILURE.search(output)
-    if not (failure and progress and progress[-1]):
+    match = _FAILURE.search(output)
+    failure = match[1] if match else output.rstrip().rpartition("\n")[2]
+    if _DISRUPTED.search(failure):
+        return DisruptedError(f"mongodump has failed: {failure}")
+    if last is None:
         return None
-    name = CollectionName.of(progress[-1]).owner
-    if name.database in {"admin", "config", "local"} or name.collection.startswith("system."):
+    name = last.owner
+    if name.database in {"", "admin", "config", "local"} or name.collection.startswith("system."):
         return None
-    if damage := _DAMAGE.search(failure[1]):
+    if _OPLOG.search(failure.replace(str(last), "")):
+        return None
+    if damage := _DAMAGE.search(failure):
         return DamagedCollectionError(name, damage[0])
-    return ServerGoneError(name, failure[1]) if _CONNECTION_LOST.search(failure[1]) else None
+    return ServerGoneError(name, failure) if _CONNECTION_LOST.search(failure) else None

@@ -15,7 +15,7 @@ from enum import StrEnum
 from typing import Any, Final
 
 from hasteward import EngineContext, Refused, Restores, RunSubject, ServerShare, Suggestion
-from hasteward_standalone.mongo.collect.archive import Collection, CollectionKind, CollectionName, Prelude
+from hasteward_standalone.mongo.collect.archive import Collection, CollectionName, Prelude
 from hasteward_standalone.mongo.collect.client import Client
 
 JOURNAL: Final = CollectionName("hasteward_journal", "restores")
@@ -214,11 +214,7 @@ class ServerState:
         Other collections are loaded under a temporary name and then swapped in. MongoDB cannot rename a time
         series, so it is loaded under its live name, and its old data cannot be kept for an undo.
         """
-        return {
-            collection.name
-            for collection in self.listing.collections
-            if collection.kind is CollectionKind.TIME_SERIES
-        }
+        return self.listing.time_series
 
     @property
     def incomplete(self) -> dict[CollectionName, JournalRecord]:
@@ -263,7 +259,7 @@ def lock_in(home: str) -> CollectionName:
 def is_ours(name: CollectionName) -> bool:
     """Return whether a collection is hasteward's: a journal, a lock, or staged or kept by a restore."""
     return name in {journal_in(name.database), lock_in(name.database)} or bool(
-        STAGED_OR_KEPT.match(name.collection)
+        STAGED_OR_KEPT.match(name.owner.collection)
     )
 
 

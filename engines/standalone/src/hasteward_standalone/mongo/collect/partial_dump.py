@@ -13,9 +13,8 @@ from typing import Any
 
 from bson import Timestamp, json_util
 
-from hasteward import EngineContext, RunFailed
+from hasteward import EngineContext
 from hasteward_standalone.mongo.collect.archive import (
-    BUCKETS,
     OPLOG,
     CollectionKind,
     CollectionName,
@@ -25,6 +24,7 @@ from hasteward_standalone.mongo.collect.archive import (
     Prelude,
 )
 from hasteward_standalone.mongo.collect.client import ONE_AT_A_TIME, Client
+from hasteward_standalone.mongo.collect.damage import DisruptedError
 from hasteward_standalone.mongo.collect.oplog import entries_of
 
 Take = Callable[[Piece], None]
@@ -83,8 +83,8 @@ def _dump_database(
         client.dump(context, take_listed, ONE_AT_A_TIME, f"--db={database}", *exclusions)
     # These were skipped, or dropped meanwhile. The CRC of no documents is 0.
     for name, collection in unfinished.items():
-        prefix = BUCKETS if collection.kind is CollectionKind.TIME_SERIES else ""
-        take(End(CollectionName(database, prefix + name.collection), 0))
+        is_series = collection.kind is CollectionKind.TIME_SERIES
+        take(End(listing.name_of_buckets(name) if is_series else name, 0))
 
 
 def _oplog_start(context: EngineContext, client: Client) -> Timestamp:
@@ -100,7 +100,7 @@ def _oplog_start(context: EngineContext, client: Client) -> Timestamp:
 
 
 def _dump_oplog(context: EngineContext, client: Client, take: Take, start: Timestamp) -> None:
-    """Pass on the oplog from `start` to its end. Raise RunFailed if the server has dropped a part of that."""
+    """Pass on the oplog from `start` to its end. Raise DisruptedError if a part of that is gone."""
     first: Timestamp | None = None
 
     def take_entries(piece: Piece) -> None:
@@ -112,11 +112,7 @@ def _dump_oplog(context: EngineContext, client: Client, take: Take, start: Times
 
     client.dump_collection(context, take_entries, _STORED_OPLOG, _query({"ts": {"$gte": start}}))
     if first != start:
-        raise RunFailed(
-            "the oplog has overflowed during the dump, so the backup would not be of one moment",
-            hint="enlarge the oplog with replSetResizeOplog, or back up when less is written",
-            code="dump.failed",
-        )
+        raise DisruptedError("the oplog has overflowed during the dump")
 
 
 def _query(condition: Mapping[str, Any]) -> str:

@@ -11,6 +11,9 @@ from hasteward_standalone.mongo.collect.archive import CollectionName, Documents
 from hasteward_standalone.mongo.collect.journal import databases_of, is_live, is_ours
 from hasteward_standalone.mongo.collect.oplog import Operation, Renamer
 
+#: set in the catalog of a backup without an oplog if writes during its dump would have been noticed
+READ_TWICE = "read_twice"
+
 
 def saved_databases(manifest: Manifest, stored: Prelude, wanted: Sequence[str]) -> set[str]:
     """Return the names of a snapshot's databases. Raise InvalidInput if it lacks a `wanted` database.

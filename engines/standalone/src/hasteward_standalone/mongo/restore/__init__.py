@@ -50,7 +50,8 @@ from hasteward_standalone.mongo.collect.journal import (
 from hasteward_standalone.mongo.collect.live_data import is_original
 from hasteward_standalone.mongo.collect.oplog import Renamer
 from hasteward_standalone.mongo.collect.privileges import MongoPrivileges
-from hasteward_standalone.mongo.collect.selection import saved_databases
+from hasteward_standalone.mongo.collect.selection import READ_TWICE, saved_databases
+from hasteward_standalone.mongo.restore.copy import copy
 from hasteward_standalone.mongo.restore.kept_use import record_digests
 from hasteward_standalone.mongo.restore.limits import RestoreScope, scope_of
 from hasteward_standalone.mongo.restore.session import Session, exclusive, read_idle
@@ -103,7 +104,9 @@ def restore(
         renamer = Renamer(lambda name: None if name.owner in scope.skipped else name, lambda _: None)
         pieces = renamer.rename_all(itertools.chain([stored], pieces))
         stored = _take_prelude(pieces)
-    staging = Staging(stored, scope.databases, context.run.job, accounts=scope.accounts)
+    staging = Staging(
+        stored, scope.databases, context.run.job, accounts=scope.accounts, live_series=state.time_series
+    )
     record = JournalRecord(
         context.run.id,
         context.run.job,
@@ -117,7 +120,10 @@ def restore(
     )
     dropped = _time_series_to_drop(state, stored, record, force=options.force)
     plan = _plan(state, scope, record, options, dropped)
-    notes = [*_notes_on_limits(state, stored, record), *_notes(source, scope, record, saved - set(wanted))]
+    notes = [
+        *_notes_on_limits(state, source, stored, record),
+        *_notes(source, scope, record, saved - set(wanted)),
+    ]
     if plan.gives_up and is_saved_server:
         since = source.manifest.started
         notes.insert(0, f"the target is the original server: any data newer than {since} is replaced too")
@@ -132,22 +138,43 @@ def restore(
     with exclusive(context, client, rights, record.home, state) as session:
         # The plan was made without the lock, so check that no more is replaced or dropped than it said.
         _require_empty_databases_still_empty(session.state, state, record)
-        to_drop_now = _time_series_to_drop(session.state, stored, record, force=options.force)
-        if new := set(to_drop_now) - set(dropped):
-            raise outdated(f"the time series {', '.join(sorted(new))} was created")
+        _require_same_time_series(
+            _time_series_to_drop(session.state, stored, record, force=options.force), dropped
+        )
         session.clean_up()
-        with session.loading(record):
+        # A live time series is not touched by this load, so a death does not leave it incomplete.
+        loading = replace(record, in_place=sorted(set(record.in_place) - set(dropped)))
+        with session.loading(loading):
             # These empty collections reveal it if somebody drops a database during the load.
             session.create({name: {} for name in staging.canaries})
-            session.drop(given_up=dropped)
             prelude = stored.without_validation(scope.validated if scope.relaxed else [])
             _load(session, scope, staging, itertools.chain([prelude], pieces))
-            goal = _swap_goal(session, record, staging)
+            goal = replace(_swap_goal(session, loading, staging, dropped), in_place=record.in_place)
             _require_empty_databases_still_empty(session.state, state, record)
             session.drop(staging.canaries)
+        _replace_time_series(session, record, staging, dropped)
         record = _make_live(session, goal, planned=state, keep_old=options.keep_old)
     checks = (f"the archive verified by digest in {client.place}",)
     return RestoreOutcome(tuple(record.databases), kept_names(record), checks)
+
+
+def _replace_time_series(
+    session: Session, record: JournalRecord, staging: Staging, dropped: Sequence[str]
+) -> None:
+    """Drop the live time series that the plan has given up, and copy the staged ones to their names.
+
+    This comes after the load, so that no time series is dropped for a backup that does not load.
+    """
+    if not dropped:
+        return
+    loaded = {collection.name: collection for collection in session.state.listing.collections}
+    with session.loading(record):
+        session.drop(given_up=dropped)
+        for name, staged in staging.series_names.items():
+            if staged in staging.expected:  # Otherwise it was dropped during the backup.
+                copy(session, loaded[staged], name)
+        session.drop(staging.series_names.values())
+    session.reread()
 
 
 def _make_live(
@@ -237,11 +264,17 @@ def _time_series_to_drop(
     if names and not force:
         raise Refused(
             f"MongoDB cannot rename a time series, so these cannot be kept for an undo: {', '.join(names)}",
-            hint="--force drops them before the load; take a backup first, and then give --snapshot,"
+            hint="--force drops them after the load; take a backup first, and then give --snapshot,"
             " or that new backup would be restored",
             code="restore.time_series",
         )
     return names
+
+
+def _require_same_time_series(to_drop: Sequence[str], planned: Sequence[str]) -> None:
+    """Raise Refused if a time series would be dropped that the plan has not named."""
+    if new := set(to_drop) - set(planned):
+        raise outdated(f"the time series {', '.join(sorted(new))} was created")
 
 
 def _plan(
@@ -253,15 +286,12 @@ def _plan(
 ) -> Plan:
     """Return the restore's steps and the live data that it gives up; the caller adds title and notes.
 
-    `dropped` are the live time series that must be dropped before the load, because they cannot be renamed.
+    `dropped` are the live time series that must be dropped, because they cannot be renamed.
     """
     steps = []
     gives_up = []
     if state.staged:
         steps.append(Step("drop what an unfinished restore was loading", Reversal.FORWARD_ONLY))
-    if dropped:
-        steps.append(Step(f"drop the time series {', '.join(dropped)}", Reversal.FORWARD_ONLY))
-        gives_up += [f"time series {name} (DROPPED before the load)" for name in dropped]
     steps += [
         Step(f"load {name} beside its live collections", Reversal.REVERSIBLE) for name in record.databases
     ]
@@ -269,6 +299,9 @@ def _plan(
         steps.append(Step("create the users and roles that are missing", Reversal.FORWARD_ONLY))
     if scope.oplog:
         steps.append(Step("replay the writes during the dump on what was loaded", Reversal.REVERSIBLE))
+    if dropped:
+        steps.append(Step(f"drop and replace the time series {', '.join(dropped)}", Reversal.FORWARD_ONLY))
+        gives_up += [f"time series {name} (DROPPED after the load)" for name in dropped]
     steps.append(Step("swap the collections, and define the views", Reversal.REVERSIBLE))
     if not options.keep_old:
         steps.append(Step("drop the replaced collections", Reversal.FORWARD_ONLY))
@@ -300,10 +333,12 @@ def _require_empty_databases_still_empty(
         raise outdated(f"somebody has created collections in {', '.join(new)}")
 
 
-def _notes_on_limits(state: ServerState, stored: Prelude, record: JournalRecord) -> tuple[str, ...]:
+def _notes_on_limits(
+    state: ServerState, source: RestoreSource, stored: Prelude, record: JournalRecord
+) -> tuple[str, ...]:
     """Return the plan's notes on the swap, consistency, TTL indexes, time series and server versions."""
     notes = swap_notes(state, record)
-    if not stored.has_oplog:
+    if not (stored.has_oplog or source.manifest.catalog.get(READ_TWICE)):
         notes.append("the backup may be inconsistent: it has only some of the writes made during its dump")
     indexes = []
     for collection in state.live(record.databases):
@@ -348,7 +383,7 @@ def _load(session: Session, scope: RestoreScope, staging: Staging, pieces: Itera
     options = list(session.memory_options)
     options += [flag for flag, is_set in flags.items() if is_set]
     renamed = Renamer(staging.stored, staging.written if scope.oplog else None).rename_all(pieces)
-    session.client.load(context, renamed, *options, what="mongorestore")
+    session.load(renamed, *options, what="mongorestore")
     for what in scope.left_out:
         context.reporter.emit(Warned("restore.left_out", f"not restored: {what}"))
     for name in sorted(staging.left_out):
@@ -356,10 +391,13 @@ def _load(session: Session, scope: RestoreScope, staging: Staging, pieces: Itera
         context.reporter.emit(Warned("restore.time_series", text))
 
 
-def _swap_goal(session: Session, record: JournalRecord, staging: Staging) -> JournalRecord:
+def _swap_goal(
+    session: Session, record: JournalRecord, staging: Staging, dropped: Sequence[str]
+) -> JournalRecord:
     """Return `record` with the goal of the swap: the loaded collections and views, with their live names.
 
     Raise RunFailed if somebody has dropped loaded collections or closed this run's record meanwhile.
+    `dropped` are the live time series that will be gone by the time of the swap.
     """
     state = session.reread()
     loaded = {*state.staged, *state.time_series}
@@ -375,7 +413,7 @@ def _swap_goal(session: Session, record: JournalRecord, staging: Staging) -> Jou
         collection.uuid: names[collection.name] for collection in collections if collection.name in names
     }
     goal = replace(record, incoming=incoming, views=staging.views)
-    require_renamable(state, goal)
+    require_renamable(state, goal, dropped)
     return goal
 
 

@@ -60,7 +60,7 @@ def _copy(session: Session, source: Collection, to: CollectionName, *, drop: boo
             raise RunFailed(f"{source.name} was renamed or dropped by others", code="restore.changed")
         archive = itertools.chain([prelude.without_validation([source.name] if relaxed else [])], pieces)
         renamed = Renamer(lambda _: to, None).rename_all(archive)
-        session.client.load(session.context, renamed, *options, what=f"copying {source.name}")
+        session.load(renamed, *options, what=f"copying {source.name}")
 
 
 def _read(session: Session, name: CollectionName) -> Generator[Piece, None, None]:

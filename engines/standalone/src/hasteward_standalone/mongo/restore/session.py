@@ -11,12 +11,12 @@ from typing import Any
 from hasteward import EngineContext, HastewardError, Warned, capture_each, end_orphans, outdated
 from hasteward_sql import MIB, machine_question, read_machine
 from hasteward_standalone.mongo.collect.archive import (
-    BUCKETS,
     Collection,
     CollectionName,
     End,
     Piece,
     Prelude,
+    readable_by,
 )
 from hasteward_standalone.mongo.collect.client import BYPASS, Client, command, drop, insert, oplog_archive
 from hasteward_standalone.mongo.collect.journal import (
@@ -79,6 +79,10 @@ class Session:
         self.state = read_state(self.context, self.client)
         return self.state
 
+    def load(self, pieces: Iterable[Piece], *options: str, what: str) -> None:
+        """Load an archive with mongorestore, whichever release of the tools has made it."""
+        self.client.load(self.context, readable_by(self.state.listing, pieces), *options, what=what)
+
     def apply(self, entries: Sequence[Mapping[str, Any]], *, what: str) -> None:
         """Run commands in the server, by having mongorestore replay them as oplog `entries`.
 
@@ -132,7 +136,7 @@ class Session:
         if self.rights.can_rename:
             # an oplog entry drops only the view of a time series, so its documents need another
             series = sorted(self.state.time_series.intersection(to_drop))
-            to_drop += [CollectionName(name.database, BUCKETS + name.collection) for name in series]
+            to_drop += [name.buckets for name in series]
             self.apply(list(map(drop, to_drop)), what="dropping collections")
         elif to_drop:
             self.context.check_lease()

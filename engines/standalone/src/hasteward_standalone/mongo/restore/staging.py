@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from bson import json_util
 
@@ -26,17 +26,26 @@ class Staging:
     """The names under which a restore loads an archive.
 
     Collections are loaded beside the live collections in the same database, where a rename copies nothing.
-    Time series cannot be renamed and keep their names. Views wait in `views` for the swap.
+    Time series cannot be renamed and keep their names, unless a live one has the name: those are staged too,
+    and copied later. Views wait in `views` for the swap.
 
     `names` are the staged collections by their live names. `left_out` are time series that were created
     during the dump: no plan has named them, and they could overwrite live time series.
     """
 
-    def __init__(self, stored: Prelude, databases: Sequence[str], job: str, *, accounts: bool) -> None:
+    def __init__(
+        self,
+        stored: Prelude,
+        databases: Sequence[str],
+        job: str,
+        *,
+        accounts: bool,
+        live_series: Collection[CollectionName],
+    ) -> None:
         """Prepare to load `databases` from the archive whose collections `stored` lists.
 
         `job` is the run's start time, which goes into the staging names. With `accounts`, users and roles are
-        loaded too.
+        loaded too. `live_series` are the server's time series.
         """
         self._databases = databases
         self._prefix = NEW + job
@@ -55,12 +64,18 @@ class Staging:
         self.time_series = {entry.name for entry in chosen if entry.kind is CollectionKind.TIME_SERIES}
         self.views = views_of(chosen)
         self.names: dict[CollectionName, CollectionName] = {}
+        #: The staged time series by their live names. The longer name of their buckets has to fit too.
+        self.series_names = {
+            name: free_name(BUCKETS + self._prefix, name, self._taken).owner
+            for name in sorted(self.time_series.intersection(live_series))
+        }
         self.left_out: set[CollectionName] = set()
 
     @property
     def expected(self) -> set[CollectionName]:
         """The names of the collections that must exist once the whole archive is loaded."""
-        return {*self.canaries, *(self.names.get(name, name) for name in self._expected_names)}
+        staged = self.names | self.series_names
+        return {*self.canaries, *(staged.get(name, name) for name in self._expected_names)}
 
     def stored(self, name: CollectionName) -> CollectionName | None:
         """Return the name under which a collection of the archive is loaded, or None to leave it out.
@@ -80,6 +95,8 @@ class Staging:
         name = operation.name
         if operation.verb == "drop":
             self._expected_names.discard(name.owner)
+        elif operation.verb == "create" and name.owner in self.series_names:
+            self._expected_names.add(name.owner)
         if name.collection != _VIEWS:
             return self._staging_name(name)
         if name.database in self._databases:
@@ -89,14 +106,15 @@ class Staging:
     def _staging_name(self, name: CollectionName) -> CollectionName | None:
         """Return a collection's staging name, choosing it on first use; None if it is not restored.
 
-        A time series keeps its name. If it was created during the dump, it is added to `left_out` instead.
+        A time series that was created during the dump is added to `left_out` instead.
         """
         if name.database not in self._databases or not is_live(name):
             return None
         # A time series X has its documents in system.buckets.X, whose `owner` is X. Others own themselves.
         series = name.owner
         if series in self.time_series:
-            return name
+            staged = self.series_names.get(series, series)
+            return staged if name == series else staged.buckets
         if series != name:  # the documents of a time series that the archive does not list
             self.left_out.add(series)
             return None

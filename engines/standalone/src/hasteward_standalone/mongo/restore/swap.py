@@ -145,9 +145,10 @@ def bystanders(state: ServerState, swapped: JournalRecord) -> dict[str, str]:
     return {other.uuid: other.name.collection for other in others if other.name not in needed}
 
 
-def require_renamable(state: ServerState, record: JournalRecord) -> None:
-    """Raise Refused if a time series, which cannot be renamed aside, has a name that the swap needs."""
-    if taken := state.time_series & {*_pending_renames(state, record), *map(CollectionName.of, record.views)}:
+def require_renamable(state: ServerState, record: JournalRecord, dropped: Sequence[str] = ()) -> None:
+    """Raise Refused if a time series that is not `dropped` first has a name that the swap needs."""
+    staying = state.time_series - set(map(CollectionName.of, dropped))
+    if taken := staying & {*_pending_renames(state, record), *map(CollectionName.of, record.views)}:
         raise Refused(
             f"{', '.join(sorted(map(str, taken)))}: a time series has taken the name of a collection or view",
             hint="drop it in the server: MongoDB cannot rename it",
