@@ -18,6 +18,7 @@ from hasteward.domain.errors import DependencyError, HastewardError, Refused, Un
 from hasteward.domain.events import Warned
 from hasteward.domain.hosts.prefix import command_line
 from hasteward.domain.units import size
+from hasteward.kit.disk_space import SPACE_FUNCTIONS, shortage_error
 from hasteward.kit.processes.questions import capture
 from hasteward.kit.processes.streaming import Ending, drain
 from hasteward.kit.scratch.cleanup import (
@@ -35,7 +36,6 @@ from hasteward.kit.scratch.host import (
     as_user,
     find_folders,
 )
-from hasteward.kit.scratch.space import SPACE_FUNCTIONS, shortage_error
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef, Place
 from hasteward.ports.kubernetes import Channel, ExecStream, Output

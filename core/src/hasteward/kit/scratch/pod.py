@@ -13,6 +13,7 @@ from dataclasses import replace
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
+from hasteward.kit.disk_space import shortage_error
 from hasteward.kit.kubernetes.helper_pods import (
     OUT_OF_SPACE,
     Helper,
@@ -24,7 +25,6 @@ from hasteward.kit.kubernetes.helper_pods import (
 from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.kit.processes.questions import capture
 from hasteward.kit.scratch.folder import ScratchLocation
-from hasteward.kit.scratch.space import shortage_error
 from hasteward.ports.context import EngineContext
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import NETWORK_POLICIES, PODS, ApiConflict, ApiNotFound, Json, PodRef

@@ -9,15 +9,12 @@ import threading
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from functools import partial
 
 from hasteward.cli.inputs import Inputs
 from hasteward.domain.errors import HastewardError
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.request import Shared
 from hasteward_hosts.jobs.scheduler import Scheduler
-from hasteward_hosts.jobs.selection import select_due_jobs, work_on
-from hasteward_hosts.jobs.sessions import carry_out
 from hasteward_hosts.jobs.state.history import JobHistory, next_time
 from hasteward_hosts.jobs.state.locks import JobLocks
 
@@ -27,12 +24,16 @@ _PACE_SECONDS = 60.0
 
 @dataclass(frozen=True, slots=True)
 class BackupsBesideTests:
-    """Implements `BesideTests` for the run of `inputs`. `entries` are all jobs that its timer starts."""
+    """Implements `BesideTests` for the run of `inputs`.
+
+    `entries` are all jobs that its timer starts. `run_due` runs those of some jobs that are due.
+    """
 
     inputs: Inputs
     file: Jobs
     entries: Sequence[PlannedJob]
     locks: JobLocks
+    run_due: Callable[[Sequence[PlannedJob], Shared], None]
 
     @contextmanager
     def during(self, test: str, *, pending: Collection[str], stopping: threading.Event) -> Iterator[None]:
@@ -74,9 +75,7 @@ class BackupsBesideTests:
         while not wait(pause) and not shared.scheduler.stopping.is_set():
             looked = run.clock.now()
             with suppress(HastewardError):  # the timer's next start reports a history that cannot be written
-                if due := select_due_jobs(backups, looked, run=run):
-                    work = partial(work_on, file=self.file, planned=due, by_schedule=True, shared=shared)
-                    carry_out(run, self.inputs.settings, work)
+                self.run_due(backups, shared)
             now = run.clock.now()
             times = (next_time(entry.job.schedule, JobHistory(entry.key).last(), looked) for entry in backups)
             waits = [(time - now).total_seconds() for time in times if time and time > looked]

@@ -28,7 +28,7 @@ from hasteward_hosts.jobs.reporting.run_parts import (
     standing_keys,
 )
 from hasteward_hosts.jobs.request import BesideTests, JobsRequest, Shared
-from hasteward_hosts.jobs.sessions import SCHEDULE
+from hasteward_hosts.jobs.sessions import SCHEDULE, carry_out
 from hasteward_hosts.jobs.state.former_clusters import FormerClusters
 from hasteward_hosts.jobs.state.history import KILLED, JobAttempt, JobHistory, next_time
 from hasteward_hosts.jobs.state.locks import JobLocks
@@ -85,7 +85,12 @@ def _beside_tests(
         return None
     from hasteward_hosts.jobs.beside_tests import BackupsBesideTests
 
-    return BackupsBesideTests(inputs, file, entries, locks)
+    def run_due(backups: Sequence[PlannedJob], shared: Shared) -> None:
+        if planned := select_due_jobs(backups, run.clock.now(), run=run):
+            work = partial(work_on, file=file, planned=planned, by_schedule=True, shared=shared)
+            carry_out(run, inputs.settings, work)
+
+    return BackupsBesideTests(inputs, file, entries, locks, run_due)
 
 
 def _with_log_jobs(planned: Sequence[PlannedJob], choice: str) -> list[PlannedJob]:
