@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from office import Office
+from office import Office, until
 
 from hasteward.scheduling.schedule import Schedule
 from hasteward_hosts.jobs.results import Limits
@@ -16,7 +16,8 @@ from hasteward_hosts.jobs.results import Limits
 def office_with_slow_test(folder: Path, *, backups: int) -> Office:
     """Return a machine on which a restore waits until that many backups have been logged."""
     office = Office(folder)
-    wait = f"until [ $(grep -c saved {office.log}) -ge {backups} ]; do sleep 0.1; done"
+    has_backups = f"[ $(grep -c saved {office.log}) -ge {backups} ]"
+    wait = f"echo restoring >>{office.log}; until {has_backups}; do sleep 0.1; done"
     restic = folder / "bin" / "restic"
     restic.parent.mkdir()
     restic.write_text(
@@ -39,7 +40,22 @@ def test_a_backup_that_falls_due_is_made_during_the_test(tmp_path: Path) -> None
 
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
     runs = office.data("get", "runs")["runs"]
-    assert ([run["exitCode"] for run in runs], office.logged()) == ([0, 0], ["saved", "saved"])
+    assert ([run["exitCode"] for run in runs], office.logged().count("saved")) == ([0, 0], 2)
+
+
+@pytest.mark.servers
+def test_the_timer_makes_a_backup_during_a_test_that_something_else_has_started(tmp_path: Path) -> None:
+    office = office_with_slow_test(tmp_path, backups=1)
+    jobs = f"[jobs.backup]\npost_hook = {office.hook('saved')}\n[jobs.verify]\n[jobs.prune]\n"
+    office.configured(office.directory("site") + jobs)
+    office("backup", "-c", "site")
+
+    with office.start("run", "verify", "--quiet") as test:
+        until(office.logged, test)
+        started = [job["name"] for job in office.data("run", "--due")["jobs"]]
+        office.log.write_text("saved")
+
+    assert (started, test.returncode) == (["backup"], 0)
 
 
 @pytest.mark.long

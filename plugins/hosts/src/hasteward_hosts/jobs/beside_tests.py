@@ -42,9 +42,7 @@ class BackupsBesideTests:
         backups = [
             entry
             for entry in self.entries
-            if entry.job.command == "backup"
-            and entry.key not in pending
-            and not self.file.share_hooks(test_entry, entry, self.inputs.settings)
+            if entry.key not in pending and self.file.runs_beside(test_entry, entry, self.inputs.settings)
         ]
         scheduler = Scheduler(self.inputs.settings.integer("parallel") or 1, self.inputs.execution.clock)
         scheduler.stopping = stopping

@@ -59,9 +59,8 @@ def work(inputs: Inputs) -> Work:
         planned = entries = _with_log_jobs(planned, settings.text("log_jobs"))
         if by_schedule:
             planned = select_due_jobs(planned, run.begun, dry_run=run.dry_run, run=run)
-            # Only save logs while another run is active: our hooks could unmount what it still uses.
-            if not only_saves_logs(planned) and not _take_schedule(run, locks, file.names_without_logs):
-                planned = [entry for entry in planned if entry.job.saves_logs]
+            if not only_saves_logs(planned):
+                planned = _take_schedule(inputs, file, planned, entries, locks)
         elif settings.flag("failed"):
             planned = [entry for entry in planned if JobHistory(entry.key).has_failed()]
         if not (only_saves_logs(planned) or by_schedule or run.dry_run):
@@ -132,22 +131,31 @@ def _begin(inputs: Inputs) -> None:
         alarm.set_observed()
 
 
-def _take_schedule(run: Execution, locks: JobLocks, job_names: Iterable[str]) -> bool:
-    """Lock the file's schedule until this run ends. Return False if another run of the file is active.
+def _take_schedule(
+    inputs: Inputs, file: Jobs, due: Sequence[PlannedJob], entries: Sequence[PlannedJob], locks: JobLocks
+) -> list[PlannedJob]:
+    """Return the `due` jobs that may start, and lock the file's schedule for them until this run ends.
+
+    While another run is active, only logs are saved, because our hooks could unmount what it still uses. If
+    it has only restore tests of `entries`, backups start too.
 
     The locks of the jobs are not enough: a run takes them only after its `pre_hook`, so two timers that start
     together would both find them free.
     """
+    run = inputs.execution
+    logs = [entry for entry in due if entry.job.saves_logs]
     with ExitStack() as stack:
         try:
             if not run.dry_run:
                 stack.enter_context(locks.schedule_held())
         except Refused:
-            return False
-        if any(map(locks.is_taken, job_names)):
-            return False
+            return logs
+        taken = set(filter(locks.is_taken, file.names_without_logs))
+        tests = [entry for entry in entries if entry.job.name in taken and entry.job.command == "verify"]
+        if taken != {test.job.name for test in tests}:
+            return logs
         run.held_locks.enter_context(stack.pop_all())
-    return True
+    return [entry for entry in due if all(file.runs_beside(test, entry, inputs.settings) for test in tests)]
 
 
 def _refuse_if_all_running(inputs: Inputs, locks: JobLocks, planned: Sequence[PlannedJob]) -> None:

@@ -16,7 +16,7 @@ DUE = per_run(
     "due",
     Kind.BOOLEAN,
     "Run only jobs that are due or need a retry. While another run uses the same configuration file, only"
-    " logs are saved.",
+    " logs are saved; during a restore test, backups are made too.",
 )
 LOGS = per_run(
     "log_jobs",

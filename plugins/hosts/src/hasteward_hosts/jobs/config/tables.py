@@ -440,18 +440,18 @@ class Jobs:
         schedules = {
             backup.job.schedule
             for backup in self._backup_jobs
-            if backup.job.schedule and self.share_hooks(planned, backup, run_settings)
+            if backup.job.schedule and not self.runs_beside(planned, backup, run_settings)
         }
         return replace(job.limits, schedule=job.schedule, backups=tuple(schedules))
 
-    def share_hooks(self, test: PlannedJob, backup: PlannedJob, run_settings: Settings) -> bool:
-        """Return whether hooks keep a backup from running beside a restore test.
+    def runs_beside(self, test: PlannedJob, other: PlannedJob, run_settings: Settings) -> bool:
+        """Return whether `other` is a backup or a log job that may run during a restore test.
 
-        Hooks come in pairs, such as mount and umount, and those of the backup would undo those of the test.
+        Hooks come in pairs, such as mount and umount, and the backup's must not undo the test's.
         """
-        if has_run_hooks(run_settings) and not backup.job.saves_logs:
-            return True
-        return test.job.has_paired_hooks and backup.job.has_paired_hooks
+        if other.job.command != "backup" or (test.job.has_paired_hooks and other.job.has_paired_hooks):
+            return False
+        return other.job.saves_logs or not has_run_hooks(run_settings)
 
     def _reason_to_skip(self, planned: PlannedJob) -> str | None:
         """Return why the job is not run now, or None. A person who starts a log job gets its answer."""
