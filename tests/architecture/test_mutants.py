@@ -42,7 +42,8 @@ MUTATED_CORE = [file for file in CORE if "def " in file.read_text(encoding="utf-
 TESTS = {
     "hasteward.domain.backups.history": ["core/domain", "plugins/commands/fleet/test_rules.py"],
     "hasteward.domain.backups.loss*": ["core/pipelines/backup"],
-    "hasteward.domain.backups.new_rows": ["core/pipelines/backup/test_queues.py"],
+    "hasteward.domain.backups.expected_losses": ["core/pipelines/backup"],
+    "hasteward.domain.backups.queues": ["core/pipelines/backup/test_queues.py"],
     "hasteward.domain.backups.successors": ["core/pipelines/backup"],
     "hasteward.domain.recovery.*": [
         "core/domain/recovery",

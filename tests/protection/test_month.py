@@ -20,7 +20,6 @@ CREATED = {3: ("wiki", 500), 9: ("import", 25_000), 24: ("blog", 10)}
 CREATED |= {1: ("test", 2000), 6: ("test", 10), 26: ("test", 9000)}
 DROPPED = {5: "test", 11: "test", 14: "import", 20: "blog", 29: "test"}
 #: KiB that have gathered in the caches since they were emptied, by the time of each night's backup.
-#: A loss that is over five times as large as any before it is not ordinary, so the caches grow in steps.
 CACHED = (40, 0, 170, 150, 190, 20, 0, 900, 700, 800, 20, 0, 600, 1500, 30)
 REBOOT, RESTORE = 7, 17
 #: as logrotate does it with `weekly`, `compress` and `delaycompress`
@@ -53,7 +52,9 @@ def test_an_ordinary_month_raises_no_alarm(host: Host) -> None:
     host.configure("jobs.verify", schedule="30 2 * * sun")
     host.configure("jobs.prune", keep_last=1, keep_daily=7, keep_weekly=4, keep_monthly=0)
     host.configure("jobs.check", schedule="30 2 1 * *")
-    host.configure("clusters.site", path=[f"{host.folder}/site", f"{host.folder}/thumbnails"])
+    # Nothing shows that a cache is not a folder of uploads, so the user says so.
+    paths = [f"{host.folder}/site", f"{host.folder}/thumbnails"]
+    host.configure("clusters.site", path=paths, may_shrink=["cache", "thumbnails"])
     host.shell("mkdir site/logs site/cache thumbnails")
     host.shell(f"head -c {CACHED[0]}K /dev/zero | tee site/cache/0 >thumbnails/0")
     logging = "while sleep 0.05; do echo >>site/logs/access.log; done"

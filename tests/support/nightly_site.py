@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import heapq
 import json
+import zlib
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -38,7 +41,7 @@ class Server(ToyEngine):
 
     databases: dict[str, int]
     #: the tables of some databases, each with the ids of its rows; they add to the size of the database
-    tables: dict[str, dict[str, range]]
+    tables: dict[str, dict[str, Sequence[int]]]
     #: the tables of `main` whose rows the dump leaves out
     unread: tuple[str, ...] = ()
     #: further tables that the catalog lists in each database
@@ -47,7 +50,16 @@ class Server(ToyEngine):
     cyclic: tuple[str, ...] = ()
     #: the checksums of the columns of some tables
     columns: dict[str, str]
+    #: changes the values of all rows, but not their keys
+    revision = ""
+    #: the bytes of a row of some tables
+    widths: dict[str, int]
+    #: 0.2.3 did not count rows or sample keys
+    counts_rows = True
+    has_keys = True
     files: dict[str, int] | None = None
+    #: the size and the path's checksum of the largest file of some folders; other entries are plain files
+    largest: dict[str, tuple[int, int]]
     #: when some of the files were written
     written: dict[str, int]
     #: 0.2.0 did not record the sizes of files, and 0.2.1 not those of tables
@@ -75,9 +87,7 @@ class Server(ToyEngine):
         filler = bytes([context.clock.now().toordinal() % 256])
         if self.files is not None:
             proof = _dump_files(SectionWriter(context, sink, Algorithm.BLAKE2B_256), self.files, filler)
-            proof.catalog["samples"] = {
-                name: f"{self.files.get(name)}@{time}" for name, time in self.written.items()
-            }
+            proof.catalog["samples"] = {name: self._file_sample(name) for name in self.written}
             return proof if self.measures else replace(proof, file_sizes={})
         selected = {name for name in self.databases if options.selection.holds(name)}
         missing = {gap.subject for gap in gaps}
@@ -94,17 +104,31 @@ class Server(ToyEngine):
         catalog = {"databases": databases, "without_rows": {"main": list(self.unread)}}
         return DumpProof("box-1", "1", writer.sections, catalog)
 
+    def _file_sample(self, name: str) -> str:
+        size, path = self.largest.get(name, ((self.files or {}).get(name), 0))
+        return f"{size}@{self.written[name]} |{path:x}"
+
     def _rows_bytes(self, database: str) -> int:
-        return ROW_BYTES * sum(map(len, self.tables.get(database, {}).values()))
+        return sum(self._table_bytes(name, ids) for name, ids in self.tables.get(database, {}).items())
+
+    def _table_bytes(self, name: str, ids: Sequence[int]) -> int:
+        return self.widths.get(name, ROW_BYTES) * len(ids)
+
+    def _measurement(self, name: str, ids: Sequence[int]) -> str:
+        words = [str(self._table_bytes(name, ids)), *(f"{row}{self.revision}" for row in ids[:3])]
+        if ids and self.counts_rows:
+            words.append(f"#{len(ids)}")
+        if ids and self.counts_rows and self.has_keys:
+            keys = heapq.nsmallest(16, (zlib.crc32(b"%d" % row) for row in ids))
+            words.append("=" + ",".join(f"{key:08x}" for key in keys))
+        if name in self.columns:
+            words.append(f"|{self.columns[name]}")
+        return " ".join(words)
 
     def _measurements(self, database: str) -> dict[str, Any]:
         if database not in self.tables or not self.measures:
             return {}
-        rows = {
-            name: " ".join(map(str, [ROW_BYTES * len(ids), *ids[:3]]))
-            for name, ids in self.tables[database].items()
-        }
-        rows |= {name: f"{rows[name]} |{self.columns[name]}" for name in rows.keys() & self.columns}
+        rows = {name: self._measurement(name, ids) for name, ids in self.tables[database].items()}
         return {"rows": rows, "referenced": list(self.referenced), "cyclic": list(self.cyclic)}
 
 
@@ -128,6 +152,8 @@ class Site:
         self.server.tables = {}
         self.server.written = {}
         self.server.columns = {}
+        self.server.widths = {}
+        self.server.largest = {}
         self.world = ToyWorld(engine=self.server)
         self.store = self.world.repository
 

@@ -7,6 +7,7 @@ import json
 import os
 import shlex
 import shutil
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -139,7 +140,7 @@ def test_mariadb_names_its_lost_tables_and_restores_them(shop: Any, steward: Any
     assert steward.backup().gaps == ()
 
 
-def test_restored_files_raise_an_alert_again_and_new_files_do_not(either: Any, site: Path) -> None:
+def test_a_folder_raises_an_alert_each_time_unless_it_is_a_log(either: Any, site: Path) -> None:
     photos = site / "photos [1]"
     write(site, {"page": "old", "photos [1]/a": "x" * 90_000})
     os.utime(photos / "a", (0, 0))
@@ -151,11 +152,46 @@ def test_restored_files_raise_an_alert_again_and_new_files_do_not(either: Any, s
         run_restores(either, gap)
         assert (texts(site)["page"], either.backup().gaps) == ("new", ())
 
-    # The first time, other files may be a restore with a new upload.
-    for size in (120_000, 110_000):
-        shutil.rmtree(photos)
-        assert either.backup().gaps
-        write(site, {"photos [1]/b": "y" * size})
-        assert either.backup().gaps == ()
+    write(site, {"photos [1]/b": "y" * 200_000})
+    either.backup()
     shutil.rmtree(photos)
-    assert either.backup().gaps == ()
+    assert either.backup().gaps
+
+    alerts = []
+    for size in (900_000, 0, 300_000, 600_000, 900_000, 0):
+        write(site, {"photos [1]/app.log": "z" * size})
+        alerts.append(bool(either.backup().gaps))
+    assert alerts == [False, True, True, False, False, False]
+
+
+@pytest.mark.servers
+def test_postgresql_knows_a_queue_by_its_keys_and_a_move_by_its_rows(app: Any, keeper: Any) -> None:
+    check_queue_and_move(keeper, lambda text: app.psql(text, "app"), "generate_series(1, 3000) seq")
+
+
+@pytest.mark.servers
+def test_mariadb_knows_a_queue_by_its_keys_and_a_move_by_its_rows(shop: Any, steward: Any) -> None:
+    check_queue_and_move(steward, lambda text: shop.sql(text, "shop"), "seq_1_to_3000")
+
+
+def check_queue_and_move(steward: Any, execute: Callable[[str], object], numbers: str) -> None:
+    """Both parents change each night: `accounts` in its first column, and `jobs` in its key."""
+    execute(
+        f"""CREATE TABLE accounts (balance int, id int PRIMARY KEY); INSERT INTO accounts VALUES (10, 1), (20, 2);
+        CREATE TABLE jobs (class int, id int PRIMARY KEY); INSERT INTO jobs VALUES (1, 1), (1, 2);
+        CREATE TABLE links (account int, job int,
+            FOREIGN KEY (account) REFERENCES accounts (id), FOREIGN KEY (job) REFERENCES jobs (id));
+        CREATE TABLE sales AS SELECT seq, md5(concat(seq)) item FROM {numbers}"""
+    )
+    for _ in range(2):
+        execute("UPDATE accounts SET balance = balance + 1; UPDATE jobs SET id = id + 10")
+        steward.backup()
+    execute(
+        """DELETE FROM accounts; DELETE FROM jobs;
+        CREATE TABLE wide AS SELECT seq, item, repeat(item, 4) address FROM sales WHERE seq <= 2600;
+        DROP TABLE sales"""
+    )
+
+    (gap,) = steward.backup().gaps
+
+    assert [loss.name.removeprefix("public.") for loss in gap.losses] == ["accounts", "sales"]

@@ -272,7 +272,9 @@ class DumpProof:
     * ``without_rows``: MUST list, by database, the tables whose rows the selection has left out, and those
       of the gap ``dump.unread_table``. A restore refuses to empty these tables.
     * ``folders``: the backed-up paths, in the same forms as ``databases``. Their sizes are compared too.
-    * ``samples``: a sample for each top-level file or folder in `file_sizes`, by full path.
+    * ``samples``: a sample for each top-level file or folder in `file_sizes`, by full path. Core
+      recognises a log only by the form ``"SIZE@TIME |3fa1"``: the entry's largest file, and a hexadecimal
+      checksum of that file's path.
     * ``directories``: for a tree, the saved path of each directory that `hasteward diff` compares, by name.
     * ``doubt``: for a capture, why no server can start on the files. Core then suggests no comparison of
       their rows.
@@ -286,9 +288,11 @@ class DumpProof:
     * ``sizes`` (bytes on disk, by table) and ``counts`` (objects, by kind), which `hasteward diff` compares.
       A count of 0 for ``tables`` says that the database has no tables.
     * ``rows`` (for collections, ``documents``): SHOULD map each table to the bytes of its rows in the dump,
-      followed by a sample: ``"5120 3fa1 9c07"``. Core reports lost tables by it. A last word such as
-      ``|03f1,9c07`` MAY have the six smallest checksums of columns, of equal length, without flags and other
-      columns that are alike in many tables.
+      followed by a sample: ``"5120 3fa1 9c07"``. Core reports lost tables by it. Three words MAY follow, in
+      this order. ``#80`` is the number of rows. ``=0a1b,2c3d`` has the smallest checksums among the primary
+      keys of all rows; without it, no table counts as a queue. ``|03f1,9c07`` has the six smallest checksums
+      of columns, without flags and other columns that are alike in many tables. The checksums of one word
+      have equal length.
     * ``referenced``: a list of the tables that others refer to, parents first. ``cyclic``: a list of the
       tables that refer to each other. Core orders the restores of lost tables by them.
 

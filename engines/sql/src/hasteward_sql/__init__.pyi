@@ -19,4 +19,5 @@ from .parallel import MIB as MIB
 from .parallel import machine_question as machine_question
 from .parallel import read_machine as read_machine
 from .table_rows import SIZED as SIZED
+from .table_rows import SmallTables as SmallTables
 from .table_rows import TableRows as TableRows

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward.domain.backups.sizes import BackupPart, Sizes
-from hasteward.domain.backups.successors import family_of, match_successors, renamed_tables
+from hasteward.domain.backups.successors import family_of, match_successors, moved_tables
 from hasteward.domain.snapshots.lost_data import DataKind
 
 
@@ -52,6 +52,6 @@ def test_without_samples_only_a_new_table_of_the_same_size_is_a_renamed_one(
 ) -> None:
     orders = BackupPart("shop", "orders")
     before = Sizes({orders: 100_000}, member_kinds={"shop": DataKind.TABLE})
-    assert renamed_tables([orders], before, Sizes({BackupPart(new, "sales"): size})) == (
+    assert moved_tables([orders], before, Sizes({BackupPart(new, "sales"): size})) == (
         {orders: BackupPart(new, "sales")} if is_renamed else {}
     )

@@ -49,11 +49,13 @@ def test_an_emptied_database_is_named_until_it_is_back(site: Site) -> None:
         pytest.param([20_000, 20_000, 100, 20_000, 100], [2, 4], id="lost again after a restore"),
         pytest.param([20_000, 20_000, 10_000], [], id="half"),
         pytest.param([9_000, 9_000, 9_000, 1], [], id="trivial"),
-        pytest.param([100, 100, 50_000, 100], [], id="a peak"),
-        pytest.param([30_000, 100, 30_000, 30_000, 30_000, 100], [], id="a queue"),
+        pytest.param([100, 100, 50_000, 100], [3], id="just filled"),
+        pytest.param([30_000, 100, 9_000, 20_000, 30_000, 100], [1, 2, 5], id="grown back"),
     ],
 )
-def test_only_a_steady_database_raises_an_alert(site: Site, sizes: list[int], alerts: list[int]) -> None:
+def test_a_database_raises_an_alert_whenever_it_halves(
+    site: Site, sizes: list[int], alerts: list[int]
+) -> None:
     found = []
     for night, site.databases["logs"] in enumerate(sizes):
         found += [night] * len(shrunk(site))
@@ -122,20 +124,16 @@ def test_a_path_has_no_second_gap_for_data_that_is_known_to_be_missing(site: Sit
     assert shrunk(site, Gap("toy.link", "", "/home/ada", missing=True)) == []
 
 
-@pytest.mark.parametrize(
-    ("cached", "may_shrink"), [([45_000, 1, 200_000, 200_000, 200_000], ()), ([500_000] * 3, ("cache",))]
-)
 @pytest.mark.parametrize("uploads_are_lost", [False, True])
-def test_a_large_cache_raises_no_alert_and_hides_none(
-    site: Site, cached: list[int], may_shrink: tuple[str, ...], uploads_are_lost: bool
+def test_a_large_cache_that_may_shrink_raises_no_alert_and_hides_none(
+    site: Site, uploads_are_lost: bool
 ) -> None:
-    files = site.server.files = {"/site/uploads": 50_000}
-    for files["/site/cache"] in cached:
-        assert shrunk(site, may_shrink=may_shrink) == []
+    files = site.server.files = {"/site/uploads": 50_000, "/site/cache": 500_000}
+    site.nights(3)
     files["/site/cache"] = 1
     if uploads_are_lost:
         del files["/site/uploads"]
-    assert shrunk(site, may_shrink=may_shrink) == [""] * uploads_are_lost
+    assert shrunk(site, may_shrink=("cache",)) == [""] * uploads_are_lost
 
 
 def test_a_silenced_cache_does_not_count_in_the_backups_before_an_upgrade(site: Site) -> None:

@@ -9,12 +9,12 @@ import pytest
 
 from hasteward.domain.backups import loss_history
 from hasteward.domain.backups.loss_history import (
+    AcceptedLoss,
     Copy,
     History,
     MissingPart,
-    NewRows,
     Peak,
-    Rise,
+    Turnover,
     decode_history,
     encode_history,
 )
@@ -43,7 +43,6 @@ def test_a_loss_is_ordinary_up_to_five_times_the_size_of_an_earlier_one() -> Non
     ("history", "is_uneventful"),
     [
         pytest.param(History(peaks={CARTS: peak(100, "run2")}), True, id="about the size of the peak"),
-        pytest.param(History(rises={CARTS: Rise(10, 1)}), True, id="a rise"),
         pytest.param(History(peaks={CARTS: peak(100, "run1")}), False, id="an older backup has more"),
         pytest.param(History(missing={CARTS: lost(100)}), False, id="a loss"),
     ],
@@ -71,11 +70,12 @@ def test_an_excused_loss_counts_towards_no_later_alert() -> None:
 def test_every_field_comes_back_from_a_manifest() -> None:
     sample = frozenset({"a", "b"})
     loss = lost(70, "key")._replace(sample=sample, age=2, was_alerted=True, steps=3, has_successor=True)
+    loss = loss._replace(cut_file=7)
     values = {field.name: {CARTS: number} for number, field in enumerate(fields(History))} | {
         "peaks": {CARTS: peak(50)},
-        "rises": {ORDERS: Rise(60, 1)},
+        "accepted": {ORDERS: AcceptedLoss(60, 1, 300)},
         "missing": {USERS: loss},
-        "new_rows": {CARTS: NewRows(2, sample)},
+        "turnovers": {CARTS: Turnover(sample, 9, 400, 2, 70)},
     }
     history = History(**values)
 

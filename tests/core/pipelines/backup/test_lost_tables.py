@@ -81,13 +81,18 @@ def test_another_lost_table_is_named_and_kept_without_an_alert(site: Site, table
     assert good in site.prune()
 
 
-@pytest.mark.parametrize(("rows", "is_kept"), [(20, False), (21, True)])
-def test_a_table_of_trivial_size_keeps_nothing(
-    site: Site, tables: dict[str, range], rows: int, is_kept: bool
+@pytest.mark.parametrize(
+    ("rows", "left", "is_kept"),
+    [(21, NOTES[:1], False), (22, NOTES[:1], True), (1, NONE, True), (1, None, True), (3, range(1), True)],
+    ids=["trivial", "over 1 KiB", "emptied", "dropped", "only a new row"],
+)
+def test_a_trivial_loss_keeps_nothing_unless_no_row_is_left(
+    site: Site, tables: dict[str, range], rows: int, left: range | None, is_kept: bool
 ) -> None:
     tables["notes"] = NOTES[:rows]
     good = site.night().snapshot
     del tables["notes"]
+    tables.update({} if left is None else {"notes": left})
     assert site.night().losses
     assert (good in site.prune()) is is_kept
 
@@ -118,19 +123,45 @@ def test_parents_are_restored_first(site: Site, tables: dict[str, range]) -> Non
         ({"sales": ORDERS}, False),
         ({"sales": range(1200)}, False),
         ({"sales": ORDERS, "orders": NONE}, False),
-        ({"sales": ORDERS[:100]}, True),
+        ({"sales": ORDERS[:900]}, False),
+        ({"sales": ORDERS[:899]}, True),
         ({"sales": range(5000, 6000)}, True),
     ],
-    ids=["renamed", "and grown", "and made again", "and cut", "other rows"],
+    ids=["renamed", "and grown", "and made again", "nine tenths", "and cut", "other rows"],
 )
-def test_a_renamed_table_is_no_loss(
+def test_a_renamed_table_raises_no_alert_but_keeps_its_backup(
     site: Site, tables: dict[str, range], after: dict[str, range], is_lost: bool
 ) -> None:
     good = site.night().snapshot
     del tables["orders"]
     tables.update(after)
     result = site.night()
-    assert (named(result), result.losses, good in site.prune()) == (["orders"] * is_lost, (), is_lost)
+    assert (named(result), result.losses, good in site.prune()) == (["orders"] * is_lost, (), True)
+
+
+@pytest.mark.parametrize("is_upgrade", [False, True])
+@pytest.mark.parametrize(
+    ("columns", "width", "rows", "is_lost"), [("a,b,d", 200, 300, True), ("a,b", 46, 1000, False)]
+)
+def test_wider_rows_do_not_make_up_for_missing_rows(
+    site: Site, tables: dict[str, range], is_upgrade: bool, columns: str, width: int, rows: int, is_lost: bool
+) -> None:
+    site.server.columns = {"orders": "a,b,c", "sales": columns}
+    site.server.widths = {"sales": width}
+    site.server.counts_rows = not is_upgrade
+    site.night()
+    site.server.counts_rows = True
+    del tables["orders"]
+    tables["sales"] = range(5000, 5000 + rows)
+    assert named(site.night()) == ["orders"] * is_lost
+
+
+def test_one_copy_is_not_the_heir_of_two_tables(site: Site, tables: dict[str, range]) -> None:
+    tables["orders_old"] = ORDERS
+    site.night()
+    del tables["orders_old"]
+    tables["sales"] = tables.pop("orders")
+    assert site.night().moved_tables == (MovedTable("main", "orders", "sales"),)
 
 
 @pytest.mark.parametrize(
@@ -138,11 +169,11 @@ def test_a_renamed_table_is_no_loss(
     [
         ("b,d", "a,b,d", 1100, False),
         ("b,c,d,e,f,g", "a,b,c,d,e,f", 1100, False),
-        ("b,d", "a,b,d", 900, True),
+        ("b,d", "a,b,d", 899, True),
         ("b,d", "a,b,c", 1100, True),
         ("b", "a,b", 1100, True),
-        ("a,b,d", "b,d", 500, False),
-        ("a,b,d", "b,d", 499, True),
+        ("a,b,d", "b,d", 900, False),
+        ("a,b,d", "b,d", 899, True),
         ("a,b,c,d,e,f", "b,c,d,e,f,g", 900, False),
         ("a,b,c,d,e", "a,b", 900, False),
         ("a,b,c", "a,b,d", 900, False),
@@ -151,7 +182,7 @@ def test_a_renamed_table_is_no_loss(
         ("a,c,e,g,i,k", "a,b,c,d,f,h", 1000, True),
     ],
     ids=[
-        *("added", "wide", "smaller", "other values", "only ids", "dropped", "most bytes dropped"),
+        *("added", "wide", "smaller", "other values", "only ids", "dropped", "rows dropped too"),
         *("dropped from wide", "split", "changed", "half changed", "split wide", "wide with other values"),
     ],
 )
@@ -242,7 +273,7 @@ def test_a_table_that_is_restored_raises_an_alert_each_time(site: Site, tables: 
     assert needed <= site.prune()
 
 
-def test_a_table_that_is_filled_with_the_same_rows_day_by_day_alerts_once(
+def test_a_table_that_is_filled_with_the_same_rows_day_by_day_is_accepted_once(
     site: Site, tables: dict[str, range]
 ) -> None:
     site.night()
@@ -250,19 +281,18 @@ def test_a_table_that_is_filled_with_the_same_rows_day_by_day_alerts_once(
     for count in (0, 250, 500, 750, 1000) * 3:
         tables["orders"] = ORDERS[:count]
         alerts |= {gap.id for gap in site.night().gaps}
+        site.accept()
     assert len(alerts) == 1
 
 
-def test_lost_rows_that_are_put_back_behind_newer_rows_count_as_restored(
-    site: Site, tables: dict[str, range]
-) -> None:
-    site.night()
-    tables["orders"] = range(5000, 5010)
-    site.night()
-    tables["orders"] = range(5000, 6010)
-    assert site.night().gaps == ()
-    tables["orders"] = NONE
-    assert named(site.night()) == ["orders"]
+@pytest.mark.parametrize("newer", [10, 300])
+def test_lost_rows_that_are_put_back_behind_newer_rows_count_as_restored(site: Site, newer: int) -> None:
+    new_rows = range(5000, 5000 + newer)
+    alerts = []
+    for rows in (ORDERS, new_rows, [*new_rows, *ORDERS], NONE):
+        site.server.tables["main"] = {"orders": rows, "notes": NOTES}
+        alerts.append(named(site.night()))
+    assert alerts == [[], ["orders"], [], ["orders"]]
 
 
 @pytest.mark.parametrize("rows", [1000, 3000])
@@ -270,26 +300,24 @@ def test_a_restore_that_changes_the_sample_does_not_silence_the_next_loss(
     site: Site, tables: dict[str, range], rows: int
 ) -> None:
     site.night()
-    alerts = []
-    for first in (30_000, 40_000, 50_000):
+    for revision in "abc":
         tables["orders"] = NONE
-        alerts.append(named(site.night()))
-        tables["orders"] = range(first, first + rows)
+        assert named(site.night()) == ["orders"]
+        tables["orders"], site.server.revision = range(rows), revision
         assert site.nights(3).gaps == ()
-    # The second return with other rows shows that the table fills by itself.
-    assert alerts == [["orders"], ["orders"], []]
 
 
-@pytest.mark.parametrize(("rows", "alerts"), [(2000, False), (20_000, True)])
+@pytest.mark.parametrize(("rows", "recurs"), [(2000, True), (20_000, False)])
 def test_a_loss_recurs_only_if_it_is_of_like_size(
-    site: Site, tables: dict[str, range], rows: int, alerts: bool
+    site: Site, tables: dict[str, range], rows: int, recurs: bool
 ) -> None:
+    site.server.has_keys = False
     for count in (600, 0, 200, 400, rows, rows, rows):
         tables["orders"] = range(100 * count, 101 * count)
         site.night()
     tables["orders"] = NONE
-    assert named(site.night()) == ["orders"] * alerts
-    assert any("regularly" in pin.reason for pin in site.entries()[1].pins) is not alerts
+    assert named(site.night()) == ["orders"]
+    assert any("regularly" in pin.reason for pin in site.entries()[1].pins) is recurs
 
 
 def test_a_newcomer_of_like_name_hides_no_first_loss(site: Site, tables: dict[str, range]) -> None:
@@ -340,9 +368,9 @@ def test_an_alert_does_not_name_the_migration_of_the_day_before(site: Site, tabl
 def test_accepting_the_gap_releases_its_backup_despite_a_trivial_loss_elsewhere(
     site: Site, tables: dict[str, range]
 ) -> None:
-    site.server.tables["logs"] = {"locks": range(2)}
+    site.server.tables["logs"] = {"locks": range(3)}
     good = site.night().snapshot
-    site.server.tables["logs"] = {}
+    site.server.tables["logs"] = {"locks": range(1)}
     del tables["orders"]
     site.night()
     site.accept()

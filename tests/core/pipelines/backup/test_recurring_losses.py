@@ -119,15 +119,40 @@ def test_a_weekly_rotation_alerts_once_however_short_the_retention_is(
 
 
 def test_rotations_from_before_an_upgrade_are_learned(site: Site, files: dict[str, int]) -> None:
-    for files["/logs/app.log"] in (80_000, 80_000, 10_000, 30_000, 50_000, 80_000):
+    for day, files["/logs/app.log"] in enumerate((80_000, 80_000, 10_000, 30_000, 50_000, 80_000)):
+        site.server.written["/logs/app.log"] = day
         site.night()
     site.forget_history()
     files["/logs/app.log"] = 10_000
     assert site.night().gaps == ()
 
 
+@pytest.mark.parametrize(
+    ("after_cut", "largest", "alerts"),
+    [
+        pytest.param(10, (80_000, 1), False, id="the same file"),
+        pytest.param(None, (80_000, 1), True, id="it had gone"),
+        pytest.param(10, (80_000, 2), True, id="another file"),
+        pytest.param(10, (70_000, 1), True, id="and other files"),
+    ],
+)
+def test_a_folder_counts_as_a_log_only_by_the_file_that_was_cut(
+    site: Site, files: dict[str, int], after_cut: int | None, largest: tuple[int, int], alerts: bool
+) -> None:
+    files["/var/pid"] = 1
+    for day, size in enumerate((80_000, after_cut, 30_000, 50_000, 80_000)):
+        files.pop("/var/logs", None)
+        files.update({"/var/logs": size} if size else {})
+        site.server.written["/var/logs"] = day
+        site.server.largest["/var/logs"] = largest if day == 4 else (size or 0, 1)
+        site.night()
+    files["/var/logs"] = 10
+    assert bool(site.night().gaps) is alerts
+
+
 def test_a_rotation_is_forgotten_after_months(site: Site, files: dict[str, int]) -> None:
-    for files["/logs/app.log"] in (80_000, 80_000, 10_000, 30_000, 80_000):
+    site.server.written["/logs/app.log"] = 1
+    for files["/logs/app.log"] in (80_000, 80_000, 10_000, 30_000, 70_000):
         site.night()
     site.world.clock.sleep(101 * 86400)
     site.nights(3)
@@ -156,15 +181,14 @@ def test_rotated_archives_keep_two_backups_until_more_go_than_come(
 
     site.server.files = {f"/dumps/{name_of(days[-1])}": 20_000}
     (gap,) = site.night().gaps
-    assert (len(gap.losses), gap.last_without) == (2, last.snapshot)
+    assert (len(gap.losses), gap.last_without) == (3, last.snapshot)
 
 
-def test_a_single_archive_that_is_replaced_alerts_the_first_time(site: Site) -> None:
-    gaps = []
-    for day in range(5):
-        site.server.files = {f"/dumps/{day}.gz": 20_000}
-        gaps.append([gap.text for gap in site.night().gaps])
-    assert gaps == [[], ["the backup has lost data; /dumps/0.gz has gone"], [], [], []]
+@pytest.mark.parametrize("names", ["0123456", "pqrstuv"], ids=["like names", "other names"])
+def test_a_single_archive_that_is_replaced_is_no_loss(site: Site, names: str) -> None:
+    for name in names:
+        site.server.files = {f"/dumps/{name}.gz": 20_000, f"/dumps/{name}.lock": 9 if name in "0p" else 0}
+        assert site.night().gaps == ()
 
 
 @pytest.mark.parametrize(("going", "coming"), [((1, 2, 3), (17, 18, 19)), ((2, 3, 4), (5, 6, 7))])
@@ -179,7 +203,7 @@ def test_numbered_customers_are_no_rotation(
     assert site.prune() == made
 
 
-def test_a_weekly_clean_up_of_archives_alerts_once(site: Site) -> None:
+def test_a_weekly_clean_up_of_archives_is_accepted_once(site: Site) -> None:
     files = site.server.files = {}
     alerts = set()
     for day in range(45):
@@ -188,6 +212,7 @@ def test_a_weekly_clean_up_of_archives_alerts_once(site: Site) -> None:
         files[f"/dumps/{day}.gz"] = 20_000
         result = site.night()
         alerts |= {gap.id for gap in result.gaps}
+        site.accept()
         kept = site.prune()
     assert (len(alerts), result.gaps, len(kept)) == (1, (), 3)
 
@@ -210,31 +235,69 @@ def alerts_of_nights(site: Site, nights: list[dict[str, int]]) -> list[int]:
     return alerted
 
 
-def test_a_cache_with_new_names_alerts_once_and_then_only_for_a_far_larger_loss(site: Site) -> None:
-    nights = []
-    for day, count in enumerate((10, 8, 4, 3, 50, 84)):
-        nights += [cached(day, count)] * 4 + [{}] * (1 + day % 2)
-
-    assert alerts_of_nights(site, nights) == [4, len(nights) - 2]
+def uploads(first: int, end: int) -> dict[str, int]:
+    return {f"/cache/{number:032x}.pdf": 100_000 for number in range(first, end)}
 
 
-@pytest.mark.parametrize(
-    "meanwhile",
-    [[{}] * 3, [cached(2, 2)], [{"/cache/0.jpg": 4096}]],
-    ids=["for three nights", "nearly", "but for a few old bytes"],
-)
-def test_a_cache_is_known_once_it_has_filled_again_after_it_was_empty(
-    site: Site, meanwhile: list[dict[str, int]]
+@pytest.mark.parametrize("later", [(16, 26, 36, 47), (15, 20)], ids=["more", "as many"])
+def test_a_loss_of_files_that_nobody_has_accepted_excuses_no_second_loss(
+    site: Site, later: tuple[int, ...]
 ) -> None:
-    nights = [cached(0, 12)] * 4 + meanwhile + [cached(1, 3)] * 4 + [{}]
-    assert alerts_of_nights(site, nights) == [4]
+    gaps = []
+    for files in [uploads(0, 10), uploads(10, 11), *(uploads(10, end) for end in later), uploads(99, 100)]:
+        site.server.files = files
+        gaps.append(site.night().gaps)
+    _, (first,), *meanwhile, (second,) = gaps
+    assert [gap.id for (gap,) in meanwhile] == [first.id] * len(later)
+    assert (second.id != first.id, len(second.losses) + second.more_losses) == (True, later[-1])
+
+
+@pytest.mark.parametrize("is_accepted", [False, True])
+def test_a_folder_that_has_filled_again_may_shrink_only_if_that_was_accepted(
+    site: Site, files: dict[str, int], is_accepted: bool
+) -> None:
+    site.server.largest["/site/uploads"] = (10_000, 1)
+    for day, files["/site/uploads"] in enumerate((900_000, 0, 900_000, 900_000)):
+        site.server.written["/site/uploads"] = day
+        if site.night().gaps and is_accepted:
+            site.accept()
+    files["/site/uploads"] = 0
+    assert bool(site.night().gaps) is not is_accepted
+
+
+@pytest.mark.parametrize(("between", "alerts"), [(300_000, True), (700_000, True), (None, False)])
+def test_accepting_a_loss_does_not_accept_that_of_the_rest(
+    site: Site, between: int | None, alerts: bool
+) -> None:
+    site.server.largest["/site/photos"] = (10_000, 1)
+    sizes = (900_000, 300_000, between or 900_000, 0 if between else 300_000)
+    alerted = []
+    for night, size in enumerate(sizes):
+        site.server.files = {"/site/photos": size}
+        site.server.written["/site/photos"] = night
+        if site.night().gaps:
+            alerted.append(night)
+            site.accept()
+    assert alerted == [1] + [3] * alerts
+
+
+def test_an_accepted_loss_may_recur_up_to_twice_its_size(site: Site) -> None:
+    nights = []
+    for day, count in enumerate((10, 6, 4, 7)):
+        nights += [cached(day, count)] * 2 + [{}]
+    assert alerts_of_nights(site, nights) == [2, 11]
+
+
+def test_an_accepted_loss_is_forgotten_after_months(site: Site) -> None:
+    assert alerts_of_nights(site, [cached(0, 10), {}, cached(2, 10)]) == [1]
+    site.world.clock.sleep(101 * 86400)
+    assert alerts_of_nights(site, [cached(2, 10), {}]) == [1]
 
 
 def test_files_that_stay_are_no_cache_because_larger_ones_of_like_name_come_and_go(site: Site) -> None:
     disks = {"/cache/vm-100": 400_000, "/cache/vm-101": 400_000}
-    nights = [disks] * 4 + [disks | {"/cache/vm-900": 3_000_000}] + [disks] * 3
-    nights += [disks | {"/cache/vm-102": 1_200_000}] * 4 + [{}]
-    assert alerts_of_nights(site, nights) == [12]
+    nights = [disks, disks | {"/cache/vm-900": 3_000_000}, disks, disks | {"/cache/vm-102": 1_200_000}, {}]
+    assert alerts_of_nights(site, nights) == [2, 4]
 
 
 def test_an_open_gap_does_not_leave_new_files_out_of_the_size_that_it_states(site: Site) -> None:
@@ -260,7 +323,7 @@ def test_numbered_tables_are_no_cache(site: Site) -> None:
 def test_the_loss_of_a_known_cache_alerts_if_it_leaves_the_server_without_data(
     site: Site, is_empty: bool
 ) -> None:
-    assert alerts_of_nights(site, [cached(0, 90)] * 4 + [{}] + [cached(1, 90)] * 4) == [4]
+    assert alerts_of_nights(site, [cached(0, 90)] * 4 + [{}] + [cached(2, 90)] * 4) == [4]
     site.server.files = {"/site/code": 500_000, "/cache/lock": 0}
     site.server.is_empty = is_empty
 
@@ -272,13 +335,10 @@ def test_numbered_files_that_were_restored_alert_when_they_are_lost_again(site: 
     assert alerts_of_nights(site, [*photos, {}, *photos, {}]) == [4, 9]
 
 
-@pytest.mark.parametrize(("restored", "alerts"), [(10, [4, 10]), (1, [4])], ids=["all", "one by chance"])
-def test_numbered_files_that_are_restored_after_new_ones_came_are_no_cache(
-    site: Site, restored: int, alerts: list[int]
-) -> None:
+def test_numbered_files_that_are_restored_after_new_ones_came_are_no_cache(site: Site) -> None:
     newer = cached(1, 3)
-    nights = [cached(0, 10)] * 4 + [{}, newer] + [newer | cached(0, restored)] * 4 + [{}]
-    assert alerts_of_nights(site, nights) == alerts
+    nights = [cached(0, 10)] * 4 + [{}, newer] + [newer | cached(0, 10)] * 4 + [{}]
+    assert alerts_of_nights(site, nights) == [4, 10]
 
 
 def test_numbered_files_that_are_restored_after_their_successors_came_are_no_cache(site: Site) -> None:
@@ -303,12 +363,6 @@ def test_a_far_larger_loss_of_a_known_cache_alerts_although_it_takes_two_nights(
     nights = [cached(1, 10)] * 4 + [{}] + [cached(3, 55) | cached(2, 135)] * 4 + [cached(2, 135), {}]
     beside = {"/cache/manual": 1_500_000}
     assert alerts_of_nights(site, [beside | files for files in nights]) == [10]
-
-
-@pytest.mark.parametrize(("left", "later"), [(3, 5), (0, 1)], ids=["not emptied", "not filled again"])
-def test_numbered_files_are_no_cache_if(site: Site, left: int, later: int) -> None:
-    nights = [cached(0, 12)] * 4 + [cached(2, left)] + [cached(2, left) | cached(1, later)] * 4 + [{}]
-    assert alerts_of_nights(site, nights) == [4, 9]
 
 
 def test_a_cache_neither_hides_the_loss_of_a_file_beside_it_nor_adds_to_it(site: Site) -> None:

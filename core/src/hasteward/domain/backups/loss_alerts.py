@@ -1,6 +1,7 @@
 """Decide which losses raise an alert.
 
-This is a guess about what was intended. Retention does not depend on it; see `domain.snapshots.pins`.
+A large loss raises one unless there is evidence that it is none (`successors`) or that it is expected
+(`expected_losses`). Retention does not depend on alerts; see `domain.snapshots.pins`.
 """
 
 from __future__ import annotations
@@ -12,7 +13,6 @@ from typing import NamedTuple
 
 from hasteward.domain.backups.loss_history import MissingPart
 from hasteward.domain.backups.losses import TABLE_KINDS, TRIVIAL_ROWS_BYTES, Comparison
-from hasteward.domain.backups.new_rows import may_be_queue
 from hasteward.domain.backups.size_check import has_collapsed, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart
 from hasteward.domain.backups.successors import family_of
@@ -31,9 +31,7 @@ class Alert(NamedTuple):
     missing: dict[BackupPart, MissingPart]
 
 
-def find_alerts(
-    comparison: Comparison, is_silenced: Callable[[BackupPart], bool], *, by_size: bool
-) -> list[Alert]:
+def find_alerts(comparison: Comparison, is_silenced: Callable[[BackupPart], bool]) -> list[Alert]:
     """Return one alert if the whole backup has collapsed, otherwise those about databases and paths.
 
     The unreported losses of the last few backups count too, because a backup may meet a deletion half done.
@@ -43,10 +41,10 @@ def find_alerts(
     recent_losses = Alerts(comparison, is_silenced, counts_recent=True)
     if whole := new_losses.about_whole():
         return [whole]
-    alerts = {alert.subject: alert for alert in new_losses.about_containers(by_size=by_size)}
+    alerts = {alert.subject: alert for alert in new_losses.about_containers()}
     if not alerts and (whole := recent_losses.about_whole()):
         return [whole]
-    for alert in recent_losses.about_containers(by_size=by_size):
+    for alert in recent_losses.about_containers():
         alerts.setdefault(alert.subject, alert)
     return sorted(alerts.values(), key=lambda alert: (-alert.usual, alert.subject))
 
@@ -67,7 +65,6 @@ class Alerts:
         self._counts_recent = counts_recent
         self._comparison = comparison
         self._is_silenced = is_silenced
-        self._known = comparison.known
         self._before = comparison.before
         self._after = comparison.after
 
@@ -77,15 +74,15 @@ class Alerts:
             return None
         # `has_collapsed` tolerates the loss of a few bytes. A server without any data gets no tolerance.
         is_collapse = has_shrunk if self._comparison.new.is_empty else has_collapsed
-        usual = self._steady_size(WHOLE)
-        if not is_collapse(self._remaining_size(WHOLE), usual):
+        usual = self._usual[WHOLE]
+        if not is_collapse(self.current_size(WHOLE), usual):
             return None
         return Alert(WHOLE, usual, self._suspects | self._pending)
 
-    def about_containers(self, *, by_size: bool) -> list[Alert]:
+    def about_containers(self) -> list[Alert]:
         """Return an alert for each database or path that has lost most of its data.
 
-        Without `by_size`, only tables raise an alert. A dropped database raises none, as that is ordinary.
+        A dropped database raises none, as that is ordinary.
         """
         if not self._suspects:
             return []
@@ -94,33 +91,27 @@ class Alerts:
             missing[part.owner][part] = loss
         alerts = []
         for container in {part.owner for part in self._suspects} & set(self._after.containers):
-            usual = self._steady_size(container)
-            has_halved = usual >= _SMALL_CONTAINER_BYTES and has_shrunk(
-                self._remaining_size(container), usual
-            )
-            if (by_size and has_halved) or self._has_lost_tables(container, missing[container]):
+            usual = self._usual[container]
+            has_halved = usual >= _SMALL_CONTAINER_BYTES and has_shrunk(self.current_size(container), usual)
+            if has_halved or self._has_lost_tables(container, missing[container]):
                 alerts.append(Alert(container, usual, missing[container]))
         return alerts
 
     def _has_lost_tables(self, database: BackupPart, missing: dict[BackupPart, MissingPart]) -> bool:
         """Return whether the missing tables held most of the rows, or one that others refer to is emptied."""
         tables = [part for part, loss in missing.items() if loss.kind in TABLE_KINDS]
-        if any(map(self._has_lost_old_rows, self._referenced.intersection(tables))):
+        if any(map(self._is_emptied, self._referenced.intersection(tables))):
             return True
         lost = sum(self._usual_of_leaves[table] - self._after.size(table) for table in tables)
         rows = self._usual_of_members[database]
         return lost > TRIVIAL_ROWS_BYTES and has_shrunk(rows - lost, rows)
 
-    def _has_lost_old_rows(self, table: BackupPart) -> bool:
-        """Return whether a table is emptied, and not just of rows that were passing through a queue."""
-        if table not in self._after.by_part or table in self._known.new_rows:
+    def _is_emptied(self, table: BackupPart) -> bool:
+        """Return whether a table still exists, but has hardly any of its rows."""
+        if table not in self._after.by_part:
             return False
-        usual = self._usual_of_leaves[table]
-        rise = self._known.rises.get(table)
-        if rise and rise.size and may_be_queue(table, self._before, self._known):
-            # A burst of jobs may have come and gone beside a failed job, which stays.
-            usual = min(usual, rise.size)
-        return self._after.size(table) < _EMPTIED * usual
+        is_nearly_empty = self._after.size(table) < _EMPTIED * self._usual_of_leaves[table]
+        return is_nearly_empty or self._comparison.is_emptied(table)
 
     @cached_property
     def _referenced(self) -> set[BackupPart]:
@@ -134,7 +125,7 @@ class Alerts:
         return {
             part: missing[part]
             for part in parts
-            if not self._is_ordinary(part) and not missing[part].gap and not self._comes_and_goes(part)
+            if not self._is_ordinary(part) and not missing[part].gap and not self._is_expected(part)
         }
 
     @cached_property
@@ -143,16 +134,14 @@ class Alerts:
         families = set(map(family_of, self._suspects))
         pending = {}
         for part, loss in self._comparison.history.missing.items():
-            is_suspect = loss.is_pending and not self._is_ordinary(part) and not self._comes_and_goes(part)
+            is_suspect = loss.is_pending and not self._is_ordinary(part) and not self._is_expected(part)
             if is_suspect and (self._counts_recent or family_of(part) in families):
                 pending[part] = loss
         return pending
 
-    def _comes_and_goes(self, part: BackupPart) -> bool:
-        comparison = self._comparison
-        if comparison.new.is_empty:
-            return False
-        return comparison.comes_and_goes(part) or comparison.caches.has(part)
+    def _is_expected(self, part: BackupPart) -> bool:
+        """Return whether the loss of a part is expected. None is if it leaves the server without any data."""
+        return not self._comparison.new.is_empty and self._comparison.is_expected(part)
 
     def _is_ordinary(self, part: BackupPart) -> bool:
         """Return whether the size of a part is left out of all sums, so that it hides and raises no alert."""
@@ -160,7 +149,7 @@ class Alerts:
             return True
         # A database that was dropped and made again is judged by its tables, if they are known.
         is_leaf = bool(part.member) or not self._comparison.has_members(part)
-        return is_leaf and self._comes_and_goes(part)
+        return is_leaf and self._is_expected(part)
 
     @cached_property
     def _usual_of_leaves(self) -> Counter[BackupPart]:
@@ -198,24 +187,6 @@ class Alerts:
         for container in filter(self._is_ordinary, before.containers):
             usual[WHOLE] -= usual.pop(container)
         return usual
-
-    def _steady_size(self, subject: BackupPart) -> int:
-        """Return the usual size, or the size before a rise that may be only a short peak."""
-        rise = self._known.rises.get(subject)
-        return min(self._usual[subject], rise.size) if rise else self._usual[subject]
-
-    def _remaining_size(self, subject: BackupPart) -> int:
-        """Return the current size without the successors of suspects, which must not hide a first loss."""
-        return self.current_size(subject) - self._successor_bytes[subject]
-
-    @cached_property
-    def _successor_bytes(self) -> Counter[BackupPart]:
-        sizes: Counter[BackupPart] = Counter()
-        for part, successor in self._comparison.successors.items():
-            if part in self._suspects:
-                sizes[part.owner] += self._after.size(successor)
-        sizes[WHOLE] = sizes.total()
-        return sizes
 
     def current_size(self, subject: BackupPart) -> int:
         """Return the new size of a database, a path or the whole backup, without what is ordinary."""

@@ -17,8 +17,14 @@ from hasteward.domain.snapshots.lost_data import DataKind
 RECENT_BACKUPS = 3
 #: the parts that each list of the history holds at most
 MAX_ROWS = 10_000
+#: for this long, a size or a key counts as recent
+RECENT_SECONDS = 14 * 86_400
+#: for this long a loss is remembered, which is enough to learn a quarterly clean-up
+MEMORY_SECONDS = 100 * 86_400
 #: A loss repeats an earlier loss only if it is at most this many times as large.
 _ORDINARY_GROWTH = 5
+#: the checksum of no path
+NOT_CUT = -1
 
 
 class Copy(NamedTuple):
@@ -40,18 +46,30 @@ class Peak(NamedTuple):
     is_falling: bool
 
 
-class Rise(NamedTuple):
-    """The `size` from which a part has more than doubled `age` backups ago."""
+class Turnover(NamedTuple):
+    """What is known about a table that has lost keys; see `queues`.
+
+    `keys` is a sample of the keys of the `rows` that the table had at the time `since`. For `credit` more
+    backups in which no key goes, the table is a queue. `purged` are the bytes that it lost when its keys
+    were last replaced.
+    """
+
+    keys: frozenset[str]
+    rows: int
+    since: int
+    credit: int = 0
+    purged: int = 0
+
+
+class AcceptedLoss(NamedTuple):
+    """A person has accepted that a part, or a family of files, shrank from `size` to `left` bytes.
+
+    `time` is when such a loss last occurred.
+    """
 
     size: int
-    age: int
-
-
-class NewRows(NamedTuple):
-    """The oldest rows of a table, of which `sample` is, have been in only this many `backups`."""
-
-    backups: int
-    sample: frozenset[str]
+    left: int
+    time: int
 
 
 class MissingPart(NamedTuple):
@@ -62,7 +80,9 @@ class MissingPart(NamedTuple):
 
     `sample` is of the data that went. `gap` is the key of the open gap that names the part, and `was_alerted`
     stays set after that gap was accepted. `steps` counts the backups in which some of the same data has come
-    back. `has_successor` says that the part may have been the first to go in a rotation.
+    back. `has_successor` says that the part may have been the first to go in a rotation. `cut_file` is
+    the checksum of the path of a file or folder's largest file, `NOT_CUT` if all of it has gone, and None if
+    that is unknown.
     """
 
     kind: DataKind
@@ -75,6 +95,7 @@ class MissingPart(NamedTuple):
     was_alerted: bool = False
     steps: int = 0
     has_successor: bool = False
+    cut_file: int | None = None
 
     @property
     def is_pending(self) -> bool:
@@ -91,32 +112,27 @@ class History:
     member, and `arrivals` their new members that have not yet taken the place of another. `refills` are
     the bytes that a family has lost in a clean-up, and has then gained in new members.
 
-    `volatile` are the parts that are known to fill with new data from one backup to the next.
-    `regrown_sizes` has the largest size from which a part was lost and has grown back, and `replaced_sizes`
-    that of a family's largest member that had a successor. `new_rows` are the tables that may be queues, and
-    whose rows have not yet stayed through several backups.
-
-    `emptied` has the size from which a family of files was emptied, until the family is restored or is among
-    the `regrown`; see `loss_caches`.
+    `regrown_sizes` has the largest size from which a part was lost and has grown back, and `cut_files` the
+    `MissingPart.cut_file` of that loss. `replaced_sizes` has the size of a family's largest member that had a
+    successor. `turnovers` and `accepted` are evidence for `expected_losses`.
     """
 
     peaks: Mapping[BackupPart, Peak] = field(default_factory=dict)
-    rises: Mapping[BackupPart, Rise] = field(default_factory=dict)
     missing: Mapping[BackupPart, MissingPart] = field(default_factory=dict)
     regrown: Mapping[BackupPart, int] = field(default_factory=dict)
     recurring: Mapping[BackupPart, int] = field(default_factory=dict)
     thinned: Mapping[BackupPart, int] = field(default_factory=dict)
     arrivals: Mapping[BackupPart, int] = field(default_factory=dict)
-    volatile: Mapping[BackupPart, int] = field(default_factory=dict)
     new_databases: Mapping[BackupPart, int] = field(default_factory=dict)
     refills: Mapping[BackupPart, int] = field(default_factory=dict)
     regrown_sizes: Mapping[BackupPart, int] = field(default_factory=dict)
     replaced_sizes: Mapping[BackupPart, int] = field(default_factory=dict)
-    new_rows: Mapping[BackupPart, NewRows] = field(default_factory=dict)
-    emptied: Mapping[BackupPart, int] = field(default_factory=dict)
+    cut_files: Mapping[BackupPart, int] = field(default_factory=dict)
+    turnovers: Mapping[BackupPart, Turnover] = field(default_factory=dict)
+    accepted: Mapping[BackupPart, AcceptedLoss] = field(default_factory=dict)
 
     def comes_and_goes(self, part: BackupPart, size: int) -> bool:
-        """Return whether the part is known to shrink from such a size and to grow back, as a queue does."""
+        """Return whether the part is known to shrink from such a size and to grow back."""
         return part in self.regrown_sizes and size <= _ORDINARY_GROWTH * self.regrown_sizes[part]
 
     def rotates(self, family: BackupPart, size: int) -> bool:
@@ -124,12 +140,9 @@ class History:
         return family in self.replaced_sizes and size <= _ORDINARY_GROWTH * self.replaced_sizes[family]
 
     def is_uneventful(self, run: str) -> bool:
-        """Return whether the history says nothing that the sizes of the newest backup, by `run`, do not.
-
-        Rises do not count: a size that the next backup repeats may as well be usual.
-        """
+        """Return whether the history says nothing that the sizes of the newest backup, by `run`, do not."""
         has_older_peak = any(peak.copy.run != run for peak in self.peaks.values())
-        return not has_older_peak and replace(self, peaks={}, rises={}) == History()
+        return not has_older_peak and replace(self, peaks={}) == History()
 
     def named_by(self, gap: str) -> dict[BackupPart, MissingPart]:
         """Return the missing parts of the gap with this key."""
@@ -162,12 +175,11 @@ _NUMBERS = (
     "recurring",
     "thinned",
     "arrivals",
-    "volatile",
     "new_databases",
     "refills",
     "regrown_sizes",
     "replaced_sizes",
-    "emptied",
+    "cut_files",
 )
 
 
@@ -175,11 +187,13 @@ def encode_history(history: History) -> dict[str, list[Any]]:
     """Return the history for a manifest. Each list has its most important rows first, so it can be cut."""
     peaks = sorted(history.peaks.items(), key=lambda item: -item[1].copy.size)
     missing = sorted(history.missing.items(), key=lambda item: (not item[1].gap, -item[1].copy.size))
+    turnovers = sorted(history.turnovers.items(), key=lambda item: -item[1].credit)
+    accepted = sorted(history.accepted.items(), key=lambda item: -item[1].size)
     lists: dict[str, list[Any]] = {
         "peaks": [[*part, *peak.copy, peak.since, peak.is_falling] for part, peak in peaks],
-        "rises": [[*part, *rise] for part, rise in history.rises.items()],
         "missing": [_encode_missing(part, loss) for part, loss in missing],
-        "new_rows": [[*part, rows.backups, *sorted(rows.sample)] for part, rows in history.new_rows.items()],
+        "turnovers": [[*part, *rest, *sorted(keys)] for part, (keys, *rest) in turnovers],
+        "accepted": [[*part, *loss] for part, loss in accepted],
     }
     for name in _NUMBERS:
         largest_first = sorted(getattr(history, name).items(), key=lambda item: -item[1])
@@ -189,7 +203,7 @@ def encode_history(history: History) -> dict[str, list[Any]]:
 
 def _encode_missing(part: BackupPart, loss: MissingPart) -> list[Any]:
     sample = " ".join(sorted(loss.sample))
-    state = (loss.age, loss.gap, loss.was_alerted, loss.steps, loss.has_successor)
+    state = (loss.age, loss.gap, loss.was_alerted, loss.steps, loss.has_successor, loss.cut_file)
     return [*part, loss.kind, *loss.copy, loss.left, loss.since, sample, *state]
 
 
@@ -202,14 +216,14 @@ def decode_history(lists: Mapping[str, list[Any]] | None) -> History | None:
             BackupPart(container, member): Peak(Copy(size, run, time), since, is_falling)
             for container, member, size, run, time, since, is_falling in lists.get("peaks", ())
         }
-        rises = {
-            BackupPart(container, member): Rise(size, age)
-            for container, member, size, age in lists.get("rises", ())
-        }
         missing = dict(map(_decode_missing, lists.get("missing", ())))
-        new_rows = {
-            BackupPart(container, member): NewRows(backups, frozenset(sample))
-            for container, member, backups, *sample in lists.get("new_rows", ())
+        turnovers = {
+            BackupPart(container, member): Turnover(frozenset(keys), rows, since, credit, purged)
+            for container, member, rows, since, credit, purged, *keys in lists.get("turnovers", ())
+        }
+        accepted = {
+            BackupPart(container, member): AcceptedLoss(size, left, time)
+            for container, member, size, left, time in lists.get("accepted", ())
         }
         numbers = {
             name: {BackupPart(container, member): number for container, member, number in lists.get(name, ())}
@@ -217,7 +231,7 @@ def decode_history(lists: Mapping[str, list[Any]] | None) -> History | None:
         }
     except (TypeError, ValueError):
         return None
-    return History(peaks, rises, missing, new_rows=new_rows, **numbers)
+    return History(peaks, missing, turnovers=turnovers, accepted=accepted, **numbers)
 
 
 def _decode_missing(row: list[Any]) -> tuple[BackupPart, MissingPart]:

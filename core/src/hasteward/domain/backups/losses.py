@@ -1,7 +1,7 @@
 """Compare the sizes of a new backup with those before it: what was lost, and whether such a loss recurs.
 
-A part is lost if it has gone, or has less than half of its recent size. Nothing here guesses whether that was
-intended; see `loss_alerts` for that.
+A part is lost if it has gone, or has less than half of its recent size. Whether that raises an alert is
+decided in `loss_alerts`.
 
 A comparison finds a `SizeLoss`, which decides the pins. The history then remembers a `MissingPart` until the
 data is back, which decides the alerts. Gaps and results name either as `LostData`.
@@ -10,40 +10,36 @@ data is back, which decides the alerts. Gaps and results name either as `LostDat
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
-from hasteward.domain.backups.loss_caches import Caches
+from hasteward.domain.backups.expected_losses import ExpectedLosses
 from hasteward.domain.backups.loss_history import (
+    MEMORY_SECONDS,
+    NOT_CUT,
     RECENT_BACKUPS,
+    RECENT_SECONDS,
     Copy,
     History,
     MissingPart,
-    NewRows,
     Peak,
-    Rise,
 )
-from hasteward.domain.backups.new_rows import tables_with_new_rows
+from hasteward.domain.backups.queues import keys_of, next_turnovers
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, Sizes
 from hasteward.domain.backups.successors import (
-    altered_tables,
     family_of,
     match_successors,
+    moved_tables,
     out_of_sequence,
-    renamed_tables,
+    replaced_files,
 )
 from hasteward.domain.snapshots.lost_data import DataKind
 
-_DAY = 86_400
-#: for this long, a size counts as recent after the part has begun to shrink
-_PEAK_SECONDS = 14 * _DAY
 #: a database that is dropped within this time was a copy or a test
-_SHORT_LIFE_SECONDS = 14 * _DAY
-#: for this long a loss is remembered, which is enough to learn a quarterly clean-up
-_MEMORY_SECONDS = 100 * _DAY
+_SHORT_LIFE_SECONDS = 14 * 86_400
 #: a part still has "that size" while it has this share of it
 _SAME_SIZE = 0.9
 #: A loss of up to this many bytes of rows is trivial. It is less than `NOISE_BYTES`, because rows are dense.
@@ -68,10 +64,12 @@ class SizeLoss:
     recent size, and the previous backup if most of the part went since then. `copy_to_restore` is one of
     them.
 
-    The part `is_replaced` if members of its family have had successors before, and `is_in_rotation` if their
-    names also fit a rotation, even for the first time. The loss `recurs` if both hold, or if the part had
-    grown back after a loss of like size. A table that `seems_renamed` keeps its backup, because only its
-    first rows were compared.
+    The part `is_in_rotation` if a member of like name and size has taken its place, and their names fit a
+    rotation. The loss `recurs` if that has happened before, or if the part had grown back after a loss of
+    like size. These two decide the pins.
+
+    The part `is_succeeded` if it is a table whose rows have moved or a file that was replaced, so that nobody
+    expects it back. It keeps its backup all the same. A table `is_emptied` if none of its rows is left.
     """
 
     part: BackupPart
@@ -80,14 +78,9 @@ class SizeLoss:
     copies: tuple[Copy, ...]
     copy_to_restore: Copy
     recurs: bool = False
-    is_replaced: bool = False
     is_in_rotation: bool = False
-    seems_renamed: bool = False
-
-    @property
-    def is_succeeded(self) -> bool:
-        """Whether another part has taken the place of this part, so that nobody expects it back."""
-        return self.is_replaced or self.seems_renamed
+    is_succeeded: bool = False
+    is_emptied: bool = False
 
     @property
     def lost(self) -> int:
@@ -96,15 +89,19 @@ class SizeLoss:
 
 
 def without_trivial(losses: Sequence[SizeLoss]) -> list[SizeLoss]:
-    """Return the losses, which are largest first, without as many of the smallest as are trivial together."""
-    remaining = list(losses)
+    """Return the losses, which are largest first, without as many of the smallest as are trivial together.
+
+    A table that has lost all of its rows is never trivial.
+    """
+    remaining = [loss for loss in losses if not loss.is_emptied]
     dropped: Counter[bool] = Counter()
     while remaining:
         dropped[remaining[-1].kind in TABLE_KINDS] += remaining[-1].lost
         if dropped.total() > NOISE_BYTES or dropped[True] > TRIVIAL_ROWS_BYTES:
             break
         remaining.pop()
-    return remaining
+    parts = {loss.part for loss in remaining}
+    return [loss for loss in losses if loss.is_emptied or loss.part in parts]
 
 
 class Comparison:
@@ -135,7 +132,25 @@ class Comparison:
         peak = self.known.peaks.get(part)
         return peak.copy if peak else self._last_copy(part)
 
-    def comes_and_goes(self, part: BackupPart) -> bool:
+    def is_expected(self, part: BackupPart) -> bool:
+        """Return whether there is evidence that the part shrinks as a matter of course."""
+        return self._expected.has(part, self.recent(part).size)
+
+    @cached_property
+    def _expected(self) -> ExpectedLosses:
+        return ExpectedLosses(self.before, self.after, self.known, self.new.time)
+
+    def is_emptied(self, part: BackupPart) -> bool:
+        """Return whether the part is a table of which no row is left, although a few may have been added."""
+        if not self.before.size(part) or self.before.kind(part) not in TABLE_KINDS:
+            return False
+        new = keys_of(part, self.after)
+        old = keys_of(part, self.before)
+        if old is None or new is None:
+            return not self.after.size(part)
+        return new.gone_from(old) == new.checksums
+
+    def _comes_and_goes(self, part: BackupPart) -> bool:
         """Return whether the part is known to lose as much as it has, or has just lost, and to grow back."""
         loss = self.known.missing.get(part)
         just_lost = loss.copy.size if loss and loss.is_pending else 0
@@ -145,26 +160,13 @@ class Comparison:
         """Return whether the part has gone with a database that had only just been added."""
         return part.owner in self.known.new_databases and part.owner not in self.after.by_part
 
-    @cached_property
-    def caches(self) -> Caches:
-        """What the two backups show about files that come and go together."""
-        return Caches(self.before, self.after, self.known, self.last.time, self._is_restored)
-
     def _last_copy(self, part: BackupPart) -> Copy:
         return Copy(self.before.size(part), self.last.run, self.last.time)
 
     @cached_property
-    def _halved(self) -> list[BackupPart]:
-        return [part for part in self.leaves if has_shrunk(self.after.size(part), self.recent(part).size)]
-
-    @cached_property
-    def _renamed(self) -> dict[BackupPart, BackupPart]:
-        return renamed_tables(self._halved, self.before, self.after)
-
-    @cached_property
     def _shrunk(self) -> list[BackupPart]:
-        """The leaves that have less than half of their recent size, and were not just renamed."""
-        return [part for part in self._halved if part not in self._renamed]
+        """The leaves that have less than half of their recent size."""
+        return [part for part in self.leaves if has_shrunk(self.after.size(part), self.recent(part).size)]
 
     @cached_property
     def _gone(self) -> dict[BackupPart, int]:
@@ -173,13 +175,16 @@ class Comparison:
         return {part: self.before.size(part) for part in gone if part.owner in self.after.by_part}
 
     @cached_property
-    def _altered(self) -> dict[BackupPart, BackupPart]:
-        return altered_tables(self._shrunk, self.before, self.after) if self._shrunk else {}
-
-    @property
     def heirs(self) -> dict[BackupPart, BackupPart]:
         """For each table whose rows have moved, with or without a change of columns, where they are now."""
-        return self._renamed | self._altered
+        return moved_tables(self._shrunk, self.before, self.after)
+
+    @cached_property
+    def _replaced_files(self) -> set[BackupPart]:
+        """The files and folders in whose place the new backup has as many of like size."""
+        gone = {part: size for part, size in self._gone.items() if self.before.kind(part) is DataKind.FILE}
+        new = {part: self.after.size(part) for part in self._arrivals if part not in self.before.by_part}
+        return replaced_files(gone, new)
 
     @cached_property
     def _arrivals(self) -> dict[BackupPart, int]:
@@ -191,14 +196,16 @@ class Comparison:
         return arrivals
 
     @cached_property
-    def successors(self) -> dict[BackupPart, BackupPart]:
+    def _successors(self) -> dict[BackupPart, BackupPart]:
         """The new member of like name and size, for each member that has gone and has one."""
         return match_successors(self._gone, {part: self.after.size(part) for part in self._arrivals})
 
     @cached_property
     def _replaced(self) -> set[BackupPart]:
         """The members that have a successor like others before them, or went in a clean-up of usual size."""
-        replaced = {part for part in self.successors if self.known.rotates(family_of(part), self._gone[part])}
+        replaced = {
+            part for part in self._successors if self.known.rotates(family_of(part), self._gone[part])
+        }
         if not self.known.refills:
             return replaced
         families = {part: family_of(part) for part in self._gone if part not in replaced}
@@ -211,7 +218,7 @@ class Comparison:
     @cached_property
     def _in_rotation(self) -> set[BackupPart]:
         """The members that are replaced or have a successor, and whose names fit a rotation."""
-        members = self._replaced | self.successors.keys()
+        members = self._replaced | self._successors.keys()
         unordered = out_of_sequence(self._gone, self.after.by_part) if members else set()
         return {part for part in members if family_of(part) not in unordered}
 
@@ -252,19 +259,18 @@ class Comparison:
             copies = (recent, last)
             # The last backup has newer data. It is the worse copy only if it met the deletion half done.
             copy_to_restore = recent if self.known.peaks[part].is_falling else last
-        is_replaced = part in self._replaced
         is_in_rotation = part in self._in_rotation
-        has_regrown = part in self.known.regrown and self.comes_and_goes(part)
+        has_regrown = part in self.known.regrown and self._comes_and_goes(part)
         return SizeLoss(
             part,
             self.before.kind(part),
             self.after.by_part.get(part),
             copies,
             copy_to_restore,
-            recurs=(is_replaced and is_in_rotation) or has_regrown,
-            is_replaced=is_replaced,
+            recurs=(is_in_rotation and part in self._replaced) or has_regrown,
             is_in_rotation=is_in_rotation,
-            seems_renamed=part in self._altered,
+            is_succeeded=part in self.heirs or part in self._replaced_files,
+            is_emptied=self.is_emptied(part),
         )
 
     @property
@@ -284,76 +290,66 @@ class Comparison:
         lost = {loss.part for loss in self.losses}
         regrown = {part: time for part, time in known.regrown.items() if part not in lost}
         regrown_sizes = Counter(known.regrown_sizes)
-        volatile = {**known.volatile, **{part: now for part in lost if part.member and part in known.rises}}
-        for family, size in self.caches.regrown.items():
-            regrown[family] = now
-            regrown_sizes[family] = max(regrown_sizes[family], size)
+        cut_files = dict(known.cut_files)
         missing = {}
+        restored = set()
         for part, loss in known.missing.items():
             if not self._is_back(part, loss):
                 missing[part] = self._aged(part, loss)
-            elif not self._was_restored(part, loss):
+            elif self._was_restored(part, loss):
+                restored.add(part)
+            else:
                 regrown[part] = now
                 regrown_sizes[part] = max(regrown_sizes[part], loss.copy.size)
-            elif self._has_other_data(part, loss):
-                volatile[part] = now  # The benefit of the doubt is given once, or a queue would always alert.
+                if loss.cut_file is not None:
+                    cut_files[part] = loss.cut_file
         refills: Counter[BackupPart] = Counter()
-        succeeded = {part: missing.pop(part) for part in self._late_successors(missing)}
-        for part, loss in succeeded.items():
-            refills[family_of(part)] += loss.copy.size
+        for part in self._late_successors(missing):
+            refills[family_of(part)] += missing[part].copy.size
+            missing[part] = missing[part]._replace(has_successor=True)
         rotating = {*refills, *map(family_of, self._replaced & self._in_rotation)}
-        missing = {
-            part: loss
-            for part, loss in missing.items()
-            if (loss.gap or self._remembers(loss.since))
-            and not (loss.has_successor and family_of(part) in rotating)
-        }
-        # Their gap closes, but a later restore of these files has to show that they were no cache.
-        for part, loss in succeeded.items():
-            if loss.was_alerted and self.caches.may_have(part):
-                missing[part] = loss._replace(gap="", has_successor=True)
+        missing = {part: loss for part, loss in missing.items() if self._is_missed(part, loss, rotating)}
         regrown = self._remembered(regrown)
-        for family in self.caches.mistaken:
-            regrown.pop(family, None)
-        lost_again = filter(self.comes_and_goes, lost)
+        lost_again = filter(self._comes_and_goes, lost)
         recurring = self._remembered({**known.recurring, **dict.fromkeys(lost_again, now)})
         thinned = self._remembered({**known.thinned, **{family_of(part): now for part in self._gone}})
-        missing = self._with_new_losses(missing)
+        heirs = set(self.heirs.values())
+        regrowing = (*regrown, *recurring)
         return History(
             peaks=self._peaks(lost),
-            rises=self._rises(),
-            missing=missing,
+            missing=self._with_new_losses(missing),
             regrown=regrown,
             recurring=recurring,
             thinned=thinned,
             arrivals=self._remembered(self._waiting_arrivals(thinned)),
-            volatile=self._remembered(volatile),
             new_databases=self._new_databases(),
             refills={
                 family: size for family, size in {**known.refills, **refills}.items() if family in thinned
             },
-            regrown_sizes={part: regrown_sizes[part] for part in (*regrown, *recurring)},
+            regrown_sizes={part: regrown_sizes[part] for part in regrowing},
             replaced_sizes=self._replaced_sizes(thinned),
-            new_rows=self._new_rows(missing),
-            emptied={family: size for family, size in self.caches.emptied.items() if family in thinned},
+            cut_files={part: cut_files[part] for part in regrowing if part in cut_files},
+            turnovers=next_turnovers(self.before, self.after, known, now, heirs=heirs, restored=restored),
+            accepted=self._expected.next_accepted(repeated=filter(self.is_expected, lost), restored=restored),
         )
 
-    def _new_rows(self, missing: Mapping[BackupPart, MissingPart]) -> dict[BackupPart, NewRows]:
-        """Return the tables with new rows. One that has lost them stays while that loss is pending."""
-        pending = {part for part, loss in missing.items() if loss.is_pending}
-        shrunk = {part: rows for part, rows in self.known.new_rows.items() if part in pending}
-        return shrunk | tables_with_new_rows(self.before, self.after, self.known)
+    def _is_missed(self, part: BackupPart, loss: MissingPart, rotating: Container[BackupPart]) -> bool:
+        """Return whether a missing part stays in the history. `rotating` are the families in a rotation."""
+        if loss.gap:
+            return True
+        has_rotated = loss.has_successor and family_of(part) in rotating and not loss.was_alerted
+        return self._remembers(loss.since) and not has_rotated
 
     def _replaced_sizes(self, thinned: Mapping[BackupPart, int]) -> dict[BackupPart, int]:
         """Return the size of the largest member that has had a successor, for each `thinned` family."""
         sizes = Counter(self.known.replaced_sizes)
-        for part in self.successors:
+        for part in self._successors:
             family = family_of(part)
             sizes[family] = max(sizes[family], self._gone[part])
         return {family: size for family, size in sizes.items() if family in thinned}
 
     def _remembers(self, time: int) -> bool:
-        return self.new.time - time <= _MEMORY_SECONDS
+        return self.new.time - time <= MEMORY_SECONDS
 
     def _remembered(self, times: Mapping[BackupPart, int]) -> dict[BackupPart, int]:
         return {part: time for part, time in times.items() if self._remembers(time)}
@@ -373,26 +369,22 @@ class Comparison:
         has_grown = size > loss.left and size >= 1.5 * loss.left
         return has_grown and not has_shrunk(size, loss.copy.size)
 
-    def _is_restored(self, part: BackupPart, loss: MissingPart) -> bool:
-        return self._is_back(part, loss) and self._was_restored(part, loss)
-
     def _was_restored(self, part: BackupPart, loss: MissingPart) -> bool:
         """Return whether a part that is back has its old data again, as opposed to new data.
 
         The samples show that. Where they do not, a restore is assumed if the lost bytes came back at once.
-        After an alert, another sample proves no new data, as a new column or a larger file changes it too.
+        After an alert, another sample proves no new data, as a new column or a later write changes it too.
         """
         sample = self.after.sample(part)
         if loss.sample & sample:
             # A restore may span two backups. Data that takes longer is written anew, though it looks alike.
             return loss.steps <= 1
-        if self.known.comes_and_goes(part, loss.copy.size):
+        if part in self.known.accepted or self.known.comes_and_goes(part, loss.copy.size):
             return False
         gained = self.after.size(part) - self.before.size(part)
         lost = loss.copy.size - loss.left
-        if self._has_other_data(part, loss):
-            return loss.was_alerted and part not in self.known.volatile and gained >= 0.8 * lost
-        return bool(sample or loss.was_alerted) and 0.8 * lost <= gained <= 1.25 * lost
+        is_assumed = loss.was_alerted or (bool(sample) and not self._has_other_data(part, loss))
+        return is_assumed and 0.8 * lost <= gained <= 1.25 * loss.copy.size
 
     def _has_other_data(self, part: BackupPart, loss: MissingPart) -> bool:
         """Return whether the sample of a part has changed, and to another than that of the lost data."""
@@ -407,7 +399,7 @@ class Comparison:
             for part, loss in missing.items()
             if part.member and part not in self.after.by_part and not loss.has_successor
         }
-        taken = set(self.successors.values())
+        taken = set(self._successors.values())
         arrivals = {part: self.after.size(part) for part in self._arrivals if part not in taken}
         successors = match_successors(gone, arrivals)
         # The arrivals wait for the next clean-up, so they count here only when there are enough for all.
@@ -424,17 +416,29 @@ class Comparison:
             continues = earlier and (
                 earlier.gap or (earlier.is_pending and earlier.copy.size > loss.copy_to_restore.size)
             )
-            has_new_name = loss.seems_renamed and loss.after is None
+            has_made_way = loss.is_succeeded and loss.after is None
             # Nobody expects a short-lived database back, so the next one of its name is new too.
-            if continues or loss.is_replaced or has_new_name or self.was_short_lived(part):
+            if continues or has_made_way or self.was_short_lived(part):
                 continue
-            sample = self.before.sample(part) - self.after.sample(part)
-            # Moved rows and the end of a short peak count towards no later alert.
-            is_after_peak = part.owner in self.known.rises or WHOLE in self.known.rises
-            age = RECENT_BACKUPS if is_after_peak or loss.seems_renamed else 0
-            record = MissingPart(loss.kind, loss.copy_to_restore, loss.after or 0, self.new.time, sample, age)
-            result[part] = record._replace(has_successor=loss.is_in_rotation)
+            result[part] = MissingPart(
+                loss.kind,
+                loss.copy_to_restore,
+                left=loss.after or 0,
+                since=self.new.time,
+                sample=self.before.sample(part) - self.after.sample(part),
+                # Moved rows and expected losses count towards no later alert.
+                age=RECENT_BACKUPS if loss.is_succeeded or self.is_expected(part) else 0,
+                has_successor=loss.is_in_rotation,
+                cut_file=self._cut_file(part),
+            )
         return result
+
+    def _cut_file(self, part: BackupPart) -> int | None:
+        """Return the `MissingPart.cut_file` of a part that has been lost."""
+        largest = self.before.largest_files.get(part)
+        if largest is None:
+            return None
+        return largest.path if part in self.after.by_part else NOT_CUT
 
     def _peaks(self, lost: set[BackupPart]) -> dict[BackupPart, Peak]:
         """Return the recent size of each part that is smaller than that now, but not yet lost."""
@@ -448,50 +452,19 @@ class Comparison:
             since = self.known.peaks[part].since if part in self.known.peaks else now
             if size >= _SAME_SIZE * recent.size:
                 recent = Copy(recent.size, self.new.run, now)
-            if now - since <= _PEAK_SECONDS:
+            if now - since <= RECENT_SECONDS:
                 peaks[part] = Peak(recent, since, is_falling=size < _SAME_SIZE * self.before.size(part))
         return peaks
 
-    def _rises(self) -> dict[BackupPart, Rise]:
-        """Return the parts that have just doubled, so that their size is not yet usual.
-
-        The size of the whole backup is usual sooner, from its second backup on, because more is at stake.
-        """
-        rises = self._member_rises()
-        for part in (WHOLE, *self.after.containers):
-            earlier = self.known.rises.get(part)
-            has_doubled = has_shrunk(self.before.size(part), self.after.size(part))
-            if has_doubled and part.container not in self._returning and not self.last.is_empty:
-                rises[part] = Rise(self.before.size(part), age=1)
-            elif earlier and part != WHOLE and earlier.age + 1 < RECENT_BACKUPS:
-                rises[part] = Rise(earlier.size, earlier.age + 1)
-        return rises
-
-    def _member_rises(self) -> dict[BackupPart, Rise]:
-        """Return the members that have just doubled with new data. Those that go again soon are volatile."""
-        rises = {
-            part: Rise(rise.size, rise.age + 1)
-            for part, rise in self.known.rises.items()
-            if part.member and rise.age + 1 < RECENT_BACKUPS
-        }
-        for part in self.leaves:
-            loss = self.known.missing.get(part)
-            may_be_restored = loss is not None and loss.was_alerted
-            has_doubled = has_shrunk(self.before.size(part), self.after.size(part))
-            if part.member and has_doubled and not may_be_restored:
-                rises[part] = Rise(self.before.size(part), age=1)
-        return rises
-
     @cached_property
     def _returning(self) -> set[str]:
-        """The databases and paths, and "" for the whole backup, that lack data which an alert has named."""
-        names = {part.container for part, loss in self.known.missing.items() if loss.was_alerted}
-        return names | {WHOLE.container} if names else names
+        """The databases and paths that lack data which an alert has named."""
+        return {part.container for part, loss in self.known.missing.items() if loss.was_alerted}
 
     def _waiting_arrivals(self, thinned: Mapping[BackupPart, int]) -> dict[BackupPart, int]:
         """Return the arrivals that may take the place of a member later: those of the `thinned` families."""
         containers = {family.container for family in thinned}
-        taken = set(self.successors.values())
+        taken = set(self._successors.values())
         return {
             part: time
             for part, time in self._arrivals.items()

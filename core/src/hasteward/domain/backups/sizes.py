@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from hasteward.domain.snapshots.dump_catalog import DumpCatalog, Measurement
+from hasteward.domain.snapshots.dump_catalog import DumpCatalog, LargestFile, Measurement
 from hasteward.domain.snapshots.gaps import digest
 from hasteward.domain.snapshots.lost_data import DataKind
 from hasteward.domain.snapshots.manifest import Manifest
@@ -48,7 +48,8 @@ class Sizes:
     `member_kinds` has the containers whose members were measured, and says what these are. Two `samples` of
     a member overlap if they are of mostly the same data. `referenced` are the tables that other tables refer
     to, parents first, and `cyclic` those that refer to each other. `columns` has a table's smallest
-    checksums of columns.
+    checksums of columns, and `keys` those of its primary keys. `row_counts` and `keys` have only the tables
+    for which they are known. `largest_files` has the largest file of each top-level file or folder.
     """
 
     by_part: Mapping[BackupPart, int]
@@ -58,6 +59,9 @@ class Sizes:
     referenced: tuple[BackupPart, ...] = ()
     cyclic: frozenset[BackupPart] = frozenset()
     columns: Mapping[BackupPart, frozenset[str]] = field(default_factory=dict)
+    row_counts: Mapping[BackupPart, int] = field(default_factory=dict)
+    keys: Mapping[BackupPart, frozenset[str]] = field(default_factory=dict)
+    largest_files: Mapping[BackupPart, LargestFile] = field(default_factory=dict)
 
     @property
     def containers(self) -> list[BackupPart]:
@@ -71,12 +75,21 @@ class Sizes:
 
     @property
     def fingerprint(self) -> str:
-        """A digest of all names and rough sizes. If two backups share it, nothing has gone or shrunk much."""
-        return digest(*(f"{part} {_rounded(size)}" for part, size in sorted(self.by_part.items())))
+        """A digest of all names, rough sizes and sampled keys.
+
+        If two backups share it, nothing has gone or shrunk much, and no table has shown that it is a queue.
+        """
+        sizes = [f"{part} {_rounded(size)}" for part, size in sorted(self.by_part.items())]
+        keys = [" ".join(sorted(self.keys[table])) for table in sorted(self.keys)]
+        return digest(*sizes, *keys)
 
     def size(self, part: BackupPart) -> int:
         """Return the size of a part; 0 if the backup lacks it."""
         return self.by_part.get(part, 0)
+
+    def row_count(self, table: BackupPart) -> int | None:
+        """Return the number of a table's rows, or None if it is unknown."""
+        return self.row_counts.get(table) if self.size(table) else 0
 
     def sample(self, part: BackupPart) -> frozenset[str]:
         """Return the sample of a part's data, which is empty if there is none."""
@@ -116,14 +129,19 @@ def sizes_of(manifest: Manifest) -> Sizes:
     sizes = {WHOLE: manifest.size} | {BackupPart(name): size for name, size in (databases | paths).items()}
     member_kinds = dict.fromkeys(paths if manifest.file_sizes else (), DataKind.FILE)
     samples = {}
+    largest_files = {}
     for path, size in manifest.file_sizes.items():
         part = entry_part(path)
         if path not in paths and part.container in paths:
             sizes[part] = size
             samples[part] = catalog.file_sample(path)
+            if largest := catalog.largest_file(path):
+                largest_files[part] = largest
     referenced: list[BackupPart] = []
     cyclic: set[BackupPart] = set()
     columns = {}
+    row_counts = {}
+    keys = {}
     for database in catalog.measured_databases:
         member_kinds[database.name] = database.member_kind
         referenced += [BackupPart(database.name, name) for name in database.referenced]
@@ -134,8 +152,21 @@ def sizes_of(manifest: Manifest) -> Sizes:
             samples[part] = measurement.sample
             if measurement.columns:
                 columns[part] = measurement.columns
+            if measurement.rows is not None:
+                row_counts[part] = measurement.rows
+            if measurement.keys:
+                keys[part] = measurement.keys
     return Sizes(
-        sizes, frozenset(databases), member_kinds, samples, tuple(referenced), frozenset(cyclic), columns
+        sizes,
+        frozenset(databases),
+        member_kinds,
+        samples,
+        referenced=tuple(referenced),
+        cyclic=frozenset(cyclic),
+        columns=columns,
+        row_counts=row_counts,
+        keys=keys,
+        largest_files=largest_files,
     )
 
 

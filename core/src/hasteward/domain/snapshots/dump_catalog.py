@@ -7,6 +7,7 @@ a third-party engine may use the same word for something else.
 from __future__ import annotations
 
 import heapq
+import re
 from collections import defaultdict
 from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -17,16 +18,31 @@ from hasteward.domain.snapshots.lost_data import DataKind
 #: the keys under which a database's entry has the measurements of its members
 _MEMBER_KEYS = {"rows": DataKind.TABLE, "documents": DataKind.COLLECTION}
 
+_LARGEST_FILE = re.compile(r"(\d+)@\S*(?: \|([0-9a-f]+))?")
+
 #: numbers that a database's entry may have: ``sizes`` (bytes on disk, by table) or ``counts`` (by kind)
 Statistic = Literal["sizes", "counts"]
 
 
 class Measurement(NamedTuple):
-    """The `size` in bytes of a table's rows in the dump, a `sample` of them, and checksums of `columns`."""
+    """The `size` in bytes of a table's rows in the dump, a `sample` of them, and checksums of `columns`.
+
+    `rows` is their number, and `keys` are the smallest checksums among all their primary keys. Either is None
+    if it is unknown.
+    """
 
     size: int
     sample: frozenset[str]
     columns: frozenset[str]
+    rows: int | None = None
+    keys: frozenset[str] | None = None
+
+
+class LargestFile(NamedTuple):
+    """The `size` of the largest file in a top-level entry, and a checksum of its `path` (since 0.2.4)."""
+
+    size: int
+    path: int | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,7 +178,17 @@ class DumpCatalog:
 
     def file_sample(self, path: str) -> frozenset[str]:
         """Return the sample of a top-level file or folder, which is empty if there is none."""
-        return frozenset(self.stored.get("samples", {}).get(path, "").split())
+        return frozenset(self._sample_text(path).partition(" |")[0].split())
+
+    def largest_file(self, path: str) -> LargestFile | None:
+        """Return the largest file in a top-level folder, or the top-level file itself; None if unknown."""
+        match = _LARGEST_FILE.fullmatch(self._sample_text(path))
+        if match is None:
+            return None
+        return LargestFile(int(match[1]), int(match[2], 16) if match[2] else None)
+
+    def _sample_text(self, path: str) -> str:
+        return str(self.stored.get("samples", {}).get(path, ""))
 
     @property
     def directories(self) -> Mapping[str, str]:
@@ -234,11 +260,19 @@ def _are_measurements(value: object) -> bool:
 
 
 def _parse_measurement(text: str) -> Measurement:
-    """Parse ``5120 3fa1 9c07 |03f1,9c07``: the size, the sample, and the checksums of columns, if any."""
+    """Parse ``5120 3fa1 9c07 #80 =0a1b,2c3d |03f1,9c07``: size, sample, rows, keys and columns."""
     of_rows, _, of_columns = text.partition(" |")
+    of_rows, _, of_keys = of_rows.partition(" =")
+    of_rows, _, count = of_rows.partition(" #")
     size, *sample = of_rows.split()
     columns = of_columns.split(",") if of_columns else []
-    return Measurement(int(size), frozenset(sample), frozenset(columns))
+    return Measurement(
+        int(size),
+        frozenset(sample),
+        frozenset(columns),
+        rows=int(count) if count.isdecimal() else None,
+        keys=frozenset(of_keys.split(",")) if of_keys else None,
+    )
 
 
 def _container_sizes(listed: object, measured: Mapping[str, int]) -> dict[str, int]:

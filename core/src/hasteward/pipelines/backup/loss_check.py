@@ -14,11 +14,12 @@ from fnmatch import fnmatchcase
 from functools import cached_property
 from itertools import pairwise
 
+from hasteward.domain.backups.expected_losses import with_accepted_gaps
 from hasteward.domain.backups.history import last_compared
 from hasteward.domain.backups.loss_alerts import Alert, Alerts, find_alerts
 from hasteward.domain.backups.loss_history import Copy, History, MissingPart, decode_history
 from hasteward.domain.backups.losses import TABLE_KINDS, Backup, Comparison, SizeLoss
-from hasteward.domain.backups.new_rows import first_history
+from hasteward.domain.backups.queues import turnovers_after_upgrade
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, sizes_of
 from hasteward.domain.events import Gap
@@ -88,7 +89,7 @@ class LossCheck:
         if earlier.tags.type == SnapshotType.RECOVERED:
             return LossFindings(History())
         if not earlier.comparable:
-            return LossFindings(first_history(self._new.sizes), pins=self._pins(None, History(), other_gaps))
+            return LossFindings(History(), pins=self._pins(None, History(), other_gaps))
         history = self._comparison.history
         gaps: dict[str, StoredGap] = {}
         for gap in self._open_gaps:
@@ -129,11 +130,21 @@ class LossCheck:
 
     @cached_property
     def _comparison(self) -> Comparison:
-        known = self._known_history()
+        last = self._backup(self._last)
+        known = self._with_queues_of_earlier_release(self._known_history(), last)
+        earlier = self._earlier
+        accepted_keys = {gap.key for gap in earlier.gaps(self._last) if gap.id in earlier.accepted}
+        known = with_accepted_gaps(known, last.sizes, accepted_keys)
         open_keys = {gap.key for gap in self._open_gaps}
-        return Comparison(
-            self._backup(self._last), self._new, known.with_gaps(lambda _, key: key in open_keys)
-        )
+        return Comparison(last, self._new, known.with_gaps(lambda _, key: key in open_keys))
+
+    def _with_queues_of_earlier_release(self, known: History, last: Backup) -> History:
+        """Return the history with the queues that it lacks if the `last` backup is from before 0.2.4."""
+        if last.sizes.row_counts or not self._new.sizes.row_counts or known.turnovers:
+            return known
+        older = self._earlier.first_readable(self._candidates[self._candidates.index(self._last) + 1 :])
+        older_sizes = self._backup(older).sizes if older else last.sizes
+        return replace(known, turnovers=turnovers_after_upgrade(older_sizes, last.sizes, known, last.time))
 
     @cached_property
     def _alerts(self) -> Alerts:
@@ -233,8 +244,7 @@ class LossCheck:
         earlier = self._earlier
         if earlier.tags.reason or not self._are_sizes_comparable:
             return []
-        # One backup does not show that the size of a database or path is usual.
-        alerts = find_alerts(self._comparison, self._is_silenced, by_size=len(self._candidates) > 1)
+        alerts = find_alerts(self._comparison, self._is_silenced)
         # A member's capture, or the first backup of a recreated cluster, is judged only as a whole.
         judges_parts = earlier.tags.type == SnapshotType.BACKUP and bool(earlier.of_this_cluster)
         return [
@@ -365,7 +375,7 @@ class LossCheck:
         return part in self._new.sizes.cyclic
 
     def _recurs(self, loss: SizeLoss) -> bool:
-        return loss.recurs or self._comparison.comes_and_goes(loss.part)
+        return self._comparison.is_expected(loss.part)
 
     def _lost_tables(self) -> list[SizeLoss]:
         """Return the tables and collections that the new backup has lost from databases that still exist.
@@ -380,7 +390,7 @@ class LossCheck:
     def _is_lost_table(self, loss: SizeLoss) -> bool:
         """Return whether a loss is of a table in an existing database, and nothing else accounts for it."""
         part = loss.part
-        if loss.seems_renamed or self._is_silenced(part) or self._is_explained(part):
+        if loss.is_succeeded or self._is_silenced(part) or self._is_explained(part):
             return False
         database_exists = part.owner in self._new.sizes.by_part
         return loss.kind in TABLE_KINDS and database_exists

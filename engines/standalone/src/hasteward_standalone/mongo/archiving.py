@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
@@ -20,18 +20,20 @@ from hasteward import (
     StepDone,
     rounded_size,
 )
-from hasteward_sql import LAG_SECONDS, SIZED, TableRows, stale
+from hasteward_sql import LAG_SECONDS, SIZED, stale
 from hasteward_standalone.mongo.collect.archive import (
     OPLOG,
     ArchiveWriter,
     CollectionKind,
     CollectionName,
     Documents,
+    End,
     Piece,
     Prelude,
 )
 from hasteward_standalone.mongo.collect.client import ONE_AT_A_TIME, Client
 from hasteward_standalone.mongo.collect.damage import DisruptedError
+from hasteward_standalone.mongo.collect.document_sizes import DocumentSizes
 from hasteward_standalone.mongo.collect.journal import (
     is_live,
     is_ours,
@@ -136,7 +138,7 @@ class _CatalogBuilder:
 
     def __init__(self) -> None:
         self._sizes: Counter[CollectionName] = Counter()
-        self._documents: dict[CollectionName, TableRows] = defaultdict(TableRows)
+        self._documents = DocumentSizes()
         self._views: set[CollectionName] = set()
         self._written: set[str] = set()
         self._is_first_entry = True
@@ -165,10 +167,9 @@ class _CatalogBuilder:
                 collection.name for collection in piece.collections if collection.kind is CollectionKind.VIEW
             }
         elif isinstance(piece, Documents) and piece.name != OPLOG:
-            owner = piece.name.owner
-            measured = self._documents[owner]
-            self._documents[owner] = measured.extended(piece.documents)
-            self._sizes[piece.name] += self._documents[owner].size - measured.size
+            self._sizes[piece.name] += self._documents.add(piece)
+        elif isinstance(piece, End):
+            self._documents.end(piece.name)
         elif isinstance(piece, Documents):
             for operation in operations(entries_of(piece)):
                 if operation.verb == "create":
@@ -188,7 +189,7 @@ class _CatalogBuilder:
                 entry = databases.setdefault(name.database, {"bytes": 0, "sizes": {}, "documents": {}})
                 entry["bytes"] += size
                 if name not in self._views:
-                    entry["documents"][name.owner.collection] = str(self._documents[name.owner])
+                    entry["documents"][name.owner.collection] = str(self._documents.of(name))
                 if rank < SIZED:
                     entry["sizes"][name.collection] = size
         catalog: dict[str, Any] = {"databases": databases}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import stat
 import tarfile
+import zlib
 from collections import Counter
 from collections.abc import Iterable
 
@@ -31,8 +32,8 @@ class Usage:
     def __init__(self, folder: str, volumes: Iterable[str]) -> None:
         self._folder = folder
         self._top: Counter[str] = Counter()
-        #: the size and modification time of the largest file in each top-level entry
-        self._largest: dict[str, tuple[int, int]] = {}
+        #: the size, modification time and path of the largest file in each top-level entry
+        self._largest: dict[str, tuple[int, int, str]] = {}
         self._volumes = {f"{volume.removeprefix(f'{folder}/')}/": 0 for volume in volumes}
         self.links: list[str] = []
 
@@ -40,7 +41,7 @@ class Usage:
         """Add a file's size to its top-level entry and its volumes. `path` is relative to the directory."""
         top = path.partition("/")[0]
         self._top[top] += size
-        self._largest[top] = max(self._largest.get(top, (0, 0)), (size, modified))
+        self._largest[top] = max(self._largest.get(top, (0, 0, "")), (size, modified, path))
         for volume in self._volumes:
             if path.startswith(volume):
                 self._volumes[volume] += size
@@ -57,11 +58,15 @@ class Usage:
 
     @property
     def samples(self) -> dict[str, str]:
-        """The size and time of the largest file in each of the `entries`, which a restore brings back."""
-        return {
-            f"{self._folder}/{printable_name(name)}": f"{size}@{modified}"
-            for name, (size, modified) in self._largest.items()
-        }
+        """The size and time of the largest file in each of the `entries`, which a restore brings back.
+
+        A checksum of its path follows, by which a log is known again.
+        """
+        samples = {}
+        for name, (size, modified, path) in self._largest.items():
+            checksum = zlib.crc32(printable_name(path).encode())
+            samples[f"{self._folder}/{printable_name(name)}"] = f"{size}@{modified} |{checksum:x}"
+        return samples
 
     def in_volume(self, volume: str) -> int:
         """Return the bytes in a volume inside the directory, given its full path."""
