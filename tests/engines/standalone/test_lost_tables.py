@@ -177,12 +177,13 @@ def test_mariadb_knows_a_queue_by_its_keys_and_a_move_by_its_rows(shop: Any, ste
 def check_queue_and_move(steward: Any, execute: Callable[[str], object], numbers: str) -> None:
     """Both parents change each night: `accounts` in its first column, and `jobs` in its key."""
     execute(
-        f"""CREATE TABLE accounts (balance int, id int PRIMARY KEY); INSERT INTO accounts VALUES (10, 1), (20, 2);
+        """CREATE TABLE accounts (balance int, id int PRIMARY KEY);
+        INSERT INTO accounts VALUES (10, 1), (20, 2);
         CREATE TABLE jobs (class int, id int PRIMARY KEY); INSERT INTO jobs VALUES (1, 1), (1, 2);
         CREATE TABLE links (account int, job int,
-            FOREIGN KEY (account) REFERENCES accounts (id), FOREIGN KEY (job) REFERENCES jobs (id));
-        CREATE TABLE sales AS SELECT seq, md5(concat(seq)) item FROM {numbers}"""
+            FOREIGN KEY (account) REFERENCES accounts (id), FOREIGN KEY (job) REFERENCES jobs (id))"""
     )
+    execute(f"CREATE TABLE sales AS SELECT seq, md5(concat(seq)) item FROM {numbers}")  # noqa: S608  fixed
     for _ in range(2):
         execute("UPDATE accounts SET balance = balance + 1; UPDATE jobs SET id = id + 10")
         steward.backup()

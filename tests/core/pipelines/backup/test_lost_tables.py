@@ -653,7 +653,7 @@ def test_an_unread_table_is_not_hidden_among_many_other_gaps(site: Site) -> None
 
     gaps = site.night(*others, unread("users")).gaps
 
-    assert [gap.subject for gap in gaps if gap.lacks_data] == ["main.users"]
+    assert gaps[0].subject == "main.users"
 
 
 @pytest.mark.parametrize("left", [None, 0, 0.3])

@@ -270,7 +270,7 @@ def test_accepting_a_loss_does_not_accept_that_of_the_rest(
     site: Site, between: int | None, alerts: bool
 ) -> None:
     site.server.largest["/site/photos"] = (10_000, 1)
-    sizes = (900_000, 300_000, between or 900_000, 0 if between else 300_000)
+    sizes = (900_000, 300_000, between or 900_000, 1 if between else 300_000)
     alerted = []
     for night, size in enumerate(sizes):
         site.server.files = {"/site/photos": size}
