@@ -31,6 +31,8 @@ def play(seed: int, *, prunes_nightly: bool = True) -> Outcome:
     """Change some tables or files at random every night, back up, and prune all but the last backup."""
     chance = random.Random(seed)  # noqa: S311  the same history for the same seed
     site = Site()
+    # Every table gets other ids each night, by which all would be queues.
+    site.server.has_keys = False
     are_files = seed % 2
     names = ["/a/x", "/a/y", "/a/z", "/b/x", "/b/y"] if are_files else ["a.x", "a.y", "a.z", "b.x", "b.y"]
     parts = {name: chance.choice([50, 3000, 20_000]) for name in names}

@@ -384,7 +384,9 @@ class Comparison:
         gained = self.after.size(part) - self.before.size(part)
         lost = loss.copy.size - loss.left
         is_assumed = loss.was_alerted or (bool(sample) and not self._has_other_data(part, loss))
-        return is_assumed and 0.8 * lost <= gained <= 1.25 * loss.copy.size
+        # A table gains bytes with each new column. A file that is far larger has been written anew.
+        may_be_larger = loss.was_alerted and loss.kind in TABLE_KINDS
+        return is_assumed and gained >= 0.8 * lost and (may_be_larger or gained <= 1.25 * loss.copy.size)
 
     def _has_other_data(self, part: BackupPart, loss: MissingPart) -> bool:
         """Return whether the sample of a part has changed, and to another than that of the lost data."""
