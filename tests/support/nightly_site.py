@@ -6,7 +6,7 @@ import heapq
 import json
 import zlib
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -53,7 +53,7 @@ class Server(ToyEngine):
     #: changes the values of all rows, but not their keys
     revision = ""
     #: the bytes of a row of some tables
-    widths: dict[str, int]
+    widths: Mapping[str, int] = {}
     #: 0.2.3 did not count rows or sample keys
     counts_rows = True
     has_keys = True
@@ -152,7 +152,6 @@ class Site:
         self.server.tables = {}
         self.server.written = {}
         self.server.columns = {}
-        self.server.widths = {}
         self.server.largest = {}
         self.world = ToyWorld(engine=self.server)
         self.store = self.world.repository

@@ -43,6 +43,13 @@ def test_a_successor_of_like_name_and_size_replaces_one_member(
     assert [part.member for part in successors] == [f"/d1/{name}" for name in replaced]
 
 
+def test_a_table_that_has_lost_nothing_since_the_last_backup_has_no_heir() -> None:
+    orders, copy = BackupPart("shop", "orders"), BackupPart("shop", "copy")
+    samples = dict.fromkeys((orders, copy), frozenset("a"))
+    before = Sizes({orders: 100}, member_kinds={"shop": DataKind.TABLE}, samples={orders: frozenset("a")})
+    assert moved_tables([orders], before, Sizes({orders: 100, copy: 100}, samples=samples)) == {}
+
+
 @pytest.mark.parametrize(
     ("new", "size", "is_renamed"),
     [("shop", 100_900, True), ("shop", 96_000, True), ("shop", 90_000, False), ("wiki", 100_000, False)],

@@ -360,9 +360,9 @@ def test_numbered_files_that_are_restored_after_their_successors_came_slowly_are
 
 
 def test_a_far_larger_loss_of_a_known_cache_alerts_although_it_takes_two_nights(site: Site) -> None:
-    nights = [cached(1, 10)] * 4 + [{}] + [cached(3, 55) | cached(2, 135)] * 4 + [cached(2, 135), {}]
+    nights = [cached(1, 60)] * 4 + [{}] + [cached(3, 55) | cached(2, 235)] * 4 + [cached(2, 235), {}]
     beside = {"/cache/manual": 1_500_000}
-    assert alerts_of_nights(site, [beside | files for files in nights]) == [10]
+    assert alerts_of_nights(site, [beside | files for files in nights]) == [4, 10]
 
 
 def test_a_cache_neither_hides_the_loss_of_a_file_beside_it_nor_adds_to_it(site: Site) -> None:
