@@ -133,3 +133,18 @@ def test_a_manifest_that_is_too_large_keeps_the_largest_tables() -> None:
         "wiki": {"rows": {}, "referenced": []},
     }
     assert with_largest_tables(manifest({}), 1) == manifest({})
+
+
+def test_an_engine_may_leave_out_bytes_that_are_no_data_and_correct_an_earlier_backup() -> None:
+    files = {"/srv": 90, "/srv/app.db": 10, "/srv/app.db-wal": 80}
+    earlier = replace(manifest({"folders": ["/srv"]}), run="old", file_sizes=files)
+    corrections = {"": 30, "/srv": 20, "/srv/app.db": 20, "/srv/app.db-wal": 0}
+    later = manifest({"data_bytes": 25, "earlier_sizes": {"old": corrections}})
+
+    assert sizes_of(later).size(WHOLE) == 25
+    assert comparable_sizes(earlier, later).by_part == {
+        WHOLE: 30,
+        BackupPart("/srv"): 20,
+        BackupPart("/srv", "/srv/app.db"): 20,
+    }
+    assert comparable_sizes(replace(earlier, run="other"), later) == sizes_of(earlier)

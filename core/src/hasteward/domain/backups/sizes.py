@@ -126,7 +126,8 @@ def sizes_of(manifest: Manifest) -> Sizes:
     catalog = DumpCatalog(manifest.catalog)
     databases = catalog.database_sizes(dumped)
     paths = catalog.folder_sizes({**dumped, **manifest.file_sizes})
-    sizes = {WHOLE: manifest.size} | {BackupPart(name): size for name, size in (databases | paths).items()}
+    whole = manifest.size if catalog.data_bytes is None else catalog.data_bytes
+    sizes = {WHOLE: whole} | {BackupPart(name): size for name, size in (databases | paths).items()}
     member_kinds = dict.fromkeys(paths if manifest.file_sizes else (), DataKind.FILE)
     samples = {}
     largest_files = {}
@@ -175,7 +176,7 @@ def comparable_sizes(earlier: Manifest, later: Manifest) -> Sizes:
 
     Releases before 0.2.2 did not measure tables. Their sizes are then estimated from what those recorded.
     """
-    sizes = sizes_of(earlier)
+    sizes = _corrected(sizes_of(earlier), DumpCatalog(later.catalog).earlier_sizes(earlier.run))
     earlier_catalog = DumpCatalog(earlier.catalog)
     estimated: dict[BackupPart, int] = {}
     member_kinds = dict(sizes.member_kinds)
@@ -192,6 +193,19 @@ def comparable_sizes(earlier: Manifest, later: Manifest) -> Sizes:
             member_kinds[database.name] = database.member_kind
             estimated |= {BackupPart(database.name, name): size for name, size in members.items()}
     return replace(sizes, by_part={**sizes.by_part, **estimated}, member_kinds=member_kinds)
+
+
+def _corrected(sizes: Sizes, corrections: Mapping[str, int]) -> Sizes:
+    """Return the sizes as the engine would measure them today. An entry with 0 bytes was no data."""
+    by_part = dict(sizes.by_part)
+    for name, size in corrections.items():
+        part = BackupPart(name) if BackupPart(name) in by_part else entry_part(name)
+        if part.member and not size:
+            by_part.pop(part, None)
+        else:
+            by_part[part] = size
+    samples = {part: sample for part, sample in sizes.samples.items() if part in by_part}
+    return replace(sizes, by_part=by_part, samples=samples)
 
 
 def _estimated_rows(

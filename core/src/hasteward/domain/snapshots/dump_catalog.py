@@ -137,6 +137,16 @@ class DumpCatalog:
         """Return the size of each folder that has one: as `measured` in the backup, or else as listed."""
         return _container_sizes(self.stored.get("folders"), measured)
 
+    @property
+    def data_bytes(self) -> int | None:
+        """The size by which the whole backup is compared, if the engine says that not all of it is data."""
+        size = self.stored.get("data_bytes")
+        return size if isinstance(size, int) else None
+
+    def earlier_sizes(self, run: str) -> Mapping[str, int]:
+        """Return the engine's corrections of the sizes in the backup by `run`, by path; "" is the whole."""
+        return dict(self.stored.get("earlier_sizes", {}).get(run, {}))
+
     def table_sizes(self, database: str) -> dict[str, int]:
         """Return the bytes that the engine has recorded for the database's tables or collections."""
         return _numbers(self._entry(database), "sizes")

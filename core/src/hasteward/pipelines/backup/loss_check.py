@@ -132,6 +132,14 @@ class LossCheck:
     def _comparison(self) -> Comparison:
         last = self._backup(self._last)
         known = self._with_queues_of_earlier_release(self._known_history(), last)
+        # A size that the engine has corrected makes the peaks before it wrong too.
+        corrected = DumpCatalog(self._manifest.catalog).earlier_sizes(last.run)
+        peaks = {
+            part: peak
+            for part, peak in known.peaks.items()
+            if (part.member or part.container) not in corrected
+        }
+        known = replace(known, peaks=peaks)
         earlier = self._earlier
         accepted_keys = {gap.key for gap in earlier.gaps(self._last) if gap.id in earlier.accepted}
         known = with_accepted_gaps(known, last.sizes, accepted_keys)
