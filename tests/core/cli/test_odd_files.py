@@ -48,7 +48,8 @@ def test_dots_in_a_comment_or_a_string_are_no_nesting(form: str, tmp_path: Path)
 
 @pytest.mark.parametrize("form", ["users: %s", '{"users": %s'])
 def test_a_deep_kubeconfig_is_invalid_input(form: str) -> None:
-    with pytest.raises(InvalidInput, match="nested too deeply"):
+    # A newer libyaml stops by itself.
+    with pytest.raises(InvalidInput, match=r"nested too deeply|line 1 is not YAML"):
         parse_kubeconfig(Path("config"), form % DEEP_LIST)
 
 
