@@ -72,6 +72,9 @@ class Gap(Warned):
     ``DATABASE``, ``DATABASE.TABLE`` or an absolute path, or ``*`` for all. A restore of such a part exits
     with status 5. The gap comes and goes with the writes, so its acceptance holds for good, whichever parts
     change: `subject` then names the cause.
+
+    `intact` is for the code ``dump.unread_table``: the table is sound but hidden from the login, so no
+    restore of it is suggested.
     """
 
     subject: str = ""
@@ -79,6 +82,7 @@ class Gap(Warned):
     database: str = ""
     hint: str = ""
     torn: tuple[str, ...] = ()
+    intact: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -78,8 +78,8 @@ def test_everything_comes_back_with_a_role_without_rights(clean: Postgres, keepe
 @pytest.mark.parametrize(
     "major",
     [
-        pytest.param(major, marks=() if major == "18" else pytest.mark.long)
-        for major in ("14", "16", "17", "18")
+        pytest.param(major, marks=() if major == "19" else pytest.mark.long)
+        for major in ("14", "16", "17", "18", "19")
     ],
 )
 def test_everything_comes_back_on_every_version(major: str, keep: Any) -> None:

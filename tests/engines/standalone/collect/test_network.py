@@ -121,6 +121,22 @@ def test_postgresql_is_saved_restored_undone_and_verified_over_tls(
     assert keeper.verify().result == "verified"
 
 
+def test_postgresql_is_backed_up_over_tls_without_an_option_for_it(far: Any, keeper: Steward) -> None:
+    rules = Path(far.data) / "pg_hba.conf"
+    only_tls = rules.read_text()
+    rules.write_text(f"hostnossl all all all trust\n{only_tls}")
+    far.psql("ALTER SYSTEM SET log_connections = on; SELECT pg_reload_conf()")
+    try:
+        keeper.backup(db_ca=None)
+    finally:
+        rules.write_text(only_tls)
+        far.psql("ALTER SYSTEM RESET log_connections; SELECT pg_reload_conf()")
+
+    log = (far.folder / "log").read_text().splitlines()
+    logins = [line for line in log if "connection authorized" in line and "=hasteward-" in line]
+    assert {"SSL enabled" in line for line in logins} == {True}
+
+
 def test_the_variables_of_libpq_are_honoured_here_and_refused_behind_a_prefix(
     far: Any, keeper: Steward, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -379,7 +379,7 @@ class BackupComparison:
 
     def _unread_rows(self, gap: Gap, good: LastGoodBackup) -> tuple[LostData, ...]:
         """Return the table of an `UNREAD_TABLE` gap as a loss, so that the gap can name its restore."""
-        if gap.code != UNREAD_TABLE or good.entry is None or not good.has_data:
+        if gap.code != UNREAD_TABLE or gap.intact or good.entry is None or not good.has_data:
             return ()
         sizes = self._earlier.sizes(good.entry)
         table = BackupPart(gap.database, gap.subject.removeprefix(f"{gap.database}."))

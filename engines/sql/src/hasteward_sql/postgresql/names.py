@@ -37,3 +37,7 @@ def section_keys(database: str) -> list[str]:
     Only the dump of a standby has a ``sequences`` section.
     """
     return [f"{kind}:{database}" for kind in ("database", "sequences", "rights")]
+
+
+#: in a manifest's list of what the login could not read
+PASSWORDS: Final = "the passwords of roles"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -12,7 +11,7 @@ import pytest
 from hasteward_sql.postgresql.comparison.money import dump_locale
 
 from tests.engines.sql.postgresql.support.postgres_comparison_kit import Shop, summary
-from tests.engines.sql.postgresql.support.postgres_kit import Postgres
+from tests.engines.sql.postgresql.support.postgres_kit import Postgres, WithGerman
 
 
 @pytest.mark.parametrize(
@@ -34,22 +33,6 @@ def test_the_locale_of_a_dump_follows_the_precedence_of_settings(
 
 def test_an_old_backup_has_an_unknown_locale() -> None:
     assert (dump_locale({}, "shop", "ann"), dump_locale({"configuration": {}}, "shop", "ann")) == ("", "C")
-
-
-class WithGerman(Postgres):
-    """A server that has the locale de_DE, which the machine need not have."""
-
-    def start(self) -> None:
-        locale = self.folder / "de_DE.UTF-8"
-        subprocess.run(["localedef", "-i", "de_DE", "-f", "UTF-8", str(locale)], check=True)
-        super().start()
-
-    def program(self, name: str, *options: str, text: str = "") -> str:
-        if options[-1] == "start":
-            # pg_ctl gives the program's path to a shell, between double quotes
-            server = f'env" LOCPATH={self.folder} "{self.programs}/postgres'
-            options = ("-p", server, *options)
-        return super().program(name, *options, text=text)
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from hasteward import Refused, RunFailed, Warned
+from hasteward import RunFailed, Warned
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.pipelines.snapshots.catalog import list_backups
@@ -232,15 +232,14 @@ def test_a_login_needs_only_its_own_database_and_no_excluded_rows(app: Postgres,
         app.psql("SELECT pg_reload_conf()")
         with pytest.raises(RunFailed) as failed:
             keeper.backup()
-        with pytest.raises(Refused) as refused:
-            keeper.backup(auth_database="shop")
-        keeper.backup(databases=("shop",), exclude_table_data=("t",))
+        (gap,) = keeper.gaps(auth_database="shop").values()
+        assert keeper.gaps(databases=("shop",), exclude_table_data=("t",)) == {}
     finally:
         hba.write_text(usual)
         app.psql("SELECT pg_reload_conf()")
 
     assert "--auth-database NAME" in failed.value.hint
-    assert "--exclude-table-data public.t;" in refused.value.hint
+    assert gap.hint.endswith("--exclude-table-data shop.public.t")
     assert keeper.reporter.warnings() == ["dump.unseen"]
 
 

@@ -116,7 +116,7 @@ def test_a_reader_of_all_data_lacks_every_closed_database_but_the_providers(
     rented.psql(
         'GRANT pg_read_all_data TO "Customer"; ALTER TABLE secret ENABLE ROW LEVEL SECURITY', "neighbour"
     )
-    assert [subject for _, subject in customer.gaps()] == ["admin", "neighbour"]
+    assert {subject for _, subject in customer.gaps()} == {"admin", "neighbour.public.secret"}
     rented.psql("ALTER DATABASE admin RENAME TO rdsadmin")
     assert customer.gaps(exclude_table_data=("public.secret",)) == {}
 
@@ -149,8 +149,8 @@ def test_what_the_owner_cannot_do_is_refused_beforehand(rented: Postgres, custom
         customer.restore("postgres")
     rented.psql('REVOKE web FROM "Customer"')
 
-    with pytest.raises(Refused, match=r"shop cannot be dumped whole: Customer may not read all of sales\.t"):
-        customer.backup()
+    with pytest.raises(Refused, match=r"nothing can be saved: .* Customer may not read all of sales\.t"):
+        customer.backup(databases=("shop",))
     with pytest.raises(Refused, match="what web owned will belong to Customer"):
         customer.restore()
 

@@ -50,6 +50,11 @@ class Shop:
         while self.sql(query) == "0":
             time.sleep(0.02)
 
+    def wait_until(self, condition: str) -> None:
+        """Wait until a condition holds in a new session."""
+        while self.sql(f"SELECT {condition}") != "t":
+            time.sleep(0.02)
+
     def rows(self) -> str:
         """Every row of every table, byte by byte."""
         return self.sql("SET client_encoding = SQL_ASCII;" + _ALL_ROWS)

@@ -217,6 +217,22 @@ class Postgres:
         shutil.rmtree(self.folder, ignore_errors=True)
 
 
+class WithGerman(Postgres):
+    """A server that has the locale de_DE, which the machine need not have."""
+
+    def start(self) -> None:
+        locale = self.folder / "de_DE.UTF-8"
+        subprocess.run(["localedef", "-i", "de_DE", "-f", "UTF-8", str(locale)], check=True)
+        super().start()
+
+    def program(self, name: str, *options: str, text: str = "") -> str:
+        if options[-1] == "start":
+            # pg_ctl gives the program's path to a shell, between double quotes
+            server = f'env" LOCPATH={self.folder} "{self.programs}/postgres'
+            options = ("-p", server, *options)
+        return super().program(name, *options, text=text)
+
+
 @contextlib.contextmanager
 def finely_cut(block: int = spans.BLOCK) -> Iterator[None]:
     """Load even a small database in steps, each index in its own session. Rows go in blocks of this size;

@@ -7,10 +7,11 @@ Every statement returns one JSON document. Rows whose columns differ between ver
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from hasteward import Algorithm, EngineContext
+from hasteward import Algorithm, EngineContext, RunFailed
 from hasteward_sql.postgresql.collect.client import Login, Query, ask, decode, json_query, query, query_all
 from hasteward_sql.postgresql.facts.configuration import RECORDED_SETTINGS
 from hasteward_sql.postgresql.facts.marks import RECORDS
@@ -101,7 +102,11 @@ _WITHOUT_SUPERUSER = (
     GLOBALS_SQL.replace(" pg_authid", " pg_roles")
     .replace("to_jsonb(r)", "to_jsonb(r) - 'rolpassword'")
     .replace(_IN_FILES, "NULL")
+    .replace(
+        "'records',", "'passwords', has_column_privilege('pg_authid', 'rolpassword', 'SELECT'), 'records',"
+    )
 )
+_PASSWORDS = "SELECT json_object_agg(rolname, rolpassword) FROM pg_authid"
 
 #: GRANT ... ON PARAMETER, since PostgreSQL 15
 PARAMETERS_SQL = """
@@ -182,6 +187,15 @@ SELECT coalesce(json_object_agg(name, bytes), '{{}}') FROM (
  WHERE c.relkind IN ('r','m') AND {USER_SCHEMA} ORDER BY 2 DESC, 1 LIMIT {SIZED}) s WHERE bytes > 0
 """  # noqa: S608  constants of this file
 
+_MONEY = "('money'::regtype, 'money[]'::regtype)"
+#: the locale in which this session, and so pg_dump's, spells amounts of money; "" if no type holds any
+MONEY_LOCALE = f"""
+SELECT to_json(CASE WHEN EXISTS (SELECT FROM pg_attribute WHERE attrelid >= {FIRST_OWN_OID}
+  AND atttypid IN {_MONEY}) OR EXISTS (SELECT FROM pg_type WHERE typbasetype IN {_MONEY})
+ OR EXISTS (SELECT FROM pg_range WHERE rngsubtype IN {_MONEY})
+ THEN current_setting('lc_monetary') ELSE '' END)
+"""  # noqa: S608  constants of this file
+
 
 @dataclass(frozen=True, slots=True)
 class ServerGlobals:
@@ -204,6 +218,8 @@ class ServerGlobals:
     records: tuple[str, ...] = ()
     #: the words that need quotes when used as names
     keywords: frozenset[str] = frozenset()
+    #: whether the login could read the passwords of `roles`
+    has_passwords: bool = True
 
 
 def read_globals(context: EngineContext, login: Login) -> ServerGlobals:
@@ -212,8 +228,15 @@ def read_globals(context: EngineContext, login: Login) -> ServerGlobals:
         context, login, GLOBALS_SQL if login.superuser else _WITHOUT_SUPERUSER, seconds=_TIMEOUT_SECONDS
     )
     document = decode(answer.stdout, login)
+    roles = document["roles"]
+    has_passwords = login.superuser
+    if document.get("passwords"):  # pg_read_all_data includes them
+        with suppress(RunFailed):  # a managed service may hide them in spite of that
+            passwords = query(context, login, _PASSWORDS)
+            roles = [{**role, "rolpassword": passwords.get(role["rolname"])} for role in roles]
+            has_passwords = True
     return ServerGlobals(
-        roles=tuple(document["roles"]),
+        roles=tuple(roles),
         superuser=str(document["superuser"]),
         memberships=tuple(document["memberships"]),
         tablespaces=tuple(document["tablespaces"]),
@@ -224,6 +247,7 @@ def read_globals(context: EngineContext, login: Login) -> ServerGlobals:
         configuration=document.get("configuration") or {},
         records=tuple(document.get("records", ())),
         keywords=frozenset(document.get("keywords", ())),
+        has_passwords=has_passwords,
     )
 
 

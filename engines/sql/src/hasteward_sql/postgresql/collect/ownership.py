@@ -12,6 +12,7 @@ from hasteward_sql.postgresql.collect.catalog import (
     COUNTS,
     FIRST_OWN_OID,
     LASTING_GRANT,
+    MONEY_LOCALE,
     NO_ROW_TYPE,
     SIZES,
     TRUSTED_V,
@@ -197,6 +198,8 @@ def _user_mappings(description: str, option: str) -> str:
     )
 
 
+#: only PostgreSQL 19 and newer have the second column
+_PUBLISHES_ALL = """(puballtables OR to_jsonb(pg_publication) @> '{"puballsequences": true}')"""
 _SUPERUSER_OBJECTS = (
     _select_by_name("event trigger", "pg_event_trigger", "evtname", _USER_TRIGGER),
     _ROUTINES.format("language %s", ", lanname", _UNTRUSTED),
@@ -223,7 +226,7 @@ _SUPERUSER_OBJECTS = (
     "SELECT 'pg_transform'::regclass, t.oid, format('transform for %s language %I', trftype::regtype,"
     " lanname) FROM pg_transform t JOIN pg_language l ON l.oid = trflang",
     _select_by_name("foreign-data wrapper", "pg_foreign_data_wrapper", "fdwname"),
-    _select_by_name("publication", "pg_publication", "pubname", "puballtables"),
+    _select_by_name("publication", "pg_publication", "pubname", _PUBLISHES_ALL),
     f"SELECT 'pg_subscription'::regclass, {FIRST_OWN_OID}, format('subscription %I', subname)"
     f" FROM pg_subscription WHERE {_DUMPED_SUBSCRIPTION}",
     _user_mappings("without a password", "password_required=(false|off)"),
@@ -305,7 +308,8 @@ def catalog_statements(major: int, *, superuser: bool, large_objects: bool = Tru
 
     Without `large_objects`, they describe the database as if it had none.
     """
-    queries = {"counts": COUNTS} | ownership_queries(major, superuser=superuser) | {"sizes": SIZES}
+    queries = {"counts": COUNTS} | ownership_queries(major, superuser=superuser)
+    queries |= {"sizes": SIZES, "money_locale": MONEY_LOCALE}
     if large_objects:
         return queries
     listing = "FROM pg_largeobject_metadata"

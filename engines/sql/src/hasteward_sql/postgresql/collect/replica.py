@@ -11,6 +11,7 @@ from contextlib import suppress
 from typing import Any
 
 from hasteward import EngineContext, RunFailed
+from hasteward_sql.gaps import LAG_SECONDS
 from hasteward_sql.postgresql.collect.catalog import USER_SCHEMA
 from hasteward_sql.postgresql.collect.client import Login, query, query_each
 from hasteward_sql.postgresql.facts.excluded_rows import Name, shown
@@ -29,6 +30,9 @@ SELECT to_json(array(SELECT datname FROM pg_database
 """
 #: to connect to so many databases takes about as long as one more query
 _FEW_DATABASES = 8
+#: The end of a WAL record can take 15 seconds to arrive, and replay waits for it.
+_LOOKS = 10
+_SECONDS_BETWEEN_LOOKS = 2
 #: the status of the receiver is null for a role without pg_read_all_stats
 _REPLAY = """
 SELECT json_build_object('time', to_char(reached AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI'),
@@ -36,6 +40,7 @@ SELECT json_build_object('time', to_char(reached AT TIME ZONE 'UTC', 'YYYY-MM-DD
  'delay', (SELECT setting::int / 1000 FROM pg_settings WHERE name = 'recovery_min_apply_delay'),
  'streams', EXISTS (SELECT FROM pg_stat_wal_receiver WHERE coalesce(status, 'streaming') = 'streaming'),
  'archive', current_setting('restore_command') <> '',
+ 'position', pg_last_wal_replay_lsn(), 'commit', pg_last_xact_replay_timestamp(),
  'backlog', coalesce(pg_last_wal_receive_lsn() - pg_last_wal_replay_lsn(), 0))
 FROM pg_control_checkpoint(), greatest(pg_last_xact_replay_timestamp(), checkpoint_time) reached
 """
@@ -53,9 +58,20 @@ Position = tuple[str, str, int]
 def read_replay(context: EngineContext, login: Login) -> dict[str, Any]:
     """Return how a standby receives WAL and how far it has replayed it.
 
-    Durations are in seconds, and the backlog is in bytes.
+    Durations are in seconds, and the backlog is in bytes. Old data may be that of an idle primary, so the
+    standby is then watched. It is "behind" if it goes on replaying old commits, as over a slow network, or if
+    its replay stands still although WAL waits, as behind a query's lock. Every login can see both.
     """
-    return dict(query(context, login, _REPLAY))
+    first = query(context, login, _REPLAY)
+    if first["age"] - first["delay"] <= LAG_SECONDS or first["paused"] or not first["streams"]:
+        return {**first, "behind": False}
+    for _ in range(_LOOKS):
+        context.clock.sleep(_SECONDS_BETWEEN_LOOKS)
+        latest = query(context, login, _REPLAY)
+        is_stuck = latest["position"] == first["position"] and latest["backlog"] > 0 and not latest["delay"]
+        if not is_stuck:
+            break
+    return {**latest, "behind": is_stuck or latest["commit"] != first["commit"]}
 
 
 def unlogged_tables(

@@ -1,7 +1,4 @@
-"""Amounts of the type ``money``, which a dump spells according to its session's ``lc_monetary``. Pure.
-
-In another locale the same text is another amount, or none: ``$12.34`` is ``12,34 €`` and ``￥1,234``.
-"""
+"""Compares amounts of the type ``money`` only between dumps that spell them alike. Pure."""
 
 from __future__ import annotations
 
@@ -11,11 +8,11 @@ from typing import Any
 
 from hasteward_sql.comparison.dialect import TakeRows
 from hasteward_sql.comparison.tables import Column, Table, TableName
+from hasteward_sql.postgresql.facts.money import spelling
 from hasteward_sql.postgresql.restore.rows.reader import RowReader
 
 _SETTING = "lc_monetary"
 _TYPES = frozenset({"money", "money[]"})
-_SPELLED_LIKE_C = frozenset({"C", "POSIX", "en_US"})
 
 
 class MoneyReader(RowReader):
@@ -50,7 +47,7 @@ class MoneyReader(RowReader):
         tables = super().finish(catalog)
         self.locale = dump_locale(catalog, self._database, self._user)
         earlier = self._snapshot.locale if self._snapshot else ""
-        if not (earlier and self.locale) or _spelling(earlier) == _spelling(self.locale):
+        if not (earlier and self.locale) or spelling(earlier) == spelling(self.locale):
             return tables
         return {
             name: replace(table, columns=tuple(map(self._with_locale, table.columns)))
@@ -66,6 +63,9 @@ class MoneyReader(RowReader):
 def dump_locale(catalog: Mapping[str, Any], database: str, user: str) -> str:
     """Return ``lc_monetary`` in a session of `user` in `database`, or "" if the `catalog` does not tell."""
     entry = catalog.get("databases", {}).get(database, {})
+    if recorded := entry.get("money_locale"):
+        return str(recorded)
+    # Earlier releases have recorded only the settings from which it follows.
     in_database = {setting["role"]: setting["config"] for setting in entry.get("settings") or ()}
     of_roles = {role["name"]: role["settings"] for role in catalog.get("roles", ())}
     by_precedence = (
@@ -82,9 +82,3 @@ def dump_locale(catalog: Mapping[str, Any], database: str, user: str) -> str:
     if "configuration" not in catalog:
         return ""
     return str(catalog["configuration"].get(_SETTING, "C"))
-
-
-def _spelling(locale: str) -> str:
-    """Return a name that is equal for locales which spell amounts alike."""
-    territory = locale.partition(".")[0]
-    return "C" if territory in _SPELLED_LIKE_C else territory

@@ -170,8 +170,7 @@ def _write_globals(writer: SectionWriter, server_globals: ServerGlobals) -> None
 def _warn_of_globals(context: EngineContext, server_globals: ServerGlobals) -> None:
     """Warn about what the dump cannot reproduce: texts that are not UTF-8, and tablespaces."""
     for what in server_globals.garbled:
-        text = f"{what}: characters that are not UTF-8 are left out; write it again from a UTF-8 database"
-        context.reporter.emit(Warned("dump.encoding", text))
+        context.reporter.emit(gaps.garbled_text_gap(what))
     if server_globals.tablespaces:
         names = ", ".join(str(row["name"]) for row in server_globals.tablespaces)
         text = f"tablespaces {names} are not in the dump: create them before a restore"

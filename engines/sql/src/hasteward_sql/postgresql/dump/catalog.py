@@ -18,6 +18,7 @@ JSON::
                           "on_partitions": [{"key": one of those, "partitions": [[schema, table], ...]}, ...]
                           for keys that their partitioned table cannot have NOT VALID,
                           "roles": [role that its content and rights name, ...],
+                          "money_locale": lc_monetary of the dump, only if a column can hold money,
                           "incomplete": true, only if it had traces of a load, see `dump.incomplete`,
                           "unlogged": [SCHEMA.TABLE that has lost its rows, ...], only after a recovery,
                           "one_moment": whether all this was read in the snapshot of its dump,
@@ -32,7 +33,7 @@ JSON::
      "parameters": [{"name", "grantor", "grantee" (null: PUBLIC), "privilege", "grantable"}, ...],
      "memberships": [{"role", "member", "grantor", "admin", "inherit", "set"}, ...],
      "without_rows": {NAME: [SCHEMA.TABLE whose rows were excluded or unread, ...]}, only if there are any,
-     "unseen": [what was not dumped, ...], only if the login was no superuser,
+     "unseen": [what was not dumped, ...], only if there is any that needs a superuser,
      "standby": whether the server was a standby, so that unlogged tables have no rows,
      "excluded": [NAME, ...], "tablespaces": [{"name", "owner", "location", "options"}, ...]}
 

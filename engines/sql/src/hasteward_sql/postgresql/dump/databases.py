@@ -483,6 +483,8 @@ class DatabaseWriter:
         entry["one_moment"] = dumped.before is None
         entry["sizes"] = printable(dumped.catalog["sizes"])
         entry["roles"] = printable(sorted(roles))
+        if money_locale := dumped.catalog["money_locale"]:
+            entry["money_locale"] = printable(money_locale)
         if "incomplete" in row:
             # An interrupted restore left this database. Its counts would not match the dump, because pg_dump
             # does not see the CHECK constraints that the load had postponed.
@@ -551,7 +553,8 @@ class DatabaseWriter:
             positions = read_sequence_values(self._context, self._source.primary, name) if may_exist else []
         except HastewardError as error:
             text = f"sequences of database {name} are those of the replica, up to 32 values ahead"
-            self._warn("dump.sequences", f"{text} ({error.message}); no value is used twice")
+            effect = "no value is used twice, but unlogged sequences start again, as after a crash"
+            self._warn("dump.sequences", f"{text} ({error.message}); {effect}")
             return
         self._writer.text("sequences", name, sequences_sql(positions))
 

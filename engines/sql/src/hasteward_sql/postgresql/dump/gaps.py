@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from hasteward import Gap, Warned
 from hasteward_sql.gaps import ARCHIVE_SECONDS, LAG_SECONDS, or_without_database, or_without_rows, stale
 from hasteward_sql.postgresql.facts.damage import Damage, is_row_too_large
 from hasteward_sql.postgresql.facts.encoding import printable
-from hasteward_sql.postgresql.facts.excluded_rows import Name, shown
+from hasteward_sql.postgresql.facts.excluded_rows import LARGE_OBJECTS, Name, shown
 from hasteward_sql.postgresql.facts.marks import has_our_name
 from hasteward_sql.postgresql.facts.quoting import identifier
 
@@ -78,6 +78,36 @@ def unread_table_gap(database: str, damage: Damage) -> Gap:
     return Gap("dump.unread_table", text, subject=subject, missing=True, database=database, hint=hint)
 
 
+def hidden_rows_gap(database: str, table: Name, user: str, *, large_object_owners: Sequence[str]) -> Gap:
+    """Return the gap for a table, or for the large objects, whose rows the server hides from `user`."""
+    subject = f"{database}.{shown(table)}"
+    if table == LARGE_OBJECTS:
+        why = f"{user} may not read all large objects"
+        remedy = f"GRANT {', '.join(map(identifier, large_object_owners))} TO {identifier(user)}"
+    else:
+        why = f"row security applies to {user}"
+        remedy = f"ALTER ROLE {identifier(user)} BYPASSRLS"
+    text = f"the rows of {subject} could not be read, and are not in the backup: {why}"
+    hint = or_without_rows(remedy, database, *printable(table))
+    return Gap(
+        "dump.unread_table", text, subject=subject, missing=True, database=database, hint=hint, intact=True
+    )
+
+
+def hidden_object_gap(database: str, what: str) -> Gap:
+    """Return the gap for a subscription or a user mapping, which pg_dump saves only for a superuser."""
+    text = f"the backup of database {database} lacks {what}, because its login is not a superuser"
+    hint = "back up as a superuser; or keep the definition elsewhere, and accept this gap"
+    subject = f"{database}: {what}"
+    return Gap("dump.hidden", text, subject=subject, missing=True, database=database, hint=hint)
+
+
+def garbled_text_gap(what: str) -> Gap:
+    """Return the gap for a name, comment or setting in a shared catalog that is not valid UTF-8."""
+    text = f"{what}: characters that are not UTF-8 are left out"
+    return Gap("dump.encoding", text, subject=what, missing=True, hint="write it again from a UTF-8 database")
+
+
 def extension_rows(database: str, table: Name, quoted: str, extension: str) -> Warned:
     """Return the gap in the backup for an extension's table whose rows pg_dump has left out.
 
@@ -96,7 +126,8 @@ def staleness(replay: Mapping[str, Any]) -> Iterator[Gap]:
     """Yield a gap in the backup for each reason why the dumped standby's data is out of date.
 
     `replay` has the "age" of its data and its configured "delay" in seconds, and the "backlog" of WAL that is
-    received but not replayed in bytes. The age alone proves nothing, because the primary may be idle.
+    received but not replayed in bytes. The age alone proves nothing, because the primary may be idle; if the
+    standby was seen to be "behind", it is not.
     """
     since = f"its data is as of {replay['time']} UTC"
     overdue = replay["age"] - replay["delay"]  # seconds beyond the configured delay
@@ -107,5 +138,5 @@ def staleness(replay: Mapping[str, Any]) -> Iterator[Gap]:
         yield stale("source", f"the standby does not stream, and {since}", "connect it to its primary")
     elif overdue > LAG_SECONDS and replay["paused"] and replay["backlog"] > 0:
         yield stale("pause", f"replay is paused, and {since}", "SELECT pg_wal_replay_resume()")
-    elif overdue > LAG_SECONDS and replay["backlog"] > _LAG_BYTES:
+    elif overdue > LAG_SECONDS and (replay["behind"] or replay["backlog"] > _LAG_BYTES):
         yield stale("lag", f"the standby lags, and {since}", "let it catch up")

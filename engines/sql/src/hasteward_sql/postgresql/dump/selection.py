@@ -4,7 +4,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
@@ -19,17 +18,20 @@ from hasteward_sql.postgresql.dump import gaps
 from hasteward_sql.postgresql.dump.incomplete import mark_of, unmarked
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.excluded_rows import (
+    LARGE_OBJECTS,
     ExcludedRows,
     ForeignKey,
     Name,
     Row,
     check_pattern,
+    excluding,
+    is_one_line,
     shown,
     without_rows,
 )
 from hasteward_sql.postgresql.facts.marks import OWN_RECORD, RECORDS, RestoreRecord, has_our_name
 from hasteward_sql.postgresql.facts.quoting import identifier
-from hasteward_sql.postgresql.names import BUILTIN_DATABASES
+from hasteward_sql.postgresql.names import BUILTIN_DATABASES, PASSWORDS
 
 _SECONDS = 60
 _RELATIONS = f"FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE {USER_SCHEMA}"
@@ -47,31 +49,59 @@ _TABLES = f"{_ALL_TABLES} AND {_NOT_IN_EXTENSION}"
 _TABLES_WITH_CONFIG = f"{_ALL_TABLES} AND ({_NOT_IN_EXTENSION} OR {_CONFIG})"
 #: the tables of extensions whose rows pg_dump never dumps
 _OF_EXTENSIONS = f"{_ALL_TABLES} AND NOT ({_NOT_IN_EXTENSION} OR {_CONFIG})"
-_READS_ALL = "SELECT to_json(pg_has_role(to_regrole('pg_read_all_data')::oid, 'USAGE') IS TRUE)"
+_IN_READ_ALL = "pg_has_role(to_regrole('pg_read_all_data')::oid, 'USAGE') IS TRUE"
+_READS_ALL = f"SELECT to_json({_IN_READ_ALL})"
 _READS_ALL_FROM = 14
 _KEYS = """
 SELECT coalesce(json_agg(json_build_object('name', conname, 'table', conrelid, 'into', confrelid)
  ORDER BY conname), '[]') FROM pg_constraint WHERE contype = 'f' AND conparentid = 0 AND convalidated
 """
 _DUMPED = f"{_RELATIONS} AND relkind IN ('r', 'p', 'S') AND ({_NOT_IN_EXTENSION} OR {_CONFIG})"
-#: pg_dump fails on what is `denied` and on the rows of what is `secured`, and passes over what is `hidden`
+#: pg_dump fails on what is `denied`, on the rows of what is `secured`, and on the `large_objects`. It passes
+#: over what is `hidden`. It reads partitions, to which the row security of their table does not apply.
+#: Since PostgreSQL 19, pg_read_all_data includes large objects.
 _ACCESS_SQL = f"""
 SELECT json_build_object(
  'granted', EXISTS (SELECT {_DUMPED} AND has_table_privilege(c.oid, 'SELECT')
    AND NOT has_table_privilege('public', c.oid, 'SELECT')),
- 'secured', array(SELECT ARRAY[nspname, relname] {_DUMPED} AND row_security_active(c.oid) ORDER BY 1),
- 'denied', array(
-  SELECT c.oid::regclass::text {_DUMPED}
-   AND NOT (has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'))
-  UNION ALL SELECT 'large object ' || oid FROM pg_largeobject_metadata
+ 'secured', array(SELECT ARRAY[nspname, relname] {_DUMPED} AND relkind = 'r' AND row_security_active(c.oid)
+   ORDER BY 1),
+ 'denied', array(SELECT c.oid::regclass::text {_DUMPED}
+   AND NOT (has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')) ORDER BY 1),
+ 'large_objects', array(SELECT DISTINCT pg_get_userbyid(lomowner) FROM pg_largeobject_metadata
    WHERE NOT pg_has_role(lomowner, 'USAGE') AND NOT EXISTS (SELECT FROM aclexplode(lomacl)
-     WHERE privilege_type = 'SELECT' AND (grantee = 0 OR pg_has_role(grantee, 'USAGE'))) ORDER BY 1),
+     WHERE privilege_type = 'SELECT' AND (grantee = 0 OR pg_has_role(grantee, 'USAGE')))
+   AND NOT (current_setting('server_version_num')::int >= 190000 AND {_IN_READ_ALL}) ORDER BY 1),
  'hidden', array(
   SELECT format('subscription %I', subname) FROM pg_subscription
    WHERE subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())
-  UNION ALL SELECT format('the options of the user mapping of %I for server %I', usename, srvname)
-   FROM pg_user_mappings WHERE umoptions IS NULL AND usename <> current_user ORDER BY 1))
+  UNION ALL SELECT format('the options of the user mapping of %I for server %I', usename, s.srvname)
+   FROM pg_user_mappings JOIN pg_foreign_server s ON s.oid = srvid
+   WHERE umoptions IS NULL AND NOT CASE umuser WHEN 0 THEN pg_has_role(srvowner, 'USAGE')
+    ELSE usename = current_user
+     AND (pg_has_role(srvowner, 'USAGE') OR has_server_privilege(s.oid, 'USAGE')) END
+  ORDER BY 1))
 """
+
+
+@dataclass(frozen=True, slots=True)
+class _Access:
+    """What a login that is no superuser can read in a database; see `_ACCESS_SQL`."""
+
+    #: whether it has been granted any table
+    granted: bool
+    denied: list[str]
+    secured: list[list[str]]
+    #: the owners of the large objects that it may not read
+    large_objects: list[str]
+    hidden: list[str]
+
+    @property
+    def obstacles(self) -> list[str]:
+        """The objects that keep pg_dump from dumping the database, even without their rows."""
+        # pg_dump gets one name on each line, so it cannot be told to leave out the rows of the others.
+        unnamable = [(schema, name) for schema, name in self.secured if not is_one_line((schema, name))]
+        return [*printable(self.denied), *map(shown, unnamable)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +112,7 @@ class Choice:
     databases: tuple[Mapping[str, Any], ...]
     #: the databases that cannot be dumped
     excluded: tuple[str, ...]
-    #: by database, the tables whose rows the user has excluded
+    #: by database, the tables whose rows the user has excluded, or the login may not read
     without_rows: Mapping[str, ExcludedRows] = field(default_factory=dict)
     #: describes what the login may not read
     unseen: tuple[str, ...] = ()
@@ -153,6 +183,29 @@ def select(
     for pattern in selection.exclude_table_data:
         check_pattern(pattern)
     choice = choose_databases(found)
+    _check_names(context, login, choice, selection)
+    choice = replace(choice, excluded=tuple(filter(selection.holds, choice.excluded)))
+    choice = choice.only([name for name in choice.names if selection.holds(name)])
+    report_closed(context, found, choice, expected)
+    choice = replace(choice, unseen=() if found.has_passwords else (PASSWORDS,))
+    access: dict[str, _Access] = {}
+    if not login.superuser:
+        access = _read_access(context, login, choice)
+        choice = _limit_to_readable(context, login, choice, access, selection=selection, expected=expected)
+    if not choice.databases:
+        raise InvalidInput(f"no database of {login} is left to dump", code="dump.no_such_database")
+    if selection.exclude_table_data:
+        choice = _exclude_table_data(context, login, choice, selection.exclude_table_data)
+    for name in choice.names:
+        if name in access:
+            choice = _without_hidden(context, login, choice, name, access[name])
+    if any(mark_of(row) for row in choice.databases):
+        choice = _with_incomplete(context, login, found, choice)
+    return choice
+
+
+def _check_names(context: EngineContext, login: Login, choice: Choice, selection: Selection) -> None:
+    """Raise InvalidInput for a selected database that cannot be dumped, and warn of an unknown exclusion."""
     if unknown := [name for name in selection.databases if name not in choice.names]:
         raise InvalidInput(
             f"--database: {login} has no database {', '.join(unknown)} that can be dumped",
@@ -162,18 +215,6 @@ def select(
     for name in selection.exclude_databases:
         if name not in {*choice.names, *choice.excluded}:
             context.reporter.emit(Warned("dump.no_match", f"--exclude-database {name} matches no database"))
-    choice = replace(choice, excluded=tuple(filter(selection.holds, choice.excluded)))
-    choice = choice.only([name for name in choice.names if selection.holds(name)])
-    report_closed(context, found, choice, expected)
-    if not login.superuser:
-        choice = _limit_to_readable(context, login, choice, selection, expected)
-    if not choice.databases:
-        raise InvalidInput(f"no database of {login} is left to dump", code="dump.no_such_database")
-    if selection.exclude_table_data:
-        choice = _exclude_table_data(context, login, choice, selection.exclude_table_data)
-    if any(mark_of(row) for row in choice.databases):
-        choice = _with_incomplete(context, login, found, choice)
-    return choice
 
 
 def report_closed(
@@ -229,92 +270,114 @@ def require_not_swapped(context: EngineContext, login: Login, found: ServerGloba
             )
 
 
-def _limit_to_readable(
-    context: EngineContext, login: Login, choice: Choice, selection: Selection, expected: gaps.Expected
-) -> Choice:
-    """Return `choice` without the databases that a non-superuser cannot read completely.
+def _read_access(context: EngineContext, login: Login, choice: Choice) -> dict[str, _Access]:
+    """Return what the login can read in each of the chosen databases to which it can connect."""
+    access = {}
+    for row in choice.databases:
+        name = str(row["datname"])
+        if row["bytes"] is None or _is_being_loaded(row):  # the size is known if we have CONNECT
+            continue
+        try:
+            access[name] = _Access(**query(context, login, _ACCESS_SQL, database=name, seconds=_SECONDS))
+        except RunFailed as error:
+            if "pg_hba.conf" not in error.message:
+                raise
+    return access
 
-    If the login owns such a database, or the user has named it, Refused is raised instead: a backup must not
-    lose a database because somebody has added a table. Otherwise it is reported as a gap if the last backup
-    had it (`expected`), or if the login has been granted a part of it or pg_read_all_data. Any other database
-    is taken for another tenant's, and only mentioned in a warning.
+
+def _is_being_loaded(row: Row) -> bool:
+    """Return whether a restore has not finished loading a database, which only superusers can then enter."""
+    return bool(mark_of(row)) and row["datconnlimit"] == 0
+
+
+def _limit_to_readable(
+    context: EngineContext,
+    login: Login,
+    choice: Choice,
+    access_by_name: Mapping[str, _Access],
+    *,
+    selection: Selection,
+    expected: gaps.Expected,
+) -> Choice:
+    """Return `choice` without the databases that a non-superuser cannot dump. Raise Refused if none is left.
+
+    Such a database is a gap if the login owns it, if the user has named it, if the last backup had it
+    (`expected`), or if the login has been granted a part of it or pg_read_all_data. Any other database is
+    taken for another tenant's, and only mentioned in a warning.
     """
     readable = []
-    unseen = ["the passwords of roles"]
-    reported_as_gaps = []
+    unseen = list(choice.unseen)
+    ordinary = list(choice.unseen)
+    missing = []
     reads_all = cache(lambda: query(context, login, _READS_ALL))
     for row in choice.databases:
         name = str(row["datname"])
-        access = None
-        is_required = row["owned"] or name in selection.databases
-        if mark_of(row) and row["datconnlimit"] == 0:  # a restore has not finished loading it
-            why = "incomplete, and closed to all but superusers"
-            remedy = "run its restore again"
-        else:
-            if row["bytes"] is not None:  # the size is known if we have CONNECT
-                access = _read_access(context, login, name, selection.exclude_table_data)
-            if access and not (access["denied"] or access["secured"]):
-                readable.append(name)
-                unseen += [f"{what} in database {name}" for what in access["hidden"]]
-                continue
-            why, remedy = _explain_denial(login, name, access)
-            if is_required:
-                raise Refused(
-                    f"database {name} cannot be dumped whole: {why}",
-                    hint=f"{remedy}; or leave it out: --exclude-database {shlex.quote(name)}",
-                    code="dump.rights",
-                )
+        access = access_by_name.get(name)
+        if access and not access.obstacles:
+            readable.append(name)
+            continue
+        why, remedy = _explain_denial(login, row, access)
         unseen.append(f"database {name} ({why})")
-        has_grants = access["granted"] if access else name not in BUILTIN_DATABASES and reads_all()
+        is_required = row["owned"] or name in selection.databases
+        has_grants = access.granted if access else name not in BUILTIN_DATABASES and reads_all()
         if is_required or (has_grants and name not in gaps.PROVIDER_DATABASES) or name in expected():
-            context.reporter.emit(gaps.missing_database_gap(name, why, remedy))
-            reported_as_gaps.append(unseen[-1])
-    ordinary = "; ".join(what for what in unseen if what not in reported_as_gaps)
-    text = f"{login.user} is not a superuser, so the backup lacks {ordinary}"
-    context.reporter.emit(Warned("dump.unseen", f"{text}; keep these elsewhere"))
+            missing.append(gaps.missing_database_gap(name, why, remedy))
+        else:
+            ordinary.append(unseen[-1])
+    if missing and not readable:
+        raise Refused(f"nothing can be saved: {missing[0].text}", hint=missing[0].hint, code="dump.rights")
+    for gap in missing:
+        context.reporter.emit(gap)
+    if ordinary:
+        text = f"{login.user} is not a superuser, so the backup lacks {'; '.join(ordinary)}"
+        context.reporter.emit(Warned("dump.unseen", f"{text}; keep these elsewhere"))
     return replace(choice.only(readable), unseen=tuple(unseen))
 
 
-def _explain_denial(login: Login, database: str, access: Mapping[str, Any] | None) -> tuple[str, str]:
-    """Return why the user cannot dump `database`, and how to fix that.
+def _explain_denial(login: Login, row: Row, access: _Access | None) -> tuple[str, str]:
+    """Return why the user cannot dump the database in `row`, and how to fix that.
 
-    `access` lists the objects that are denied or under row security. None means that the user cannot connect.
+    An `access` of None means that the user cannot connect.
     """
     user = login.user
     role = identifier(user)
+    if _is_being_loaded(row):
+        return "incomplete, and closed to all but superusers", "run its restore again"
     if access is None:
-        grant = f"GRANT CONNECT ON DATABASE {identifier(database)} TO {role}"
+        grant = f"GRANT CONNECT ON DATABASE {identifier(row['datname'])} TO {role}"
         return f"{user} may not connect to it", f"{grant} (pg_hba.conf must admit it too)"
-    denied = list(dict.fromkeys([*access["denied"], *access["secured"]]))
-    if not access["denied"]:
-        flags = " ".join(f"--exclude-table-data {shlex.quote(table)}" for table in denied)
-        remedy = f"ALTER ROLE {role} BYPASSRLS; or leave out the rows under row security: {flags}"
-    elif all(what.startswith("large object ") for what in access["denied"]):
-        remedy = f"GRANT SELECT ON {denied[0].upper()} TO {role} (and on each other one)"
-    elif login.major and login.major < _READS_ALL_FROM:
+    if login.major and login.major < _READS_ALL_FROM:
         remedy = f"grant {role} SELECT on them and USAGE on their schemas (row security needs BYPASSRLS)"
     else:
         remedy = f"GRANT pg_read_all_data TO {role} (row security needs BYPASSRLS)"
-    return f"{user} may not read all of {some(denied)}", remedy
+    return f"{user} may not read all of {some(access.obstacles)}", remedy
 
 
-def _read_access(
-    context: EngineContext, login: Login, name: str, patterns: Sequence[str]
-) -> dict[str, Any] | None:
-    """Return what the login cannot read in the database `name`, or None if pg_hba.conf rejects it.
+def _without_hidden(
+    context: EngineContext, login: Login, choice: Choice, database: str, access: _Access
+) -> Choice:
+    """Report a gap for all that the server hides from the login in `database`, unless it is excluded.
 
-    Objects are "denied" by privileges, "secured" by row security, or "hidden", so that pg_dump skips them.
-    Row security is ignored for tables whose rows the `patterns` of ``--exclude-table-data`` exclude.
+    Return `choice` without the hidden rows, on which pg_dump would fail.
     """
-    try:
-        access, tables = query_all(context, login, (_ACCESS_SQL, _TABLES), database=name, seconds=_SECONDS)
-    except RunFailed as error:
-        if "pg_hba.conf" not in error.message:
-            raise
-        return None
-    excluded = without_rows(name, tables, (), patterns).tables
-    secured = [shown(table) for table in access["secured"] if tuple(table) not in excluded]
-    return printable({**access, "secured": secured})
+    unseen = list(choice.unseen)
+    for what in printable(access.hidden):
+        context.reporter.emit(gaps.hidden_object_gap(database, what))
+        unseen.append(f"{what} in database {database}")
+    choice = replace(choice, unseen=tuple(unseen))
+    hidden: list[Name] = [(schema, name) for schema, name in access.secured]
+    if access.large_objects:
+        hidden.append(LARGE_OBJECTS)
+    hidden = [table for table in hidden if not choice.excludes(database, table)]
+    if not hidden:
+        return choice
+    for table in hidden:
+        owners = printable(access.large_objects)
+        context.reporter.emit(gaps.hidden_rows_gap(database, table, login.user, large_object_owners=owners))
+    by_user = choice.without_rows.get(database, ExcludedRows())
+    excluded = excluding({*by_user.tables, *hidden}, *read_dumped_tables(context, login, database))
+    warn_of_foreign_keys(context, database, [key for key in excluded.keys if key not in by_user.keys])
+    return replace(choice, without_rows={**choice.without_rows, database: excluded})
 
 
 def _exclude_table_data(

@@ -32,7 +32,7 @@ from hasteward_sql.postgresql.collect.lock_diagnosis import explain_timeout
 from hasteward_sql.postgresql.facts.errors import what_to_provide
 from hasteward_sql.postgresql.facts.marks import new_mark
 from hasteward_sql.postgresql.facts.quoting import setting_items
-from hasteward_sql.postgresql.names import CRON, NAME_BYTES, NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql.names import CRON, NAME_BYTES, NEW_PREFIX, OLD_PREFIX, PASSWORDS
 from hasteward_sql.postgresql.restore.gates import (
     check_commits,
     check_live,
@@ -222,7 +222,8 @@ def prepare(
     )
     notes += _scope_notes(manifest, server, wanted, lookalikes, leftover.names)
     notes += _omission_notes(manifest.catalog, server, wanted)
-    if options.from_cluster and new_roles and "unseen" not in manifest.catalog and not options.owner:
+    has_passwords = PASSWORDS not in manifest.catalog.get("unseen", ())
+    if options.from_cluster and new_roles and has_passwords and not options.owner:
         notes.append(f"the missing roles get the passwords that they have in {options.from_cluster}")
     session = session_database(context, server, {*names, *leftover.names})
     target = PreparedRestore(
@@ -546,7 +547,7 @@ def _build_item(
     entry = manifest.catalog["databases"][name]
     settings = []
     for row in entry["settings"]:
-        supported = [setting for setting in row["config"] if server.knows(setting)]
+        supported = [setting for setting in row["config"] if server.parameters.accepts(setting)]
         settings.append({**row, "config": supported})
     return DatabaseRestore(
         name=options.rename or name,
@@ -660,7 +661,7 @@ def _omission_notes(catalog: Mapping[str, Any], server: ServerSurvey, wanted: Se
             notes += [
                 f"database {name} had the setting {setting}, which this version does not have"
                 for setting in row["config"]
-                if not server.knows(setting)
+                if not server.parameters.accepts(setting)
             ]
     notes.append("roles that exist keep their passwords and attributes")
     return notes

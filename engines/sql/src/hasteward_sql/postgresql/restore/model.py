@@ -9,6 +9,7 @@ from typing import Any
 from hasteward import Algorithm, ClusterRef, EngineContext, Plan, Section, ServerShare
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.facts.marks import RECORD_IN, AddedTable, RestoreRecord, has_our_name, read_mark
+from hasteward_sql.postgresql.facts.parameters import KnownParameters
 from hasteward_sql.postgresql.facts.quoting import setting_items
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.names import CRON, NEW_PREFIX, OLD_PREFIX
@@ -152,8 +153,7 @@ class ServerSurvey:
     algorithm: Algorithm
     #: ``name=value`` for all roles (under "") and for the bootstrap superuser
     settings: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    #: All parameters of this version.
-    parameters: frozenset[str] = frozenset()
+    parameters: KnownParameters = field(default_factory=KnownParameters)
     #: Why commits wait for a synchronous standby; "" if they do not.
     waiting: str = ""
     sessions: LoadSessions = field(default_factory=LoadSessions)
@@ -177,14 +177,6 @@ class ServerSurvey:
         """The record of restores that our login has stored in the server; empty if there is none."""
         holder = self.databases.get(RECORD_IN)
         return RestoreRecord.of(holder.kept if holder else None)
-
-    def knows(self, setting: str) -> bool:
-        """Return whether this server's version has the parameter of a ``name=value`` `setting`.
-
-        A name with a dot always passes, because the server accepts any custom parameter.
-        """
-        name = setting.partition("=")[0]
-        return "." in name or name in self.parameters
 
 
 @dataclass(frozen=True, slots=True)
@@ -347,6 +339,8 @@ class PreparedRestore:
     in_place: bool = False
     #: Whether indexes, constraints and views that cannot be created are skipped.
     may_skip: bool = False
+    #: The server's parameters, if its major version is newer than the dump's.
+    known_parameters: KnownParameters | None = None
 
 
 @dataclass(frozen=True, slots=True)

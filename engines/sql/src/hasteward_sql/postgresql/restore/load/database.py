@@ -23,7 +23,7 @@ from hasteward_sql.postgresql.collect.client import (
     query_each,
     run_script,
 )
-from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, decoded, encoded, printable
+from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, codec_of, decoded, encoded, printable
 from hasteward_sql.postgresql.facts.errors import (
     DENIED_OR_MISSING,
     is_privilege_error,
@@ -32,6 +32,7 @@ from hasteward_sql.postgresql.facts.errors import (
     what_to_provide,
 )
 from hasteward_sql.postgresql.facts.excluded_rows import not_valid, on_partitions
+from hasteward_sql.postgresql.facts.money import read_as_dumped
 from hasteward_sql.postgresql.facts.obstacles import beyond_load_role
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
 from hasteward_sql.postgresql.facts.quoting import connect
@@ -41,6 +42,7 @@ from hasteward_sql.postgresql.facts.upgrade import Upgrade, lost_privileges
 from hasteward_sql.postgresql.names import AIDS_TRIGGER, CRON
 from hasteward_sql.postgresql.restore.edits import attempts
 from hasteward_sql.postgresql.restore.edits.failed_object import ObjectLines
+from hasteward_sql.postgresql.restore.edits.function_settings import FunctionSettings
 from hasteward_sql.postgresql.restore.edits.postponed_checks import PostponedChecks
 from hasteward_sql.postgresql.restore.edits.publications import Publications
 from hasteward_sql.postgresql.restore.edits.skipped_objects import ObjectSkipper
@@ -212,8 +214,15 @@ class DatabaseLoader:
         # The lists differ if the dump has publications that only a superuser can create.
         if self._destination.login.superuser and beyond_load_role(entry["superuser"]) != entry["superuser"]:
             yield self._publications
+        if self._target.known_parameters is not None and self.item.may_have("functions"):
+            yield FunctionSettings(self._target.known_parameters, self._warn_of_function_setting)
         if self._target.may_skip:
             yield self._skipping.edit_content
+
+    def _warn_of_function_setting(self, function: bytes, setting: str) -> None:
+        name = function.decode(codec_of(self.item.entry["encoding"]), "replace")
+        text = f"{self.name}: function {name} had the setting {setting}, which this version does not have"
+        self._context.reporter.emit(Warned("restore.left_out", f"{text}; check that it works without"))
 
     @property
     def resumed(self) -> bytes:
@@ -394,7 +403,7 @@ class DatabaseLoader:
             options,
             skipped=stream.skipped,
             single_transaction=stream.alone and self._destination.disposable and can_lock_all,
-            first=self.guard,
+            first=self.guard + read_as_dumped(item.entry),
         )
 
     def replay(self, stream: SessionInput) -> None:
@@ -466,7 +475,8 @@ class DatabaseLoader:
         what = f"defining {self.name}"
         script = edited([unwrapped(definitions)], self.edit or bytes)
         options = [] if self.role else [NO_TRIGGERS]
-        argv = replay_command(context, self._destination, login, self.item.loaded_as, options)
+        first = read_as_dumped(self.item.entry)
+        argv = replay_command(context, self._destination, login, self.item.loaded_as, options, first=first)
         feed_section(context, login, argv, script, what=what, short=True)
 
     def finish(self, *others: DatabaseLoader) -> None:

@@ -105,7 +105,7 @@ def limit_to_privileges(
 
     lost: list[str] = []
     roles = [role for role in source.manifest.catalog.get("roles", []) if role["name"] in target.new_roles]
-    role_settings = _allowed_role_settings(abilities, roles, lost)
+    role_settings = _allowed_role_settings(abilities, server, roles, lost)
     items = []
     for item in target.items:
         base = empty or template_for(context, login, server, item, force=force)
@@ -157,7 +157,7 @@ def _referenced_roles(
 
 
 def _allowed_role_settings(
-    abilities: _Abilities, roles: Sequence[Mapping[str, Any]], lost: list[str]
+    abilities: _Abilities, server: ServerSurvey, roles: Sequence[Mapping[str, Any]], lost: list[str]
 ) -> list[str]:
     """Return the statements for the settings of the new `roles` that the login may store.
 
@@ -172,7 +172,11 @@ def _allowed_role_settings(
     statements = []
     for role in roles:
         allowed = _allowed_settings(abilities, role["settings"] or (), f"role {role['name']}", lost)
-        statements += settings_sql(allowed, role["name"])
+        for setting in allowed:
+            if server.parameters.accepts(setting):
+                statements += settings_sql([setting], role["name"])
+            else:
+                lost.append(f"the setting {setting} of role {role['name']}")
     return statements
 
 

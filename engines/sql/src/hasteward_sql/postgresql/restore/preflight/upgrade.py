@@ -43,7 +43,7 @@ def for_newer_version(
     if destination.login.superuser:
         target, setting_notes = _without_removed_settings(target, roles, survey)
         notes += setting_notes
-    return replace(target, items=tuple(items)), notes
+    return replace(target, items=tuple(items), known_parameters=survey.parameters), notes
 
 
 def _version_notes(upgrade: Upgrade, roles: Sequence[_Role]) -> Iterator[str]:
@@ -109,7 +109,7 @@ def _without_removed_settings(
     notes = []
     for role in roles:
         for setting in role["settings"] or ():
-            if survey.knows(setting):
+            if survey.parameters.accepts(setting):
                 statements += settings_sql([setting], role["name"])
             else:
                 notes.append(

@@ -22,7 +22,7 @@ def server_setting_statements(
     if whole:
         for role, wanted in _dumped_settings(catalog, server.superuser):
             missing = _missing_settings(wanted, server.settings.get(role or "", ()))
-            known = [entry for entry in missing if server.knows(entry)]
+            known = [entry for entry in missing if server.parameters.accepts(entry)]
             statements += settings_sql(known, role)
             whom = f"role {role}" if role else "every role"
             notes += [f"{whom} gets the setting {entry}" for entry in known]

@@ -30,6 +30,7 @@ from hasteward_sql.postgresql.facts.marks import (
     read_kept,
     read_mark,
 )
+from hasteward_sql.postgresql.facts.parameters import KnownParameters
 from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.restore.model import Leftovers, LiveDatabase, LoadSessions, ServerSurvey
 from hasteward_sql.postgresql.restore.scripts.databases import ENDABLE, IS_REPLICA
@@ -101,6 +102,7 @@ SELECT json_build_object(
       AND (datname <> 'postgres' OR usesysid <> 10)
       AND (state = 'idle' AND state_change < now() - interval '10 min') IS NOT TRUE)),
  'parameters', (SELECT json_agg(name) FROM pg_settings),
+ 'major', current_setting('server_version_num')::int / 10000,
  'autovacuum', current_setting('autovacuum') = 'on' AND current_setting('track_counts') = 'on',
  'committed', CASE WHEN current_setting('track_commit_timestamp') = 'on'
     THEN (SELECT timestamp FROM pg_last_committed_xact()) END)
@@ -145,7 +147,7 @@ def survey_server(context: EngineContext, login: Login, *, loading: bool = False
         autovacuum=bool(document["autovacuum"]),
         algorithm=answer.algorithm,
         settings=document["settings"],
-        parameters=frozenset(document["parameters"]) | _UNLISTED,
+        parameters=KnownParameters(frozenset(document["parameters"]) | _UNLISTED, document["major"]),
         waiting=missing_standby(document.get("standbys")),
         sessions=_choose_sessions(
             context, login, document["room"], machine_query.answer if machine_query else None

@@ -15,6 +15,7 @@ from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.collect.client import NO_TRIGGERS, feed_section, query
 from hasteward_sql.postgresql.facts.errors import is_privilege_error, sqlstate
 from hasteward_sql.postgresql.facts.marks import AddedTable, SetAside
+from hasteward_sql.postgresql.facts.money import read_as_dumped
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.statements import Chunks
 from hasteward_sql.postgresql.facts.table.definition import TableDefinition
@@ -138,7 +139,8 @@ class TableLoad:
         else:
             login = destination.login
             options = [NO_TRIGGERS]
-        argv = replay_command(context, destination, login, self.database, options)
+        first = read_as_dumped(source.manifest.catalog["databases"][self.database])
+        argv = replay_command(context, destination, login, self.database, options, first=first)
         for _, stored in source.read([f"database:{self.database}"]):
             try:
                 # `stored` verifies the section at its end, and the upload verifies what has arrived.
