@@ -246,6 +246,19 @@ def test_of_a_container_s_bind_mounts_only_directories_of_data_are_saved(machine
     assert answer["warnings"] == []
 
 
+def test_a_database_that_is_mounted_as_a_single_file_is_listed_as_uncovered(machine: Machine) -> None:
+    (database := machine.folder / "app.db").write_bytes(b"SQLite format 3\0")
+    mounts = ("pages:/pages", f"{database}:/app.db", f"{database}:/cache.db", f"{sys.executable}:/program")
+    machine.has(mounting("wiki-app-1", *mounts, policy="default", exclude_paths="/cache.db"))
+
+    checks = machine("doctor")["data"]["checks"]
+
+    (text,) = (
+        check["text"] for check in checks if (check["name"], check["state"]) == ("uncovered", "warning")
+    )
+    assert text.startswith("no backup covers the file /app.db in container wiki-app-1")
+
+
 def test_data_that_no_backup_covers_is_listed_by_status_and_doctor(machine: Machine) -> None:
     no_data = ("/run/app.sock:/socket", "/srv/conf:/conf:ro", f"{machine.folder}/docker:/file")
     data = ("pages:/www/pages", "/srv/www:/www", "/srv/cache:/cache", f"{machine.folder}/saved:/saved")

@@ -6,6 +6,7 @@ import json
 import os
 import re
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from hasteward.domain.errors import DependencyError, HastewardError
@@ -73,6 +74,7 @@ def _parse_container(body: Any) -> Container:
         variables=frozenset(assignment.partition("=")[0] for assignment in config.get("Env") or ()),
         volumes=tuple(sorted(mount["Destination"] for mount in writable_mounts if _is_named_volume(mount))),
         mounts={path: source for path, source in sorted(sources.items()) if _may_hold_data(path, source)},
+        data_files={path: source for path, source in sorted(sources.items()) if _is_data_file(path, source)},
     )
 
 
@@ -87,6 +89,20 @@ def _may_hold_data(path: str, source: str) -> bool:
     """
     is_file = os.path.exists(source) and not os.path.isdir(source)  # noqa: PTH110, PTH112 (Path raises)
     return not (is_file or _SYSTEM_PATH.fullmatch(path) or _SYSTEM_PATH.fullmatch(source))
+
+
+def _is_data_file(path: str, source: str) -> bool:
+    """Return whether a mount is a single binary file, such as a database, and no program or system path."""
+    if _SYSTEM_PATH.fullmatch(path) or _SYSTEM_PATH.fullmatch(source):
+        return False
+    try:
+        if not Path(source).is_file():
+            return False
+        with Path(source).open("rb") as file:
+            head = file.read(512)
+    except OSError:
+        return False
+    return b"\0" in head and not head.startswith((b"\x7fELF", b"TZif"))
 
 
 def _without_mounted_files(host: Host, program: HostRef, container: Container) -> Container:

@@ -21,6 +21,7 @@ class Container:
     `variables` holds only the names of the environment variables, because their values may be secrets.
     `volumes` are the paths at which named volumes are mounted for writing. `mounts` maps these paths, and all
     others at which the container can write persistent data, to their directories on the host.
+    `data_files` does the same for single files that are mounted for writing, and are no text and no program.
     """
 
     name: str
@@ -30,6 +31,7 @@ class Container:
     variables: frozenset[str] = frozenset()
     volumes: tuple[str, ...] = ()
     mounts: Mapping[str, str] = field(default_factory=dict)
+    data_files: Mapping[str, str] = field(default_factory=dict)
 
     def label(self, name: str) -> str:
         """Return the value of hasteward's label `name` (given without prefix), or "" if it is not set."""

@@ -40,7 +40,8 @@ def use_of(container: Container) -> ContainerUse | None:
     paths = container.items("paths") or (mounts if kind is DbType.FILES else ())
     # Excluding a mount outside the saved paths only says that it needs no backup, so it gives no pattern.
     inside = tuple(f"{path.rstrip('/')}/" for path in paths)
-    patterns = tuple(path for path in excluded if path not in container.mounts or path.startswith(inside))
+    mounted = {*container.mounts, *container.data_files}
+    patterns = tuple(path for path in excluded if path not in mounted or path.startswith(inside))
     if kind is DbType.FILES and not paths:
         return None
     port = container.label("db-port")

@@ -174,6 +174,7 @@ def _uncovered_containers(containers: Containers, clusters: Sequence[_HostCluste
             # a cluster without paths is a database, whose dump covers all mounts of its container
             if all(cluster.paths for cluster in own_clusters):
                 yield from _forgotten_mounts(container, own_clusters[0], unsaved, sizes)
+                yield from _mounted_files(container, own_clusters, saved_on_host)
         elif has_unsaved_data and not container.label("policy"):
             what = f"the {database} server" if database else ", ".join(unsaved)
             labels = f"{LABEL_PREFIX}policy=default"
@@ -209,6 +210,20 @@ def _forgotten_mounts(
         yield Uncovered(
             f"{container.cluster_name}:{path}", f"{text}, or name it in the label exclude-paths", next_command
         )
+
+
+def _mounted_files(
+    container: Container, clusters: Sequence[_HostCluster], saved_on_host: Sequence[str]
+) -> Iterator[Uncovered]:
+    """Describe the single files with data that are mounted outside the directories of `clusters`."""
+    handled = [*container.items("exclude-paths"), *(path for cluster in clusters for path in cluster.paths)]
+    for path, source in container.data_files.items():
+        if not (_is_within(path, handled) or _is_within(source, saved_on_host)):
+            text = (
+                f"no backup covers the file {path} in container {container.name}; mount a directory that has"
+                f" it, back up {source} on the host, or name it in the label exclude-paths"
+            )
+            yield Uncovered(f"{container.cluster_name}:{path}", text, ShellCommand("ls", "-l", source))
 
 
 def _saved_mounts(container: Container, clusters: Sequence[_HostCluster]) -> set[str]:
