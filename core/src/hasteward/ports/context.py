@@ -24,6 +24,7 @@ from hasteward.ports.host import Host, HostRef, NoHost, Place
 from hasteward.ports.kubernetes import Kubernetes
 
 if TYPE_CHECKING:
+    from hasteward.ports.tree import TreeNode
     from hasteward.streams.resident import ShellReply, ShortCommand
 
 
@@ -209,6 +210,9 @@ class TreeSink(Protocol):
         could not be read. Only the last call makes the backup; each earlier call leaves an unproven snapshot.
         """
 
+    def list_saved(self, path: str) -> Iterator[TreeNode]:
+        """Yield `path` and everything below it, as the last call of `save` has stored it."""
+
 
 def _ignore_databases(_databases: Sequence[str]) -> None:
     """Do nothing: the default of `flag_incomplete` and `announce`, for a dump that is not a backup."""
@@ -275,6 +279,9 @@ class DumpProof:
     * ``samples``: a sample for each top-level file or folder in `file_sizes`, by full path. Core
       recognises a log only by the form ``"SIZE@TIME |3fa1"``: the entry's largest file, and a hexadecimal
       checksum of that file's path.
+    * ``data_bytes``: the size by which the whole backup is compared, if some of its bytes are no data.
+    * ``earlier_sizes``: if an earlier backup was measured in another way, maps its run to the sizes that it
+      would have today, by path. ``""`` is the whole backup, and an entry with 0 bytes was no data.
     * ``directories``: for a tree, the saved path of each directory that `hasteward diff` compares, by name.
     * ``doubt``: for a capture, why no server can start on the files. Core then suggests no comparison of
       their rows.

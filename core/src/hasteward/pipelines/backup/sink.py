@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, cast
@@ -32,7 +32,7 @@ from hasteward.pipelines.snapshots.manifests import encode_within_limit, without
 from hasteward.ports.context import DumpProof, EngineContext
 from hasteward.ports.optional import provides
 from hasteward.ports.repository import LockingStream, Repository, Saved, SaveStream
-from hasteward.ports.tree import DAMAGED_PARENT, TreeRepository, Walk
+from hasteward.ports.tree import DAMAGED_PARENT, TreeNode, TreeRepository, Walk
 
 _PROGRESS_SECONDS = 0.2
 #: The maximum length of the tag `databases`. It is limited because every listing has to read the tag.
@@ -255,6 +255,13 @@ class SnapshotSink:
         # `commit` needs restic's id of the saved tree, which only a new listing has. Start that now.
         self._repository.prefetch("snapshots")
 
+    def list_saved_tree(self, path: str) -> Iterator[TreeNode]:
+        """Yield `path` and everything below it in the tree that `save_tree` has stored last."""
+        assert self._tree is not None  # noqa: S101  a mistake of the engine
+        return cast("TreeRepository", self._repository).list_tree(
+            self._tree.snapshot_id, path, recursive=True, stall_seconds=self._context.tuning.stall_seconds
+        )
+
     def _abandon_tree(self) -> None:
         """Give up an attempt to save a tree of files, and use a new run id for the next attempt.
 
@@ -376,6 +383,10 @@ class SnapshotTreeSink:
     def save(self, paths: Sequence[str], exclude: Sequence[str] = ()) -> None:
         """Let restic save the files at `paths`, except those that match `exclude`."""
         self.sink.save_tree(self.format, paths, exclude)
+
+    def list_saved(self, path: str) -> Iterator[TreeNode]:
+        """Yield `path` and everything below it, as `save` has stored it."""
+        return self.sink.list_saved_tree(path)
 
 
 def _databases_tag(databases: Iterable[str]) -> str:

@@ -33,5 +33,5 @@ def directory_checks(context: EngineContext, where: Place, wanted: StandaloneSet
     elif (any_tar := check_programs(context, where, "tar")).verdict is not CheckStatus.OK:
         yield any_tar
     else:
-        lost = "does not save ACLs, extended attributes, capabilities or sparse files"
+        lost = "does not save ACLs, extended attributes or capabilities"
         yield Check("programs", f"the tar in {where} {lost}", CheckStatus.WARNING, "install GNU tar there")

@@ -68,6 +68,97 @@ def test_rotated_logs_and_temporary_files_are_ordinary(streamed: Any, site: Path
     assert (gaps(streamed), streamed.reporter.warnings()) == ({}, [])
 
 
+def test_a_file_that_moves_out_of_the_way_is_in_the_backup(either: Any, site: Path, tmp_path: Path) -> None:
+    name = "a long name " * 10
+    write(site, {f"new/{name}": "saved", "cur/other": ""})
+    around_each_pass(either, tmp_path, site, "mv new/* ../letter 2>&-", "mv ../letter cur 2>&-")
+
+    assert (gaps(either), either.reporter.warnings()) == ({}, ["files.moved"])
+
+    assert "./cur/letter" in exported(either).getnames()
+
+
+def test_a_file_that_is_missed_twice_is_a_gap(streamed: Any, site: Path, tmp_path: Path) -> None:
+    write(site, {"spool/letter": "saved", "page": ""})
+    around_each_pass(streamed, tmp_path, site, "mv spool/* ../letter", "mv ../letter spool/$$")
+
+    assert list(gaps(streamed)) == [("files.moving", str(site))]
+
+
+def test_busy_logs_sessions_and_renamed_files_raise_nothing(walked: Any, site: Path, tmp_path: Path) -> None:
+    large = "x" * 600_000
+    write(site, {"log": large, "state": large, "session": "1", "new/a": "a", "new/b": "b", "cur/c": ""})
+    writes = "echo >>log; cp state next; mv next state; echo 2 >session; mv new/a cur"
+    around_each_pass(walked, tmp_path, site, writes, "mv new/b cur; echo >>log")
+
+    assert (gaps(walked), walked.reporter.warnings()) == ({}, [])
+
+
+def rewriting(keeper: Any, tmp_path: Path, script: str) -> None:
+    """Run a script in each pass: while tar reads the first large file, or after restic has."""
+    (writer := tmp_path / "writer").write_text(script)
+    if keeper.via == ELSEWHERE:
+        action = f"--checkpoint=40 '--checkpoint-action=exec=sh {writer}'"
+        keeper.via = with_tool(
+            tmp_path, "tar", f'export LC_CTYPE=C; [ "$1" = --help ] || set -- {action} "$@"'
+        )
+    else:
+        behind(
+            keeper,
+            tmp_path,
+            f'case "$*" in *--no-scan*) $restic "$@" && sh {writer}; exit ;; esac\nexec $restic "$@"',
+        )
+
+
+@pytest.mark.parametrize("growth", ["", "echo >>$f"], ids=["same size", "growing"])
+def test_a_file_that_is_rewritten_in_each_pass_is_a_gap(
+    either: Any, site: Path, tmp_path: Path, growth: str
+) -> None:
+    write(site, {"db/é:store": "x" * 600_000})
+    rewriting(either, tmp_path, f"cd '{site}'; for f in db/*; do echo $$ 1<>$f; {growth or ':'}; done")
+
+    assert list(gaps(either)) == [("files.changed", f"{site}/db")]
+    assert list(gaps(either)) == [("files.changed", f"{site}/db")]
+
+    assert either.reporter.warnings().count("files.moved") == 1, "the second pass is not tried every night"
+
+
+def test_a_restore_names_a_rewritten_file_only_if_it_brings_it(
+    streamed: Any, site: Path, tmp_path: Path
+) -> None:
+    write(site, {"db/store": "x" * 600_000, "db/conf": ""})
+    rewriting(streamed, tmp_path, f"cd '{site}'; echo $$ 1<>db/store")
+    streamed.backup()
+    streamed.via = ELSEWHERE
+
+    results = [streamed.restore(include_path=(name,)) for name in ("conf", "db")]
+
+    assert [result.torn.parts for result in results] == [(), (f"{site}/db/store",)]
+
+
+def test_a_file_that_is_rewritten_once_is_read_again(streamed: Any, site: Path, tmp_path: Path) -> None:
+    write(site, {"store": "x" * 600_000})
+    rewriting(streamed, tmp_path, f"cd '{site}'; mkdir ../done 2>&- && printf new 1<>store; exit 0")
+
+    assert gaps(streamed) == {}
+
+    assert exported(streamed).extractfile("./store").read() == (site / "store").read_bytes()
+
+
+def test_another_tar_is_a_gap_only_if_it_drops_attributes(streamed: Any, site: Path, tmp_path: Path) -> None:
+    write(site, {"page": "", "mail": ""})
+    other_tar = with_tool(tmp_path, "tar", '[ "$1" != --help ] || exit 0')
+    without_python = with_tool(tmp_path, "python3", "exit 127")
+    streamed.via = other_tar
+    assert (gaps(streamed), streamed.reporter.warnings()) == ({}, [])
+    os.setxattr(site / "mail", "user.origin", b"x")
+
+    assert list(gaps(streamed)) == [("files.plain_tar", str(site))]
+    streamed.via = standalone_kit.HostRef((*without_python.prefix, *other_tar.prefix))
+    assert list(gaps(streamed)) == [("files.plain_tar", str(site))], "the host looks into the volume"
+    assert gaps(streamed, exclude_path=("mail",)) == {}
+
+
 def test_databases_in_use_are_gaps_that_their_hints_close(either: Any, site: Path, tmp_path: Path) -> None:
     running = (
         "pg/PG_VERSION",
@@ -191,6 +282,45 @@ def test_a_link_that_comes_some_backups_after_the_move_is_a_gap(
 
     (gap,) = gaps(either).values()
     assert (gap.subject, gap.last_without) == (f"{site}/uploads", good.snapshot)
+
+
+def test_links_to_data_outside_are_gaps_and_ordinary_links_are_not(
+    either: Any, site: Path, tmp_path: Path
+) -> None:
+    disk = tmp_path / "disk"
+    write(site, {"page": "", "cache/a": "1"})
+    write(disk, {"uploads/a": "1", "db/app.db": "2", "tools/run": "#!/bin/sh", "tools/python3": "3"})
+    (disk / "tools/run").chmod(0o755)
+    (disk / "empty/lost+found").mkdir(parents=True)
+    os.mkfifo(disk / "pipe")
+    links = {
+        "up\nloads": disk / "uploads",
+        "var/app.db": disk / "db/app.db",
+        "etc/localtime": "/usr/share/zoneinfo/UTC",
+        "etc/mtab": "/proc/self/mounts",
+        "etc/httpd/logs": "/var/log",
+        "etc/cron.daily/run": disk / "tools/run",
+        "venv/bin/python": disk / "tools/python3",
+        "venv/lib64": "bin",
+        "library": "/usr/share",
+        "excluded": "cache",
+        "empty": disk / "empty",
+        "pipe": disk / "pipe",
+        "dangling": disk / "gone",
+        "loop": "loop",
+    }
+    for name, target in links.items():
+        (site / name).parent.mkdir(parents=True, exist_ok=True)
+        (site / name).symlink_to(target)
+    either.options["exclude_path"] = ("cache",)
+
+    found = gaps(either)
+
+    outside = (f"{disk}/db", f"{disk}/uploads")
+    assert {key: gap.lost for key, gap in found.items()} == {("files.symlink", one): False for one in outside}
+    assert f"{site}/var/app.db" in found["files.symlink", outside[0]].text
+    assert gaps(either) == found
+    assert gaps(either, path=(str(site), *outside)) == {}
 
 
 def test_a_link_into_an_excluded_folder_is_a_gap(either: Any, site: Path) -> None:

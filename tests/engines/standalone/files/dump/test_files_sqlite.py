@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+import io
 import os
 import sqlite3
 import subprocess
 import sys
+import tarfile
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.snapshots.listing import entries
 from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward_standalone.files.dump.sqlite_sizes import corrected_sizes
 
 from tests.engines.standalone.support import standalone_kit
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures
@@ -155,6 +160,86 @@ def test_a_database_in_a_read_only_directory_comes_back(streamed: Any, site: Pat
     assert [path.stat().st_mode & 0o777 for path in (copy / "data", *copy.glob("data/*"))] == [0o555] * 2
     (copy / "data").chmod(0o755)
     assert rows(copy / NAME) == ["saved"]
+
+
+def fill_wal(path: Path) -> sqlite3.Connection:
+    """Open a small database, and write to it until its WAL is much larger."""
+    path.parent.mkdir(exist_ok=True)
+    connection = sqlite3.connect(path, isolation_level=None)
+    connection.executescript("PRAGMA journal_mode=WAL; CREATE TABLE t (v)")
+    for _ in range(300):
+        connection.execute("INSERT INTO t VALUES (randomblob(500))")
+    return connection
+
+
+def pins(keeper: Any) -> list[Any]:
+    return [pin for entry in entries(keeper.repository.snapshots()) for pin in entry.pins]
+
+
+def test_closing_a_database_is_no_loss_but_emptying_it_is(either: Any, site: Path) -> None:
+    with closing(fill_wal(site / "app.db")), closing(fill_wal(site / "data/nested.db")):
+        either.backup()
+        either.backup()
+
+    assert (either.gaps(), pins(either), either.reporter.warnings()) == ({}, [], [])
+
+    (site / "app.db").unlink()
+    (site / "data/nested.db").write_bytes(b"")
+    assert ({code for code, _ in either.gaps()}, len(pins(either))) == ({"backup.shrunk"}, 1)
+
+
+def test_the_sizes_of_a_release_that_counted_sidecars_are_corrected() -> None:
+    tar = io.BytesIO()
+    with tarfile.open(fileobj=tar, mode="w") as archive:
+        wal = tarfile.TarInfo("./data/nested.db-wal")
+        wal.size = 5000
+        archive.addfile(wal, io.BytesIO(bytes(wal.size)))
+    section = SimpleNamespace(name="/d", kind="files", key="files:/d", length=20_000)
+    sizes = {"/d": 20_000, "/d/a.db": 512, "/d/a.db-wal": 4000, "/d/data": 6000, "/d/gone.db-wal": 3000}
+    catalog = {"sqlite": {"/d/a.db": 1024, "/d/data/nested.db": 512, "/d/gone.db": 2048}}
+    manifest = SimpleNamespace(catalog=catalog, sections=[section], file_sizes=sizes, size=24_000)
+    released: Any = SimpleNamespace(manifest=manifest, read=lambda _: [(section, [tar.getvalue()])])
+
+    corrected = corrected_sizes(released, ["/d/a.db", "/d/data/nested.db"], {"/d/data": 1000})
+
+    assert corrected == {"": 15_000, "/d": 11_000, "/d/a.db": 1024, "/d/a.db-wal": 0, "/d/data": 1000}
+
+
+def test_a_file_that_is_only_named_like_a_journal_is_data(streamed: Any, site: Path) -> None:
+    write(site, {"trip": "notes", "trip-journal": "x" * 200_000})
+    streamed.backup()
+    (site / "trip-journal").unlink()
+
+    streamed.backup()
+
+    assert len(pins(streamed)) == 1
+
+
+AWKWARD_VALUES = """
+PRAGMA page_size=512; PRAGMA encoding='UTF-16be'; PRAGMA journal_mode=WAL;
+PRAGMA user_version=7; PRAGMA application_id=9;
+CREATE TABLE t (v);
+INSERT INTO t VALUES (NULL), (''), (x''), (x'00ff00'), ('a' || char(0) || 'b'), ('é\U0001f600'), ('1'),
+  (1), (1.0), (0.1), (-0.0), (5e-324), (1.7976931348623157e308), (9e999), (-9e999), (9223372036854775807),
+  (-9223372036854775808), (CAST(x'd800' AS TEXT)), (randomblob(100000));
+DELETE FROM t WHERE rowid = 1;
+INSERT INTO t (rowid, v) VALUES (9223372036854775807, NULL);
+"""
+
+
+def test_awkward_values_come_back_bit_for_bit(either: Any, site: Path, tmp_path: Path) -> None:
+    def content(connection: sqlite3.Connection) -> str:
+        values = "SELECT rowid, typeof(v), iif(typeof(v) = 'text', CAST(v AS BLOB), v) FROM t"
+        pragmas = (f"PRAGMA {name}" for name in ("page_size", "encoding", "user_version", "application_id"))
+        return repr([connection.execute(query).fetchall() for query in (values, *pragmas)])
+
+    with closing(sqlite3.connect(site / "app.db", isolation_level=None)) as source:
+        source.executescript(AWKWARD_VALUES)
+        either.backup()
+        either.restore(into=str(tmp_path / "copy"))
+
+        with closing(sqlite3.connect(tmp_path / "copy/app.db")) as restored:
+            assert content(restored) == content(source)
 
 
 #: ends without closing its databases; the small cache spills the open transaction into the file

@@ -81,24 +81,6 @@ def test_trees_and_streams_are_one_series_and_either_is_restored_anywhere(walked
         assert texts(site) == saved
 
 
-def test_a_file_that_is_written_meanwhile_is_named(walked: Any, site: Path, tmp_path: Path) -> None:
-    write(site, {"photo": "", "log": ""})
-    behind(
-        walked,
-        tmp_path,
-        f'''case "$*" in *--no-scan*) sleep .1; echo >>'{site}/log' ;; esac; exec $restic "$@"''',
-    )
-
-    walked.backup()
-
-    assert warned(walked, "files.changed") == [
-        (
-            f"changed during the backup, and saved as they were read: {site}/log;"
-            " if they must be consistent, stop their writer for the backup"
-        )
-    ]
-
-
 def test_a_file_that_cannot_be_read_leaves_no_backup(walked: Any, site: Path, tmp_path: Path) -> None:
     write(site, {"open": "", "secret": "x"})
     (site / "secret").chmod(0)

@@ -297,20 +297,22 @@ def test_a_directory_that_cannot_be_listed_is_not_called_empty(keeper: Any, tmp_
         keeper.backup()
 
 
-def test_a_file_that_grows_while_it_is_read_is_named(keeper: Any, data: Path, tmp_path: Path) -> None:
+def test_a_file_that_grows_while_it_is_read_is_named_only_by_the_restore(
+    keeper: Any, data: Path, tmp_path: Path
+) -> None:
     (data / "log").write_bytes(bytes(1 << 20))
     grow = f"--checkpoint=20 --checkpoint-action=exec=\"echo >>'{data}/log'\""
     keeper.via = with_tool(tmp_path, "tar", f'[ "$1" = --help ] || set -- {grow} "$@"')
 
     keeper.backup()
 
-    assert keeper.reporter.warnings() == ["files.changed"]
+    assert keeper.reporter.warnings() == []
     keeper.approval.answer = False
     keeper.restore()
     assert f"changed during the backup: {data}/log" in keeper.approval.plans[-1].notes
 
 
-def test_files_that_come_and_go_are_no_error_and_named(keeper: Any, data: Path, tmp_path: Path) -> None:
+def test_files_that_come_and_go_are_ordinary(keeper: Any, data: Path, tmp_path: Path) -> None:
     """As with sessions and caches: a file is listed, then deleted before it is read."""
     (data / "sub" / "a").write_bytes(bytes(1 << 20))
     for number in range(50):
@@ -328,4 +330,4 @@ def test_files_that_come_and_go_are_no_error_and_named(keeper: Any, data: Path, 
     result = keeper.backup()
 
     assert result.snapshot
-    assert keeper.reporter.warnings() == ["files.moved"]
+    assert keeper.reporter.warnings() == []

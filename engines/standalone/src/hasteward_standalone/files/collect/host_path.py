@@ -31,7 +31,8 @@ def host_path(context: EngineContext, where: Place, path: str) -> str | None:
     identity, real, mounts = os.fsdecode(answer.stdout).split("\0", 2)
     for file in _candidates(Path(real, name), mounts):
         with contextlib.suppress(OSError):
-            inodes = [f"{status.st_dev}:{status.st_ino}" for status in (file.parent.lstat(), file.lstat())]
+            parent = file if name == "." else file.parent
+            inodes = [f"{status.st_dev}:{status.st_ino}" for status in (parent.lstat(), file.lstat())]
             if identity.split() == [Path(BOOT_ID_FILE).read_text(encoding="ascii").strip(), *inodes]:
                 return str(file)
     return None

@@ -8,11 +8,13 @@ import stat
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from hasteward import Algorithm, EngineContext, Place, download
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.acl import acl_owners
 from hasteward_standalone.files.collect.outline import SERVER_FILES, Outline
+from hasteward_standalone.files.collect.scripts import reading_argv
 from hasteward_standalone.files.collect.shell import PREFIX
 
 #: Prints the directories, an empty name, then all other entries. Unreadable entries are not reported here.
@@ -22,9 +24,31 @@ find . -name '{PREFIX}*' -prune -o -type d -print0 2>/dev/null
 printf '\\0'
 find . -name '{PREFIX}*' -prune -o ! -type d -print0 2>/dev/null
 exit 0"""
+#: Prints records such as ``81a4 1024 1767225600 1767225600 131 ./a.pdf/``: the mode in hexadecimal, size,
+#: mtime, ctime, inode and name. In a minimal image without find or stat, it prints only an empty line.
+_STATUS = f"""cd -- "$1" || exit
+find . -name '{PREFIX}*' -prune -o -exec stat -c '%f %s %Y %Z %i %n/' {{}} + 2>/dev/null
+echo"""
 #: After this many entries, only the ACLs of directories are read, which files usually inherit. A further
 #: system call for each file would slow down the backup of a large tree.
 _ACL_ENTRIES = 10_000
+
+
+class FileStatus(NamedTuple):
+    """What stat says of the entry `path`, which is relative to its directory. Times are in whole seconds."""
+
+    path: str
+    mode: int
+    size: int
+    mtime: int
+    ctime: int
+    inode: int
+
+    @classmethod
+    def of(cls, path: str, status: os.stat_result) -> FileStatus:
+        """Convert the status of a file of this machine."""
+        mtime = status.st_mtime_ns // 10**9
+        return cls(path, status.st_mode, status.st_size, mtime, status.st_ctime_ns // 10**9, status.st_ino)
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,11 +78,43 @@ class Finder:
         what = f"the list of the files in {folder}"
         download(self.context, self.where, argv, write, what=what, algorithm=self.algorithm)
 
+    def stat_all(self, folder: str, exclude: Patterns, take: Callable[[FileStatus], object]) -> bool:
+        """Call `take` for each entry below `folder` that is not excluded.
+
+        Return False if the directory cannot be listed, as in an image without find or stat.
+        """
+        unfinished_record = b""
+
+        def write(data: bytes | memoryview) -> None:
+            """Split the next chunk of the output into records. A name may have line breaks."""
+            nonlocal unfinished_record
+            *records, unfinished_record = (unfinished_record + data).split(b"/\n")
+            for record in records:
+                status = _parse_status(record.decode("utf-8", "surrogateescape"))
+                if status and not exclude.matches(status.path):
+                    take(status)
+
+        argv = reading_argv(_STATUS, folder)
+        what = f"the sizes in {folder}"
+        listing = download(self.context, self.where, argv, write, what=what, algorithm=self.algorithm)
+        return listing.length > len("\n")
+
     def all(self, folder: str) -> dict[str, bool]:
         """Return every relative path below `folder`, mapped to whether it is a directory."""
         listing: dict[str, bool] = {}
         self.walk(folder, listing.__setitem__)
         return listing
+
+
+def _parse_status(record: str) -> FileStatus | None:
+    """Parse a record of `_STATUS`. Return None for the directory itself."""
+    figures, _, path = record.partition(" ./")
+    try:
+        mode, *numbers = figures.split(" ")
+        size, mtime, ctime, inode = map(int, numbers)
+        return FileStatus(path, int(mode, 16) & 0xFFFF, size, mtime, ctime, inode) if path else None
+    except ValueError:
+        return None
 
 
 def _add_owners(outline: Outline, path: str, status: os.stat_result, entry_count: int) -> None:

@@ -20,6 +20,6 @@ def reading_argv(script: str, *arguments: str) -> list[str]:
     return ["sh", "-c", "trap '' TERM\n" + script, "sh", *arguments]
 
 
-def as_fed(line: str) -> str:
-    """Return a line of a `feed` with the same bytes, in which no Unicode line separator is left to end it."""
-    return line.encode("utf-8", "surrogateescape").decode("ascii", "surrogateescape")
+def as_fed(text: str) -> str:
+    """Return text for a `feed`: it has the same bytes, but no Unicode separator that would end a line."""
+    return text.encode("utf-8", "surrogateescape").decode("ascii", "surrogateescape")

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from hasteward import EngineContext, Place, RunFailed, capture
-from hasteward_standalone.files.collect.scripts import changing_argv, reading_argv
+from hasteward_standalone.files.collect.scripts import as_fed, changing_argv, reading_argv
 
 #: prefix of all names that hasteward creates in a saved directory
 PREFIX = ".hasteward-"
@@ -54,7 +54,9 @@ l=$(ls -A -- "$1") || exit 1
 [ -n "$(printf '%s\\n' "$l" | LC_ALL=C grep -v -e "^$3" -e '^lost+found$')" ] || { echo empty; exit 0; }
 [ -z "$4" ] || { trap 'exit 143' TERM PIPE; du -sk -- "$1/" | cut -f1; exit; }
 echo 0"""
-_RESOLVE = r"""for p; do printf '%s\0' "$(readlink -f "$p" || readlink "$p")"; done 2>/dev/null"""
+#: a directory is resolved without starting a program
+_RESOLVE = """if cd -P -- "$p"; then printf %s "$PWD"
+else t=$(readlink -f "$p" || readlink "$p"); printf %s "$t"; fi"""
 #: the number of paths that fit into the URL of a Kubernetes exec request
 _PATHS_PER_EXEC = 30
 
@@ -102,13 +104,26 @@ def filter_paths(
         )
 
 
+def ask_about_paths(context: EngineContext, where: Place, code: str, paths: Sequence[str]) -> list[str]:
+    """Run the shell `code` with each of the absolute `paths` in $p, and return what it prints for each.
+
+    One script gets all paths on its input, so there may be any number.
+    """
+    if not paths:
+        return []
+    script = f"{NEXT_PATH}while next_path; do {{ {code}\n}} </dev/null 2>/dev/null; printf '\\0'; done"
+    lines = (re.sub(r"[\x00-\x1f\\]", lambda match: f"\\0{ord(match[0]):03o}", path) for path in paths)
+    answer = capture(context, where, reading_argv(script), feed=as_fed("\n".join(lines)))
+    *answers, _ = answer.stdout.decode("utf-8", "surrogateescape").split("\0")
+    if len(answers) != len(paths):
+        raise RunFailed(f"{paths[0]} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread")
+    return answers
+
+
 def resolve_links(context: EngineContext, where: Place, paths: Sequence[str]) -> Iterator[str]:
     """Yield each absolute path with its symbolic links resolved, even if the target does not exist."""
-    for start in range(0, len(paths), _PATHS_PER_EXEC):
-        batch = paths[start : start + _PATHS_PER_EXEC]
-        targets = script_output(context, where, _RESOLVE, *batch).split("\0")[:-1]
-        for path, target in zip(batch, targets, strict=True):
-            yield posixpath.normpath(posixpath.join(posixpath.dirname(path), target)) if target else path
+    for path, target in zip(paths, ask_about_paths(context, where, _RESOLVE, paths), strict=True):
+        yield posixpath.normpath(posixpath.join(posixpath.dirname(path), target)) if target else path
 
 
 def run_restore_command(

@@ -41,7 +41,7 @@ for number, name in enumerate(sys.argv[2:]):
     except OSError:
         pass
 """
-_FIND = rf"""cd -- "$1" && stat -c %s . >/dev/null && awk 'BEGIN {{}}' || exit
+_FIND = rf"""cd -- "$1" && stat -c %s . >/dev/null && find . -prune >/dev/null && awk 'BEGIN {{}}' || exit
 find . -name '{PREFIX}*' -prune -o -type f -exec stat -c '%s %n' {{}} + 2>/dev/null |
   LC_ALL=C awk '$1 > 0 && $1 % {_PAGE} == 0' | while IFS= read -r line; do
     name=${{line#* }}

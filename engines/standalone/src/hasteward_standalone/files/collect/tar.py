@@ -31,6 +31,7 @@ _CREATE = (
 )
 #: A pattern without ``?``, ``[^a]`` and ``[é]``, which match one byte of a character in some locales.
 _IN_ANY_LOCALE = re.compile(r"(?:\\.|[^?[\\]|\[[0-9A-Za-z_-]+\])*")
+_CHANGED = re.compile(r"^changed: \./(.*)$", re.MULTILINE)
 _KIND = "tar --help 2>&1 | grep -q -- --xattrs-include && echo gnu; exit 0"
 #: prints whether a directory has content that only GNU tar can extract: sparse files, long names, huge files
 _SPECIAL = r"""trap 'exit 143' TERM PIPE
@@ -69,13 +70,11 @@ printf '%s\n' "$said" | {
     name=${line#*: }
     case $line in
     '' | *': socket ignored' | *'error exit delayed'* | *'failure status due to previous errors') ;;
-    *': ./'*': File removed before we read it' | *': ./'*': No such file or directory')
-      printf '%s\n' "$line" ;;
+    *': ./'*': File removed before we read it' | *': ./'*': No such file or directory') ;;
     *': File shrank by '*) printf 'changed: %s\n' "${name%: File shrank by *}" ;;
     *': file changed as we read it')
       name=${name%: file changed as we read it}
-      [ -d "$name" ] && [ ! -L "$name" ] || line="changed: $name"
-      printf '%s\n' "$line" ;;
+      [ -d "$name" ] && [ ! -L "$name" ] || printf 'changed: %s\n' "$name" ;;
     *) failed="$failed$line
 " ;;
     esac
@@ -135,10 +134,22 @@ class Tar:
             return ""
         return body if at_any_depth else f"./{body}"
 
+    def changed(self, stderr: str) -> list[str]:
+        """Return the relative paths that `READ` has named as changed."""
+        names = list(dict.fromkeys(_CHANGED.findall(stderr)))
+        return list(map(_unquoted, names)) if self.gnu else names
+
     @property
     def extract(self) -> Sequence[str]:
         """The options to extract an archive with all attributes."""
         return _ATTRIBUTES if self.gnu else ()
+
+
+def _unquoted(name: str) -> str:
+    """Undo the escapes in a message of GNU tar, which are those of C, and one for the colon."""
+    quoted = name.encode("utf-8", "surrogateescape")
+    plain = re.sub(rb"\\([^0-7abfnrtv\\])|(\\.)", lambda escape: escape[1] or escape[2], quoted)
+    return plain.decode("unicode_escape").encode("latin-1").decode("utf-8", "surrogateescape")
 
 
 def _exclusion_line(path: str) -> str:

@@ -2,25 +2,11 @@
 
 from __future__ import annotations
 
-import stat
-import tarfile
 import zlib
 from collections import Counter
 from collections.abc import Iterable
 
-from hasteward import EngineContext, Place, download
-from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.files.collect.scripts import reading_argv
-from hasteward_standalone.files.collect.shell import PREFIX, printable_name
-from hasteward_standalone.files.collect.tar import Tar
-
-#: Prints lines such as ``81a4 1024 1767225600 ./a.pdf``: the mode in hexadecimal, size, mtime and name.
-#: In a minimal image without find or stat, it prints only an empty line.
-_LIST = f"""cd -- "$1" || exit
-find . -name '{PREFIX}*' -prune -o -exec stat -c '%f %s %Y %n' {{}} + 2>/dev/null
-echo"""
-#: GNU tar writes an extended header of two blocks before the ordinary one
-_GNU_HEADER = 3 * tarfile.BLOCKSIZE
+from hasteward_standalone.files.collect.shell import printable_name
 
 
 class Usage:
@@ -71,45 +57,3 @@ class Usage:
     def in_volume(self, volume: str) -> int:
         """Return the bytes in a volume inside the directory, given its full path."""
         return self._volumes[f"{volume.removeprefix(f'{self._folder}/')}/"]
-
-
-def measure_stream(
-    context: EngineContext, where: Place, folder: str, *, volumes: Iterable[str], exclude: Patterns, tar: Tar
-) -> Usage | None:
-    """Estimate the bytes that a directory's entries take in a tar, for the comparison between backups.
-
-    `volumes` are the mount points inside it, which get totals of their own. Return None if the directory
-    cannot be listed, as in an image without find or stat.
-    """
-    usage = Usage(folder, volumes)
-    header = _GNU_HEADER if tar.gnu else tarfile.BLOCKSIZE
-    rest = b""
-
-    def count(line: str) -> None:
-        """Add a line of `_LIST` to the usage."""
-        figures, _, path = line.partition(" ./")
-        try:
-            mode_text, size_text, modified_text = figures.split(" ")
-            mode = int(mode_text, 16) & 0xFFFF
-            size = int(size_text)
-            modified = int(modified_text)
-        except ValueError:
-            return  # the directory itself, or the rest of a name with a line break
-        if not path or exclude.matches(path):
-            return
-        padding = -size % tarfile.BLOCKSIZE
-        content = size + padding if stat.S_ISREG(mode) else 0
-        usage.add(path, header + content, modified)
-        if stat.S_ISLNK(mode):
-            usage.links.append(path)
-
-    def write(data: bytes | memoryview) -> None:
-        """Count each complete line of the listing, and keep an incomplete last line for the next chunk."""
-        nonlocal rest
-        *lines, rest = (rest + data).split(b"\n")
-        for line in lines:
-            count(line.decode("utf-8", "surrogateescape"))
-
-    argv = reading_argv(_LIST, folder)
-    listing = download(context, where, argv, write, what=f"the sizes in {folder}", algorithm=tar.algorithm)
-    return usage if listing.length > len("\n") else None

@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import glob
-from collections.abc import Callable, Collection
-from dataclasses import dataclass, replace
+import stat
+import tarfile
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field, replace
 
 from hasteward import DumpProof, EngineContext, HastewardError, Manifest, Place, RestoreSource, Warned
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.files.collect.backup import FILES
+from hasteward_standalone.files.collect.backup import FILES, SQLITE
+from hasteward_standalone.files.collect.listing import FileStatus
 from hasteward_standalone.files.collect.mounts import DirectoryParts
+from hasteward_standalone.files.collect.shell import printable_name
+from hasteward_standalone.files.collect.sqlite import recognize_databases
 from hasteward_standalone.files.collect.tar import Tar
-from hasteward_standalone.files.collect.usage import Usage, measure_stream
+from hasteward_standalone.files.collect.usage import Usage
 from hasteward_standalone.files.dump.gaps import (
     VOLUME_STATES,
     VOLUMES,
@@ -22,22 +27,74 @@ from hasteward_standalone.files.dump.gaps import (
     recorded_volumes,
 )
 from hasteward_standalone.files.dump.links import LINKS, check_links
+from hasteward_standalone.files.dump.sqlite_sizes import DATA_BYTES, corrected_sizes
+from hasteward_standalone.files.plan import SIDECARS, sidecars_of
 from hasteward_standalone.resources import saved_folders
+
+#: GNU tar writes an extended header of two blocks before the ordinary one
+_GNU_HEADER = 3 * tarfile.BLOCKSIZE
 
 
 @dataclass(slots=True)
-class _Directory:
-    """The volumes that are watched in a saved directory, and its `usage` if that could be measured."""
+class MeasuredDirectory:
+    """A saved directory, which is measured after it was read, and the volumes that are watched in it.
 
+    A SQLite database counts with the size of its consistent copy, and its sidecars do not count. SQLite
+    removes them when the database is closed, and nothing is lost by that.
+    """
+
+    folder: str
     exclude: Patterns
     mounts: list[str]
     recorded: dict[str, VolumeState]
-    usage: Usage | None = None
+    #: the tar that has saved it, whose headers count too; None for a tree
+    tar: Tar | None
+    #: the length of each consistent copy, by full path
+    copies: Mapping[str, int]
+    #: whether its files could be listed
+    is_measured: bool = True
+    usage: Usage = field(init=False)
+    #: the bytes in its tar of each file that is named like a sidecar, by relative path
+    in_tar: dict[str, int] = field(default_factory=dict)
+    #: the full paths of its databases, including those that are known only by their sidecars
+    databases: set[str] = field(default_factory=set)
+    _like_sidecars: list[FileStatus] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self.usage = Usage(self.folder, [*self.mounts, *self.recorded])
+
+    def add(self, status: FileStatus) -> None:
+        """Count an entry. One that is named like a sidecar waits for `finish`."""
+        if stat.S_ISLNK(status.mode):
+            self.usage.links.append(status.path)
+        if stat.S_ISREG(status.mode) and status.path.endswith(SIDECARS):
+            self._like_sidecars.append(status)
+        else:
+            self._count(status)
+
+    def finish(self, context: EngineContext, where: Place, databases: Collection[str]) -> None:
+        """Count the files that are only named like sidecars. `databases` are relative paths."""
+        stems = {status.path.rpartition("-")[0] for status in self._like_sidecars}
+        unknown = sorted(stems.difference(databases))
+        known = {*databases, *recognize_databases(context, where, self.folder, unknown)}
+        self.databases = {f"{self.folder}/{path}" for path in known}
+        for status in self._like_sidecars:
+            if status.path.rpartition("-")[0] not in known:
+                self._count(status)
 
     @property
-    def volumes(self) -> list[str]:
-        """The volumes that are mounted now, and the volumes that the last backup recorded."""
-        return [*self.mounts, *self.recorded]
+    def sidecars_in_tar(self) -> int:
+        """The bytes of SQLite's sidecars in the directory's tar."""
+        sidecars = sidecars_of(self.databases)
+        return sum(size for path, size in self.in_tar.items() if f"{self.folder}/{path}" in sidecars)
+
+    def _count(self, status: FileStatus) -> None:
+        size = (
+            self.copies.get(f"{self.folder}/{status.path}", status.size) if stat.S_ISREG(status.mode) else 0
+        )
+        if self.tar:
+            size += -size % tarfile.BLOCKSIZE + (_GNU_HEADER if self.tar.gnu else tarfile.BLOCKSIZE)
+        self.usage.add(status.path, size, status.mtime)
 
 
 class Comparison:
@@ -64,20 +121,7 @@ class Comparison:
         self._previous = previous
         self._earlier = earlier
         self._may_be_empty = may_be_empty
-        self._directories: dict[str, _Directory] = {}
-
-    def begin_tree(self, parts: DirectoryParts, exclude: Patterns) -> Usage:
-        """Return the usage of a local directory, for the caller to fill while it walks the files."""
-        directory = self._register(parts, exclude)
-        directory.usage = Usage(parts.folder, directory.volumes)
-        return directory.usage
-
-    def measure_stream(self, parts: DirectoryParts, exclude: Patterns, tar: Tar) -> None:
-        """Measure a directory that was saved as a tar."""
-        directory = self._register(parts, exclude)
-        directory.usage = measure_stream(
-            self._context, self._where, parts.folder, volumes=directory.volumes, exclude=exclude, tar=tar
-        )
+        self._directories: dict[str, MeasuredDirectory] = {}
 
     def conclude(self, proof: DumpProof) -> DumpProof:
         """Report volumes that have lost their files, and links that have replaced saved data.
@@ -89,7 +133,7 @@ class Comparison:
         links: list[str] = []
         samples: dict[str, str] = {}
         for name, directory in self._directories.items():
-            usage = directory.usage
+            usage = directory.usage if directory.is_measured else None
             own = check_volumes(
                 self._context, self._where, mounts=directory.mounts, recorded=directory.recorded, usage=usage
             )
@@ -104,24 +148,53 @@ class Comparison:
         catalog[LINKS] = check_links(
             self._context, self._where, links, exclusions, self._previous(), present=sizes
         )
-        may_shrink = tuple(map(glob.escape, self._may_be_empty))
-        return replace(proof, catalog=catalog, file_sizes=sizes, may_shrink=may_shrink)
+        may_shrink = list(self._may_be_empty)
+        databases = {name for directory in self._directories.values() for name in directory.databases}
+        if databases and sizes:
+            folders = sum(sizes[name] for name in self._directories)
+            catalog[DATA_BYTES] = folders + sum(proof.catalog[SQLITE].values())
+            previous = self._previous()
+            if previous and DATA_BYTES not in previous.manifest.catalog:
+                catalog["earlier_sizes"] = {
+                    previous.manifest.run: self._corrected(previous, databases, sizes)
+                }
+                # This closes the gaps that earlier releases have opened for them.
+                may_shrink += map(printable_name, sidecars_of(databases))
+        return replace(
+            proof, catalog=catalog, file_sizes=sizes, may_shrink=tuple(map(glob.escape, may_shrink))
+        )
+
+    def _corrected(
+        self, previous: RestoreSource, databases: Collection[str], sizes: Mapping[str, int]
+    ) -> dict[str, int]:
+        """Return `corrected_sizes`. If the last backup cannot be read, its sizes count as they are."""
+        try:
+            return corrected_sizes(previous, [*map(printable_name, databases)], sizes)
+        except HastewardError as error:
+            text = f"the SQLite databases could not be compared with the last backup: {error.message}"
+            self._context.reporter.emit(Warned("files.not_compared", f"{text}; run `hasteward check`"))
+            return {}
 
     def _file_sizes(self, proof: DumpProof) -> dict[str, int]:
         """Return the size of each directory and of its top-level entries; empty if any was not measured."""
         streamed = {section.name: section.length for section in proof.sections if section.kind == FILES}
         sizes: dict[str, int] = {}
         for name, directory in self._directories.items():
-            if directory.usage is None:
+            if not directory.is_measured:
                 return {}
-            sizes[name] = streamed.get(name, directory.usage.total)
+            sizes[name] = (
+                streamed[name] - directory.sidecars_in_tar if directory.tar else directory.usage.total
+            )
             sizes |= directory.usage.entries
         return sizes
 
-    def _register(self, parts: DirectoryParts, exclude: Patterns) -> _Directory:
-        """Register a directory with the volumes to watch: mounted now, or recorded by the last backup.
+    def measure(
+        self, parts: DirectoryParts, exclude: Patterns, *, tar: Tar | None, copies: Mapping[str, int]
+    ) -> MeasuredDirectory:
+        """Return a directory for the caller to fill with its files.
 
-        Volumes that are excluded or may be empty are not watched.
+        Its volumes are watched if they are mounted now or were recorded by the last backup, unless they are
+        excluded or may be empty.
         """
 
         def is_watched(path: str) -> bool:
@@ -131,7 +204,8 @@ class Comparison:
 
         recorded = recorded_volumes(self._last_backup_with(parts.folder), parts.folder)
         watched = {path: state for path, state in recorded.items() if is_watched(path)}
-        directory = _Directory(exclude, list(filter(is_watched, parts.mounts)), watched)
+        mounts = list(filter(is_watched, parts.mounts))
+        directory = MeasuredDirectory(parts.folder, exclude, mounts, watched, tar, copies)
         self._directories[parts.folder] = directory
         return directory
 

@@ -1,4 +1,4 @@
-"""Gaps of a directory: running servers, and volumes that have gone."""
+"""Gaps of a directory: running servers, attributes that tar drops, and volumes that have gone."""
 
 from __future__ import annotations
 
@@ -6,8 +6,9 @@ import shlex
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import TypedDict
 
-from hasteward import EngineContext, Gap, Manifest, Place
-from hasteward_standalone.facts.patterns import escaped
+from hasteward import EngineContext, Gap, Manifest, Place, Warned, some_of
+from hasteward_standalone.facts.patterns import Patterns, escaped
+from hasteward_standalone.files.collect.attributes import files_with_attributes
 from hasteward_standalone.files.collect.outline import Outline, live_servers
 from hasteward_standalone.files.collect.shell import measure, printable_name
 from hasteward_standalone.files.collect.usage import Usage
@@ -45,7 +46,24 @@ def check_servers(context: EngineContext, where: Place, folder: str, outline: Ou
             f"back the server up with --db-type {kind} (for a container, the label db-type) {instead}, or"
             " stop it during the backup"
         )
-        context.reporter.emit(Gap("files.live_database", text, subject=printable_name(path), hint=hint))
+        context.reporter.emit(
+            Gap("files.live_database", text, subject=printable_name(path), hint=hint, torn=(path,))
+        )
+
+
+def check_attributes(context: EngineContext, where: Place, folder: str, exclude: Patterns) -> None:
+    """Report a gap if files in `folder` have attributes that another tar than GNU's drops."""
+    lacks = f"the tar in {where} does not save ACLs, extended attributes or capabilities"
+    paths = files_with_attributes(context, where, folder)
+    if paths is None:
+        text = (
+            f"{lacks}, and without python3 there it is not known whether {folder} has any; GNU tar saves them"
+        )
+        context.reporter.emit(Warned("files.plain_tar", text))
+    elif names := [printable_name(f"{folder}/{path}") for path in sorted(paths) if not exclude.matches(path)]:
+        hint = "install GNU tar there (apk add tar), or back the directory up from its host"
+        text = f"{lacks}, which these have: {some_of(names)}"
+        context.reporter.emit(Gap("files.plain_tar", text, subject=folder, hint=hint))
 
 
 class VolumeState(TypedDict):
@@ -97,6 +115,10 @@ def check_volumes(
             states[path] = VolumeState(bytes=recorded[path]["bytes"], missed=True)
         elif is_mounted and not obstacle:
             states[printable_name(path)] = VolumeState(bytes=size, missed=False)
+        elif not is_mounted:
+            now = "has gone" if obstacle == "absent" else "is saved with the files in its mount point"
+            text = f"{path} was a volume at the last backup, and {now}; if it is still needed, mount it"
+            context.reporter.emit(Warned("files.unmounted", text))
     return states
 
 

@@ -1,7 +1,7 @@
-"""Finds the files and folders that were saved before, and are now symbolic links to data outside the backup.
+"""Finds the symbolic links that lead to data outside the backup.
 
-A link is saved as a link. So when a folder moves to a larger disk and a link takes its place, the application
-works as before, and the backups silently lack its data.
+A link is saved as a link. So when the uploads are on a larger disk and a link leads there, the application
+works, and the backups silently lack its data.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ import shlex
 from collections.abc import Collection, Mapping, Sequence
 from datetime import timedelta
 from itertools import islice
-from typing import Any
+from typing import Any, NamedTuple
 
-from hasteward import EngineContext, Gap, HastewardError, Manifest, Place, RestoreSource, Warned
+from hasteward import EngineContext, Gap, HastewardError, Manifest, Place, RestoreSource, Warned, some_of
 from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.backup import DirectoryBackup
 from hasteward_standalone.files.collect.contents import saved_nodes
-from hasteward_standalone.files.collect.shell import printable_name, resolve_links
+from hasteward_standalone.files.collect.shell import ask_about_paths, printable_name, resolve_links
 from hasteward_standalone.files.dump.gaps import exclude_option
 
 #: In the catalog: digests of the ``ordinary`` links, and of those that have ``replaced`` saved data. Only a
@@ -37,6 +37,31 @@ _RECORDED = 100_000
 _NO_DATA = re.compile(r"/(dev/(?!shm/)|proc/|sys/|run/(systemd|resolvconf|NetworkManager)/)")
 #: Packages and tools such as timedatectl turn files of /etc into links to these directories.
 _PACKAGED = re.compile(r"/(usr/share|(usr/)?(lib|lib64|libexec|bin|sbin))/")
+#: Nobody keeps data here. That excuses a link from being a gap, unless it has replaced something saved.
+_OF_SYSTEM = re.compile(
+    r"/(usr/)?$|/(usr/(local/)?)?(share|include|lib|lib32|lib64|libexec|bin|sbin)/|/usr/src/(linux|kernels)"
+    r"|/(boot|snap|nix/store|gnu/store|run(?!/media/)|var/(log|cache|lock|run))/"
+    r"|/etc/(ssl/certs|pki/ca-trust|localtime|hosts|resolv\.conf)/"
+)
+#: the link of a program, as in a virtualenv, or of a choice among packages
+_OF_PROGRAM = re.compile(r"/(s?bin|\.bin|etc/alternatives)/[^/]+$")
+# shellcheck shell=sh
+# shellcheck disable=SC2154  # `ask_about_paths` sets $p
+#: Prints ``folder`` or ``file`` if $p has data: a folder that is not known to be empty, or a file that is no
+#: program.
+_KIND_OF_DATA = r"""if [ -d "$p" ]; then
+  first=$(ls -A -- "$p" | grep -v -x 'lost+found' | head -n 1)
+  if [ -n "$first" ] || [ ! -r "$p" ]; then printf folder; fi
+elif [ -f "$p" ] && [ -s "$p" ]; then
+  case $(head -c 4 "$p" | tr -d '\000') in '#!'* | ?ELF) [ -x "$p" ] ;; *) false ;; esac || printf file
+fi"""
+
+
+class _Target(NamedTuple):
+    """Where a link leads that is not saved. It `is_excluded` if it is in a saved directory."""
+
+    path: str
+    is_excluded: bool
 
 
 def check_links(
@@ -48,12 +73,13 @@ def check_links(
     *,
     present: Collection[str],
 ) -> dict[str, Any]:
-    """Report a gap for each symbolic link that has replaced saved data and points outside the backup.
+    """Report a gap for each symbolic link that leads out of the backup, to data or in place of saved data.
 
     Return the catalog entry that the next backup compares with. `folders` are the saved directories with
     their exclusions, and `present` the names in the new backup's `file_sizes`. All paths are absolute.
     """
     digests = {link: _digest(link) for link in links}
+    outward = _outward_links(context, where, links, folders)
     hiding: dict[str, str] = {}
     gone: dict[str, str] = {}
     if previous is not None:
@@ -61,13 +87,11 @@ def check_links(
         # The last backup has sorted its links into harmless ones, and those that had replaced data.
         ordinary = set(recorded.get("ordinary", "").split())
         replaced = set(recorded.get("replaced", "").split())
-        outward = _outward_links(
-            context, where, [link for link in links if digests[link] not in ordinary], folders
-        )
+        unsorted = {link: target.path for link, target in outward.items() if digests[link] not in ordinary}
         had_data = replaced | set(recorded.get("gone", ()))
-        new = {link for link in outward if digests[link] not in had_data}
+        new = {link for link in unsorted if digests[link] not in had_data}
         harmless = new - _saved_before(context, previous, new)
-        hiding = {link: target for link, target in outward.items() if link not in harmless}
+        hiding = {link: target for link, target in unsorted.items() if link not in harmless}
         gone = _lately_gone(context, previous.manifest, present, ordinary_links=ordinary)
     for link, target in hiding.items():
         text = (
@@ -81,12 +105,41 @@ def check_links(
         context.reporter.emit(
             Gap("files.symlink", text, subject=printable_name(link), missing=True, hint=hint)
         )
+    _report_outside_data(context, where, {link: outward[link] for link in outward if link not in hiding})
     others = sorted(digests[link] for link in links if link not in hiding)
     return {
         "ordinary": " ".join(others[:_RECORDED]),
         "replaced": " ".join(sorted(digests[link] for link in hiding)[:_RECORDED]),
         "gone": gone,
     }
+
+
+def _report_outside_data(context: EngineContext, where: Place, outward: Mapping[str, _Target]) -> None:
+    """Report a gap for each folder outside the backup with data that some of the `outward` links lead to."""
+    targets = {
+        link: target.path
+        for link, target in sorted(outward.items())
+        if not (target.is_excluded or _belongs_to_system(link, target.path))
+    }
+    paths = sorted(set(targets.values()))
+    kinds = dict(zip(paths, ask_about_paths(context, where, _KIND_OF_DATA, paths), strict=True))
+    links_by_folder: dict[str, list[str]] = {}
+    for link, target in targets.items():
+        if kinds[target]:
+            folder = target if kinds[target] == "folder" else posixpath.dirname(target)
+            links_by_folder.setdefault(printable_name(folder), []).append(link)
+    for folder, links in links_by_folder.items():
+        text = f"{folder} is not saved, though a link leads there: {some_of([*map(printable_name, links)])}"
+        hint = f"add --path {shlex.quote(folder)}; if it needs no backup here, accept the gap"
+        # It is not `missing`, because that says that an earlier backup has the data.
+        context.reporter.emit(Gap("files.symlink", text, subject=folder, hint=hint))
+
+
+def _belongs_to_system(link: str, target: str) -> bool:
+    """Return whether a link leads to what packages install, or to logs, caches and sockets."""
+    if _OF_PROGRAM.search(link) or ("/etc/" in link and target.startswith("/usr/")):
+        return True
+    return _OF_SYSTEM.match(f"{target.rstrip('/')}/") is not None
 
 
 def _lately_gone(
@@ -115,7 +168,7 @@ def _digest(path: str) -> str:
 
 def _outward_links(
     context: EngineContext, where: Place, links: Sequence[str], folders: Mapping[str, Patterns]
-) -> dict[str, str]:
+) -> dict[str, _Target]:
     """Return the links that point to data outside the backup, each with its target.
 
     The target need not exist, because its disk may be unmounted.
@@ -126,16 +179,19 @@ def _outward_links(
     targets = map(os.path.realpath, paths) if is_here(where) else resolve_links(context, where, paths)
     real = dict(zip(paths, targets, strict=True))
 
-    def is_saved(target: str) -> bool:
+    outward = {}
+    for link in links:
+        target = real[link]
+        is_saved = is_excluded = False
         for folder, exclude in folders.items():
             inside = f"{real[folder]}/"
-            if target == real[folder]:
-                return True
-            if target.startswith(inside) and not exclude.matches(target.removeprefix(inside)):
-                return True
-        return False
-
-    return {link: real[link] for link in links if not is_saved(real[link]) and _may_be_data(link, real[link])}
+            if target.startswith(inside) and exclude.matches(target.removeprefix(inside)):
+                is_excluded = True
+            elif f"{target}/".startswith(inside):
+                is_saved = True
+        if not is_saved and _may_be_data(link, target):
+            outward[link] = _Target(target, is_excluded)
+    return outward
 
 
 def _may_be_data(link: str, target: str) -> bool:

@@ -6,9 +6,13 @@ import contextlib
 import os
 import re
 import shlex
+import stat
 import time
-from collections.abc import Callable, Collection, Sequence
+from array import array
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
+from math import floor
 from pathlib import Path
 from typing import Any
 
@@ -44,9 +48,9 @@ from hasteward_standalone.files.collect import sqlite
 from hasteward_standalone.files.collect.acl import acl_owners
 from hasteward_standalone.files.collect.backup import EMPTY, FILES, SQLITE
 from hasteward_standalone.files.collect.host_path import host_path
-from hasteward_standalone.files.collect.listing import Finder, local_files
+from hasteward_standalone.files.collect.listing import FileStatus, Finder, local_files
 from hasteward_standalone.files.collect.mounts import LOST_AND_FOUND, DirectoryParts, find_parts
-from hasteward_standalone.files.collect.outline import Outline, moved_folders, read_outline
+from hasteward_standalone.files.collect.outline import Outline, live_servers, moved_folders, read_outline
 from hasteward_standalone.files.collect.owners import OWNERS, owner_ids_by_name
 from hasteward_standalone.files.collect.search import search
 from hasteward_standalone.files.collect.shell import (
@@ -60,20 +64,27 @@ from hasteward_standalone.files.collect.shell import (
     printable_name,
 )
 from hasteward_standalone.files.collect.tar import GNU, PLAIN, READ, Tar, find_tar, needs_gnu_tar
+from hasteward_standalone.files.collect.tar_index import TarIndex
 from hasteward_standalone.files.collect.traces import read_traces
-from hasteward_standalone.files.collect.usage import Usage
-from hasteward_standalone.files.dump.comparison import Comparison
-from hasteward_standalone.files.dump.gaps import Earlier, check_servers, exclude_option, last_backup
+from hasteward_standalone.files.dump.changes import Changes, saved_as
+from hasteward_standalone.files.dump.comparison import Comparison, MeasuredDirectory
+from hasteward_standalone.files.dump.gaps import (
+    Earlier,
+    check_attributes,
+    check_servers,
+    exclude_option,
+    last_backup,
+)
+from hasteward_standalone.files.plan import SIDECARS, sidecars_of
 from hasteward_standalone.files.plan.undo import all_leftovers
 
 #: a tar ends with at least two zeroed blocks
 END_MARKER = bytes(512)
-_MOVED = re.compile("removed before we read it|No such file or directory|changed as we read it")
-_CHANGED = re.compile(r"^changed: \./(.*)$", re.MULTILINE)
 #: the most changed files that the manifest names, because it is read into memory
 _MAX_CHANGED_FILES = 100
 _BLOCK = 512
-_PLAIN_TAR = "does not save ACLs, extended attributes, capabilities or sparse files; GNU tar does"
+#: in the catalog: the folders with files that were rewritten while they were read
+_REWRITTEN = "rewritten"
 #: left out at every depth, because a subdirectory may have been restored by itself
 _OWN_NAMES = (
     f"{RECORD}*",
@@ -142,9 +153,9 @@ def dump(
 ) -> DumpProof:
     """Back up directories: as a restic tree if they are local and `trees` is given, otherwise as tars.
 
-    If folders are moved meanwhile, the backup is repeated once. Without `databases`, the directories are
-    assumed to be idle, and SQLite databases are saved as ordinary files. Without `previous`, nothing is
-    compared with the last backup.
+    If files are moved or rewritten meanwhile, the backup is repeated once. Without `databases`, the
+    directories are assumed to be idle, and SQLite databases are saved as ordinary files. Without `previous`,
+    nothing is compared with the last backup.
 
     No lock is taken, because that would write to the directory. Instead, the backup fails if a restore has
     run in the meantime.
@@ -155,46 +166,50 @@ def dump(
     paths = [part.path for parts in mounted for part in parts.parts]
     earlier_runs = _finished_runs(context, where, paths)
 
-    def survey() -> list[_Folder]:
-        """Inspect each directory: its size, its excluded paths and its SQLite databases."""
+    def survey(changes: Changes) -> list[_Folder]:
+        """Inspect each directory: its size, its files, its excluded paths and its SQLite databases."""
         surveyed = [
             _inspect_folder(context, where, parts, exclude, measured=trees is None) for parts in mounted
         ]
         for folder in surveyed:
             if trees:
-                _survey_for_tree(context, where, folder)
+                _survey_for_tree(context, where, folder, changes)
             else:
-                _survey_for_tar(Finder(context, where, tar.algorithm), folder, databases=databases)
+                _survey_for_tar(Finder(context, where, tar.algorithm), folder, changes, databases=databases)
         return surveyed
 
-    surveyed = survey()
+    changes = Changes(context, where)
+    surveyed = survey(changes)
     if nested := _restored_subdirectories(context, where, surveyed, walked=bool(trees)):
         earlier_runs |= _finished_runs(context, where, nested)
     _check_empty(context, where, surveyed, may_be_empty, earlier)
     _warn_of_unmatched_patterns(context, surveyed, exclude)
-    if not tar.gnu and not trees:
-        context.reporter.emit(Warned("files.plain_tar", f"the tar in {where} {_PLAIN_TAR}"))
     if not context.approve(_plan(cluster, where, surveyed, exclude)):
         return DumpProof(str(where), "", (), planned_only=True)
     end_orphans(context, where)
     context.reporter.emit(Progress("dump", 0, about=sum(folder.size for folder in surveyed)))
     for folder in surveyed:
         _check_gaps(context, where, folder)
+        if databases and not (tar.gnu or trees):
+            check_attributes(context, where, folder.name, folder.exclude)
     comparison = Comparison(context, where, previous, earlier, may_be_empty) if previous else None
     writer = SectionWriter(context, sink, tar.algorithm)
     for is_last_attempt in (False, True):
-        saving = _BackupPass(context, where, surveyed, comparison)
+        saving = _BackupPass(context, where, surveyed, comparison, changes)
         proof = saving.as_tree(trees, tar.algorithm) if trees else saving.as_stream(writer, tar)
         nested = _restored_subdirectories(context, where, surveyed, walked=bool(trees))
         _require_no_restore(context, where, paths + nested, earlier_runs)
-        moved = saving.moved()
-        if is_last_attempt or not moved or not (trees or writer.restart()):
+        disturbed = saving.worth_another_pass(previous)
+        if is_last_attempt or not disturbed or not (trees or writer.restart()):
             break
-        text = f"moved during the backup, which begins again: {some_of([*map(printable_name, moved)])}"
-        context.reporter.emit(Warned("files.moved", text))
-        surveyed = survey()
+        names = some_of([*map(printable_name, disturbed)])
+        context.reporter.emit(
+            Warned("files.moved", f"moved or rewritten during the backup, which begins again: {names}")
+        )
+        changes = Changes(context, where)
+        surveyed = survey(changes)
         _check_empty(context, where, surveyed, may_be_empty, earlier)
-    saving.report(moved)
+    saving.report()
     owners = {OWNERS: _owner_names(surveyed)} if trees else {}
     proof = replace(proof, catalog={**proof.catalog, **owners})
     return comparison.conclude(proof) if comparison else proof
@@ -278,7 +293,7 @@ def _restored_subdirectories(
     return paths
 
 
-def _survey_for_tree(context: EngineContext, where: Place, folder: _Folder) -> None:
+def _survey_for_tree(context: EngineContext, where: Place, folder: _Folder, changes: Changes) -> None:
     """Walk a directory of this machine, and fill in its size, owners, exclusions and SQLite databases."""
     candidates = []
     top = Path(folder.name).stat()
@@ -288,6 +303,7 @@ def _survey_for_tree(context: EngineContext, where: Place, folder: _Folder) -> N
         folder.name, folder.exclude, folder.excluded, folder.nested, folder.outline
     ):
         folder.has_files = True
+        changes.add_before(folder.name, FileStatus.of(path, status), folder.outline.time)
         # A sparse file counts by its blocks, and hard links share their file's size.
         folder.size += min(status.st_size, status.st_blocks * _BLOCK) // max(status.st_nlink, 1)
         if sqlite.may_be_database(status.st_size):
@@ -295,10 +311,11 @@ def _survey_for_tree(context: EngineContext, where: Place, folder: _Folder) -> N
     folder.databases = sorted(sqlite.databases_among(context, where, folder.name, candidates))
 
 
-def _survey_for_tar(finder: Finder, folder: _Folder, *, databases: bool) -> None:
+def _survey_for_tar(finder: Finder, folder: _Folder, changes: Changes, *, databases: bool) -> None:
     """Fill in the excluded paths of a directory that is saved as a tar.
 
-    With `databases`, also read its outline and find its SQLite databases. A failed search is only recorded.
+    With `databases`, also read its outline, list its files and find its SQLite databases. A failed search
+    is only recorded.
     """
 
     def take(path: str, is_directory: bool) -> None:
@@ -307,11 +324,16 @@ def _survey_for_tar(finder: Finder, folder: _Folder, *, databases: bool) -> None
             folder.excluded.append(path)
         folder.has_files = folder.has_files or not (is_directory or folder.exclude.matches(path))
 
+    def note(status: FileStatus) -> None:
+        if stat.S_ISREG(status.mode):
+            changes.add_before(folder.name, status, folder.outline.time)
+
     if folder.exclude:
         finder.walk(folder.name, take)
     if not databases:
         return
     folder.outline = read_outline(finder.context, finder.where, folder.name, folder.exclude, finder.algorithm)
+    finder.stat_all(folder.name, folder.exclude, note)
     try:
         paths = sqlite.find_databases(finder.context, finder.where, folder.name)
     except RunFailed as error:
@@ -366,7 +388,7 @@ def _check_gaps(context: EngineContext, where: Place, folder: _Folder) -> None:
     if folder.unsearched:
         text = f"SQLite databases in {name} are saved as files, as they cannot be found: {folder.unsearched}"
         context.reporter.emit(
-            Gap("files.sqlite", text, subject=name, hint=f"install stat and awk in {where}")
+            Gap("files.sqlite", text, subject=name, hint=f"install find, stat and awk in {where}")
         )
     check_servers(context, where, name, folder.outline)
 
@@ -394,7 +416,7 @@ def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude
         databases += [printable_name(f"{folder.name}/{path}") for path in folder.databases]
     if databases:
         steps.append(Step(f"copy through SQLite: {some_of(databases)}"))
-    notes = ["files are read one after the other; one that changes meanwhile is saved as it was read"]
+    notes = ["files are read one after the other, so they are not all of the same moment"]
     if exclude:
         notes.append(f"left out: {', '.join(exclude)}")
     for folder in folders:
@@ -406,28 +428,42 @@ def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude
 
 
 class _BackupPass:
-    """One attempt to save the directories. It is repeated once if folders were moved meanwhile."""
+    """One attempt to save the directories. It is repeated once if files were moved or rewritten meanwhile."""
 
     def __init__(
-        self, context: EngineContext, where: Place, folders: Sequence[_Folder], comparison: Comparison | None
+        self,
+        context: EngineContext,
+        where: Place,
+        folders: Sequence[_Folder],
+        comparison: Comparison | None,
+        changes: Changes,
     ) -> None:
         self._context = context
         self._where = where
         self._folders = folders
         self._comparison = comparison
+        self._changes = changes
         #: the length of each copy of a database
         self._copies: dict[str, int] = {}
         #: why each of the other databases has no copy
         self._copy_failures: dict[str, str] = {}
         self._outlines_after = {folder.name: Outline() for folder in folders}
+        #: the renamed folders that the backup may lack, and the renamed files that it does lack
+        self._moved: list[str] = []
+        #: the files that may be torn, by their folder
+        self._rewritten: dict[str, list[str]] = {}
 
-    def moved(self) -> list[str]:
-        """Return the folders that were renamed during this pass, so that the backup may lack them."""
-        before = [folder.outline for folder in self._folders]
-        return moved_folders(self._context, self._where, before, list(self._outlines_after.values()))
+    def worth_another_pass(self, previous: Callable[[], RestoreSource | None] | None) -> list[str]:
+        """Return the moved and rewritten paths, except where a second pass has not helped the last backup."""
+        last = previous() if previous and self._rewritten else None
+        in_vain = last.manifest.catalog.get(_REWRITTEN, ()) if last else ()
+        paths = list(self._moved)
+        for parent, files in self._rewritten.items():
+            paths += [] if parent in in_vain else files
+        return paths
 
-    def report(self, moved: Sequence[str]) -> None:
-        """Report a gap for SQLite databases without a consistent copy, and for the `moved` folders.
+    def report(self) -> None:
+        """Report a gap for SQLite databases without a consistent copy, and for moved and rewritten files.
 
         Call this only for the pass that is stored: the gaps of a discarded pass do not matter.
         """
@@ -435,12 +471,21 @@ class _BackupPass:
         for name, reason in self._copy_failures.items():
             text = f"{printable_name(name)} is not saved through SQLite, so it may be inconsistent: {reason}"
             hint = f"remove that cause, or leave the database out with {exclude_option(name)}"
-            emit(Gap("files.sqlite", text, subject=printable_name(name), hint=hint))
+            # The files of a database that nobody wrote to are as after a crash, so their restore is exact.
+            torn = (name,) if self._changes.has_changed((name, f"{name}-wal", f"{name}-journal")) else ()
+            emit(Gap("files.sqlite", text, subject=printable_name(name), hint=hint, torn=torn))
         for folder in self._folders:
-            if paths := [printable_name(path) for path in moved if path.startswith(f"{folder.name}/")]:
-                text = f"moved during the backup, and may be missing from it: {some_of(paths)}"
-                hint = "back up again; if folders are moved there all the time, give --exclude-path for them"
-                emit(Gap("files.moving", text, subject=folder.name, hint=hint))
+            if paths := tuple(path for path in self._moved if path.startswith(f"{folder.name}/")):
+                names = some_of([*map(printable_name, paths)])
+                text = f"moved during the backup, and may be missing from it: {names}"
+                hint = (
+                    "back up again; if files are moved there all the time, stop their writer for the backup"
+                )
+                emit(Gap("files.moving", text, subject=folder.name, hint=hint, torn=paths))
+        for parent, files in self._rewritten.items():
+            text = f"rewritten during the backup, and may be torn: {some_of([*map(printable_name, files)])}"
+            hint = f"stop their writer for the backup, or leave them out, as with {exclude_option(files[0])}"
+            emit(Gap("files.changed", text, subject=parent, hint=hint, torn=tuple(files)))
 
     def as_tree(self, trees: TreeSink, algorithm: Algorithm) -> DumpProof:
         """Let restic read the local directories itself, along with consistent copies of SQLite databases.
@@ -469,34 +514,68 @@ class _BackupPass:
             paths = list(real.values())
             if copies:
                 paths.append(scratch)
+            self._changes.begin()
             begun = time.time_ns()
             trees.save(paths, exclude)
         changed = []
         for folder in self._folders:
             changed += self._walk_again(folder, begun)
-        return DumpProof(
-            str(self._where), "", (), {**self._catalog(changed), "directories": real, "copies": copies}
-        )
+
+        def list_saved() -> Iterator[int]:
+            for name, stored in real.items():
+                for node in trees.list_saved(stored):
+                    if node.modified:
+                        yield saved_as(
+                            name + node.path.removeprefix(stored), floor(node.modified.timestamp())
+                        )
+
+        catalog = self._conclude(changed, list_saved, while_read=False)
+        return DumpProof(str(self._where), "", (), {**catalog, "directories": real, "copies": copies})
 
     def _walk_again(self, folder: _Folder, begun: int) -> list[str]:
         """Walk a directory after restic has read it, and return the files changed since `begun` (in ns).
 
         The walk also collects the sizes for the comparison with the last backup, and the inodes that reveal
-        moved folders.
+        moved files and folders.
         """
-        usage = (
-            self._comparison.begin_tree(folder.parts, folder.exclude)
-            if self._comparison
-            else Usage(folder.name, ())
-        )
+        measured = self._measure(folder, tar=None)
         outline = self._outlines_after[folder.name]
         changed = []
-        for path, status in local_files(folder.name, folder.exclude, [], folder.nested, outline):
-            usage.add(path, status.st_size, int(status.st_mtime))
-            if status.st_ctime_ns >= begun:
+        for path, full_status in local_files(folder.name, folder.exclude, [], folder.nested, outline):
+            status = FileStatus.of(path, full_status)
+            self._changes.add_after(folder.name, status, folder.outline.time)
+            if measured:
+                measured.add(status)
+            if full_status.st_ctime_ns >= begun:
                 changed.append(f"{folder.name}/{path}")
-        usage.links = outline.links
+        if measured:
+            measured.usage.links = outline.links
+            measured.finish(self._context, self._where, folder.databases)
         return changed
+
+    def _list_again(self, folder: _Folder, tar: Tar, like_sidecars: dict[str, int]) -> None:
+        """List a directory after tar has read it, for the same purposes as `_walk_again`.
+
+        `like_sidecars` are the sizes in the tar of the files that are named like those of SQLite.
+        """
+        measured = self._measure(folder, tar)
+        if measured is None:
+            return
+
+        def take(status: FileStatus) -> None:
+            measured.add(status)
+            if stat.S_ISREG(status.mode):
+                self._changes.add_after(folder.name, status, folder.outline.time)
+
+        finder = Finder(self._context, self._where, tar.algorithm)
+        measured.is_measured = finder.stat_all(folder.name, folder.exclude, take)
+        measured.in_tar = like_sidecars
+        measured.finish(self._context, self._where, folder.databases)
+
+    def _measure(self, folder: _Folder, tar: Tar | None) -> MeasuredDirectory | None:
+        if self._comparison is None:
+            return None
+        return self._comparison.measure(folder.parts, folder.exclude, tar=tar, copies=self._copies)
 
     def _copy_to(self, file: Path, name: str, algorithm: Algorithm) -> int:
         """Write a consistent copy of the SQLite database `name` to the local `file`; return its length."""
@@ -520,33 +599,43 @@ class _BackupPass:
             folder.name for folder in self._folders if tar.gnu and needs_gnu_tar(context, where, folder.name)
         ]
         changed: list[str] = []
+        saved = array("q")
+        like_sidecars: dict[str, dict[str, int]] = {folder.name: {} for folder in self._folders}
+
+        def note(folder: str, path: str, size: int, mtime: int) -> None:
+            saved.append(saved_as(f"{folder}/{path}", mtime))
+            if path.endswith(SIDECARS):
+                like_sidecars[folder][path] = size
 
         def copy(name: str, place: Place, path: str) -> int:
             """Write a consistent copy of a SQLite database as the section `name`, and return its length."""
             writer.stream(SQLITE, name, place, sqlite.copy_command(place, path), end_marker=b"")
             return writer.sections[-1].length
 
+        self._changes.begin()
         for folder in self._folders:
             argv = ["sh", "-c", READ, "sh", folder.name, *tar.create(special=folder.name in special)]
             argv += ["--numeric-owner", *(f"--exclude=./{pattern}" for pattern in folder.builtin_exclusions)]
             # All SQLite logs are saved, because it shows only after the tar whether a copy fails.
             flags, feed = tar.excluding(folder.exclude, folder.excluded, folder.excluded_logs())
             argv += [*flags, *(f"--exclude={name}" for name in _OWN_NAMES), "-cf", "-", "."]
-            stderr = writer.stream(FILES, folder.name, where, argv, end_marker=END_MARKER, feed=feed)
-            paths = dict.fromkeys(_CHANGED.findall(stderr))
+            index = TarIndex(partial(note, folder.name))
+            stderr = writer.stream(
+                FILES, folder.name, where, argv, end_marker=END_MARKER, feed=feed, watch=index.write
+            )
+            paths = tar.changed(stderr)
             changed += [f"{folder.name}/{path}" for path in paths if not folder.exclude.matches(path)]
-            if _MOVED.search(stderr):
-                text = f"entries of {folder.name} changed during the backup; moved files may be missing"
-                context.reporter.emit(Warned("files.moved", text))
             self._copy_databases(folder, copy, torn=lambda: writer.torn)
-            if self._comparison:
-                self._comparison.measure_stream(folder.parts, folder.exclude, tar)
+        # Only now, because a file may move from a later directory to an earlier one.
+        for folder in self._folders:
+            self._list_again(folder, tar, like_sidecars[folder.name])
         if any(folder.outline.inodes for folder in self._folders):
             self._outlines_after = {
                 folder.name: read_outline(context, where, folder.name, folder.exclude, tar.algorithm)
                 for folder in self._folders
             }
-        catalog = {**self._catalog(changed), "tar": GNU if tar.gnu else PLAIN, "special": special}
+        catalog = self._conclude(changed, lambda: saved, while_read=tar.gnu)
+        catalog |= {"tar": GNU if tar.gnu else PLAIN, "special": special}
         return DumpProof(str(where), "", writer.sections, catalog)
 
     def _copy_databases(self, folder: _Folder, copy: _Copy, torn: Callable[[], bool] = lambda: False) -> None:
@@ -588,27 +677,31 @@ class _BackupPass:
                 return copy(name, HostRef(), path)
             raise
 
-    def _catalog(self, changed: Sequence[str]) -> dict[str, Any]:
-        """Return the catalog entries that trees and tars have in common, and warn of `changed` files.
+    def _conclude(
+        self, changed: Sequence[str], list_saved: Callable[[], Iterable[int]], *, while_read: bool
+    ) -> dict[str, Any]:
+        """Find the moved and the rewritten files, and return the catalog entries of both trees and tars.
 
-        Changes to a SQLite database with a consistent copy, or to its sidecars, do not count.
+        The arguments are as in `Changes`. Changes to a SQLite database and its sidecars do not count, because
+        it has a consistent copy or a gap of its own. A running server has its own gap too.
         """
-        changed = sorted(
-            printable_name(name)
-            for name in changed
-            if re.sub("-(wal|shm|journal)$", "", name) not in self._copies
-        )
-        if changed:
-            text = f"changed during the backup, and saved as they were read: {some_of(changed)}"
-            self._context.reporter.emit(
-                Warned(
-                    "files.changed", f"{text}; if they must be consistent, stop their writer for the backup"
-                )
-            )
+        before = [folder.outline for folder in self._folders]
+        self._moved = moved_folders(self._context, self._where, before, list(self._outlines_after.values()))
+        self._moved += self._changes.missed(list_saved)
+        databases = {*self._copies, *self._copy_failures}
+        changed = sorted(set(changed) - databases - sidecars_of(databases).keys())
+        rewritten = self._changes.rewritten(changed, while_read=while_read)
+        servers: list[str] = []
+        for outline in before if rewritten else ():
+            servers += [f"{path}/" for path, _ in live_servers(self._context, self._where, outline)]
+        for path in rewritten:
+            if not path.startswith(tuple(servers)):
+                self._rewritten.setdefault(printable_name(path.rpartition("/")[0]), []).append(path)
         return {
             "folders": {folder.name: folder.size for folder in self._folders},
             EMPTY: [folder.name for folder in self._folders if folder.is_empty],
-            "changed": changed[:_MAX_CHANGED_FILES],
+            "changed": [*map(printable_name, changed[:_MAX_CHANGED_FILES])],
+            _REWRITTEN: list(self._rewritten)[:_MAX_CHANGED_FILES],
             SQLITE: self._copies,
             "sqlite_as_files": [*map(printable_name, self._copy_failures)],
         }

@@ -255,7 +255,20 @@ class _Restore:
         in_use = warn_of_holders(context, where, kept)
         if not self.options.keep_old:
             kept = [folder for folder in kept if folder in in_use or not _try_delete(context, where, folder)]
-        return RestoreOutcome(tuple(files.parts.folder for files in arranged), tuple(kept), tuple(checks))
+        restored = tuple(files.parts.folder for files in arranged)
+        return RestoreOutcome(restored, tuple(kept), tuple(checks), paths=self._saved_paths(arranged))
+
+    def _saved_paths(self, arranged: Sequence[StagedDirectory]) -> tuple[str, ...]:
+        """Return what was restored, by its paths in the backup: directories, or what `include` matches."""
+        incoming = {files.parts.folder: files.incoming for files in arranged}
+        paths = []
+        for target in self.targets:
+            if include := target.wanted.include:
+                matches = filter(include.begins_at, incoming.get(target.path, ()))
+                paths += [f"{target.folder}/{path}" for path in matches]
+            else:
+                paths.append(target.folder)
+        return tuple(paths)
 
     def _require_still_empty(self) -> None:
         """Raise Refused if files have appeared in a destination that the plan needed to be absent or empty.
