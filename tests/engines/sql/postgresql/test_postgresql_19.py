@@ -31,6 +31,7 @@ CREATE PUBLICATION everything FOR ALL TABLES, ALL SEQUENCES WITH (publish = 'ins
 CREATE PUBLICATION "nearly ""all""" FOR ALL SEQUENCES,
   ALL TABLES EXCEPT (TABLE "it's, TABLE ONLY a.b) WITH %I", ONLY parent);
 CREATE PUBLICATION most FOR ALL TABLES EXCEPT (TABLE t);
+ALTER DATABASE app SET session_preload_libraries = NULL; ALTER ROLE app SET search_path = NULL;
 '''
 SUBSCRIBED = r"""
 CREATE ROLE app IN ROLE pg_create_subscription; CREATE DATABASE app OWNER app;
@@ -69,14 +70,16 @@ def newest(server: Postgres) -> Iterator[Postgres]:
     server.wipe()
 
 
-def test_publications_of_all_sequences_and_with_exceptions_come_back(newest: Postgres, keep: Any) -> None:
+def test_the_new_kinds_of_publications_and_empty_lists_in_settings_come_back(
+    newest: Postgres, keep: Any
+) -> None:
     newest.psql(PUBLISHED)
     before = newest.content("app")
     keeper = keep(newest)
     keeper.backup()
     assert keeper.reporter.warnings() == []
     assert keeper.verify(programs=str(newest.programs)).result is VerdictResult.VERIFIED
-    newest.psql("DROP DATABASE app")
+    newest.psql("DROP DATABASE app; DROP ROLE app")
 
     keeper.restore()
 

@@ -113,7 +113,7 @@ def mover(old: Postgres, keep: Callable[[Postgres], Steward]) -> Steward:
 @pytest.mark.long
 @pytest.mark.timeout(900)
 class TestOldServers:
-    @pytest.mark.parametrize("major", ["15", "18"])
+    @pytest.mark.parametrize("major", ["15", "18", "19"])
     def test_the_application_works_on_the_new_server(self, mover: Steward, major: str) -> None:
         mover.backup()
         new = Postgres(programs_of(major))
@@ -133,7 +133,7 @@ class TestOldServers:
         assert "database shop had the setting operator_precedence_warning=off" in notes
         assert "extension pg_trgm goes from version" in notes
         assert "the collation C.UTF-8" in notes
-        assert ("CREATEROLE lets app" in notes) == (major == "18")
+        assert ("CREATEROLE lets app" in notes) == (major != "15")
         assert "pg_start_backup" in str(
             [event for event in mover.reporter.events if isinstance(event, Warned)]
         )

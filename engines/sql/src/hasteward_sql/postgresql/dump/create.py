@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from hasteward_sql.postgresql.facts.encoding import encoded
 from hasteward_sql.postgresql.facts.memberships import Row
 from hasteward_sql.postgresql.facts.ownership import privileges_in_order
-from hasteward_sql.postgresql.facts.quoting import connect, identifier, set_clause
+from hasteward_sql.postgresql.facts.quoting import alter_setting, connect, identifier
 
 _PROVIDERS_FROM = 15
 _ALL_PRIVILEGES = ("CREATE", "CONNECT", "TEMPORARY")
@@ -148,8 +148,9 @@ class DatabaseCreation:
             for assignment in setting["config"]:
                 name = assignment.partition("=")[0]
                 # pg_dump quotes the name of a setting only if necessary.
-                clause = set_clause(assignment).replace(identifier(name), self._quote_if_needed(name), 1)
-                yield f"ALTER {scope} {clause};"
+                quoted = f"{scope} SET {identifier(name)}"
+                plain = f"{scope} SET {self._quote_if_needed(name)}"
+                yield alter_setting(scope, assignment).replace(quoted, plain, 1)
 
 
 def _heading(name: str, kind: str) -> str:

@@ -116,3 +116,19 @@ def set_clause(entry: str) -> str:
         items = ", ".join(literal(item) for item in setting_items(value)) or "''"
         return f"SET {identifier(name)} TO {items}"
     return f"SET {identifier(name)} TO {literal(value)}"
+
+
+def alter_setting(scope: str, entry: str) -> str:
+    """Return the statement that stores the setting ``name=value`` for a `scope`, such as ``ROLE app``."""
+    name, _, value = entry.partition("=")
+    if value or name.lower() not in _LIST_SETTINGS:
+        return f"ALTER {scope} {set_clause(entry)};"
+    # An empty list. '' would be a list with one empty name, and as a library that name prevents every login.
+    # Only since PostgreSQL 19 can it be spelled, as NULL.
+    body = (
+        f"DECLARE before text := pg_catalog.current_setting({literal(name)}); BEGIN"
+        f" PERFORM pg_catalog.set_config({literal(name)}, '', true);"
+        f" ALTER {scope} SET {identifier(name)} FROM CURRENT;"
+        f" PERFORM pg_catalog.set_config({literal(name)}, before, true); END"
+    )
+    return f"DO {literal(body)};"

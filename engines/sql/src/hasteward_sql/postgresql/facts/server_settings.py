@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from hasteward_sql.postgresql.facts.ownership import privileges_sql
-from hasteward_sql.postgresql.facts.quoting import identifier, set_clause
+from hasteward_sql.postgresql.facts.quoting import alter_setting, identifier
 
 Row = Mapping[str, Any]
 
@@ -14,7 +14,7 @@ Row = Mapping[str, Any]
 def settings_sql(settings: Iterable[str], role: str | None = None) -> list[str]:
     """Return an ``ALTER ROLE ... SET`` for each ``name=value``. A `role` of None means all roles."""
     whom = "ALL" if role is None else identifier(role)
-    return [f"ALTER ROLE {whom} {set_clause(entry)};" for entry in settings]
+    return [alter_setting(f"ROLE {whom}", entry) for entry in settings]
 
 
 def parameters_sql(grants: Iterable[Row], superuser: str) -> Iterator[str]:

@@ -17,7 +17,7 @@ from hasteward_sql.postgresql.facts.marks import (
     new_mark,
 )
 from hasteward_sql.postgresql.facts.ownership import privileges_sql
-from hasteward_sql.postgresql.facts.quoting import connect, identifier, literal, set_clause
+from hasteward_sql.postgresql.facts.quoting import alter_setting, connect, identifier, literal, set_clause
 from hasteward_sql.postgresql.names import TEST_DATABASE
 from hasteward_sql.postgresql.restore.model import (
     DatabaseExchange,
@@ -164,9 +164,7 @@ def settings_of(database: str, item: DatabaseRestore) -> list[str]:
         scope = f"DATABASE {name}"
         if setting["role"] is not None:
             scope = f"ROLE {identifier(setting['role'])} IN DATABASE {name}"
-        lines += [
-            f"ALTER {scope} {set_clause(entry)};" for entry in setting["config"] if entry != WRITE_GUARD
-        ]
+        lines += [alter_setting(scope, entry) for entry in setting["config"] if entry != WRITE_GUARD]
     return lines
 
 
