@@ -1100,3 +1100,18 @@ def test_a_lost_collection_is_named_and_a_renamed_one_is_not(server: Mongo, keep
     assert (second.gaps, [loss.text for loss in second.losses]) == ((), ["collection notes in shop has gone"])
     assert [loss.name for loss in gap.losses] == ["customers"]
     assert gap.restores == [f"--snapshot {second.snapshot[:8]} --database shop"]
+
+
+def test_a_collection_is_a_queue_by_its_ids_and_not_by_its_values(server: Mongo, keeper: Steward) -> None:
+    queue, bank = server.client.queue, server.client.bank
+    bank.accounts.insert_many({"_id": number, "balance": 0} for number in range(300))
+    for night in range(2):
+        queue.jobs.delete_many({})
+        queue.jobs.insert_many({"night": night} for _ in range(300))
+        bank.accounts.update_many({}, {"$inc": {"balance": 1}})
+        bank.totals.insert_one({})  # The archive has the last entry of the oplog.
+        keeper.backup()
+    queue.jobs.delete_many({})
+    bank.accounts.delete_many({})
+
+    assert [loss.name for gap in keeper.backup().gaps for loss in gap.losses] == ["accounts"]
