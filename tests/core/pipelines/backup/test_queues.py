@@ -66,6 +66,7 @@ def test_a_few_rows_that_were_in_one_backup_raise_no_alert_but_pin_it(site: Site
     assert alerting_nights(site, [NONE, range(81)]) == []
     good = site.entries()[0].snapshot.id
     assert (alerting_nights(site, [NONE]), good in site.prune()) == ([], True)
+    assert site.world.reporter.warnings() == ["backup.lost_table"]
 
 
 def test_a_table_without_known_keys_is_no_queue(site: Site) -> None:

@@ -383,7 +383,8 @@ class LossCheck:
         return part in self._new.sizes.cyclic
 
     def _recurs(self, loss: SizeLoss) -> bool:
-        return self._comparison.is_expected(loss.part)
+        """Return whether a loss is expected and has occurred before, so that it gets no warning."""
+        return self._comparison.is_expected(loss.part) and loss.part in self._comparison.known.regrown_sizes
 
     def _lost_tables(self) -> list[SizeLoss]:
         """Return the tables and collections that the new backup has lost from databases that still exist.
