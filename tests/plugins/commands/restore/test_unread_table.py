@@ -260,6 +260,12 @@ def test_torn_data_gives_status_5_to_its_backup_and_its_restore_until_it_is_acce
     assert [box("backup").code, box("restore", "--yes").code] == [0, 0]
 
 
+def test_a_stale_replica_gives_status_5_unless_that_member_was_asked_for(box: Box) -> None:
+    box.cli.toy.events = (Gap("dump.stale", "it lags by a day", "lag"),)
+
+    assert [box("backup").code, box("backup", "-i", "2").code] == [5, 0]
+
+
 def test_a_restore_without_the_torn_data_exits_with_0(box: Box) -> None:
     box.cli.toy.events = (Gap("dump.torn", "posts changed", "no lock", torn=("blog.posts",)),)
     box.backup()

@@ -35,6 +35,8 @@ FORKED = "backup.forked"
 UNREAD_TABLE = "dump.unread_table"
 #: gap code: the database's own check says that the dump is not valid
 REJECTED = "dump.rejected"
+#: gap code: the server that was dumped is a replica that lacks recent commits
+STALE = "dump.stale"
 #: A backup with one of these gaps was not compared with the earlier ones, so it closes none of their gaps.
 UNCOMPARED = frozenset({NOT_COMPARED, REJECTED})
 #: These gaps need attention, but are no evidence that the backup lacks data or holds it inconsistently.

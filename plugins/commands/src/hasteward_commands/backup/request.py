@@ -29,7 +29,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, ExitCode, InvalidInput, RunFailed
 from hasteward.domain.moment import format_moment
 from hasteward.domain.snapshots.descriptions import describe_incomplete
-from hasteward.domain.snapshots.gaps import INCOMPLETE, SHRUNK, truncate_text
+from hasteward.domain.snapshots.gaps import INCOMPLETE, SHRUNK, STALE, truncate_text
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, describe_losses, describe_moves
 from hasteward.domain.snapshots.selection import WHOLE, Selection
@@ -168,7 +168,9 @@ class BackupData(Result):
         if self.logs and self.logs.broken:
             errors.append(self.break_error(self.logs.broken, is_over=self.logs.until is not None))
         for gap in self.gaps:
-            if not gap.accepted and gap.lacks_data:
+            # With -i, the user has asked for what that member holds, however old it is.
+            is_asked_for = gap.code == STALE and self.type == SnapshotType.DIVERGED
+            if gap.lacks_data and not (gap.accepted or is_asked_for):
                 errors.append(self._gap_error(gap))
         return tuple(errors)
 
