@@ -163,7 +163,7 @@ def test_a_file_that_appears_meanwhile_is_not_overwritten(tmp_path: Path) -> Non
     target = tmp_path / "dump"
 
     def export() -> None:
-        with opened(str(target), "r", force=False) as output:
+        with opened(str(target), force=False) as output:
             output.write(memoryview(b"ours"))
             target.write_text("theirs")
 
@@ -175,7 +175,7 @@ def test_a_file_that_appears_meanwhile_is_not_overwritten(tmp_path: Path) -> Non
 
 
 def test_a_directory_that_vanished_is_one_clear_error(tmp_path: Path) -> None:
-    with pytest.raises(RunFailed, match="No such file"), opened(str(tmp_path / "x" / "y"), "r", force=False):
+    with pytest.raises(RunFailed, match="No such file"), opened(str(tmp_path / "x" / "y"), force=False):
         pass
 
 
@@ -184,7 +184,7 @@ def test_a_reader_that_stops_ends_the_export() -> None:
         "from hasteward.app.output_file import opened\n"
         "import sys\n"
         "try:\n"
-        "  with opened('-', 'r', force=False) as output:\n"
+        "  with opened('-', force=False) as output:\n"
         "    for _ in range(100): output.write(memoryview(bytes(65536)))\n"
         "except Exception as error:\n"
         "  print(type(error).__name__, error.code, file=sys.stderr)\n"
