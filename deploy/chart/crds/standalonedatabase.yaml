@@ -126,3 +126,9 @@ spec:
                     find its position in the binary log.'
                   type: boolean
                   default: false
+                tableLockSeconds:
+                  description: 'For MariaDB and MySQL: how long writes to MyISAM, Aria and MEMORY tables may wait
+                    for a backup. Default: 10. 0 takes no lock.'
+                  type: integer
+                  maximum: 3600
+                  minimum: 0

@@ -10,6 +10,8 @@ from hasteward import (
     EngineInfo,
     EngineSpec,
     Feature,
+    Kind,
+    OptionSpec,
     Right,
     hookimpl,
 )
@@ -119,6 +121,20 @@ class GaleraEngine(EngineSpec):
                 Capability.DISCOVER: (Right("list", "k8s.mariadb.com", "mariadbs"),),
                 Capability.DRILL: (Right("list", "", "pods"),),
             },
+        )
+
+    @hookimpl
+    def options(self) -> tuple[OptionSpec, ...]:
+        """Return the command-line options of this engine."""
+        return (
+            OptionSpec(
+                "table_lock_seconds",
+                "Without Galera: how long writes to MyISAM, Aria and MEMORY tables may wait, so that these tables are"
+                " dumped at the same moment as the others. Default: 10. 0 takes no lock.",
+                Kind.INTEGER,
+                metavar="SECONDS",
+                maximum=3600,
+            ),
         )
 
     @hookimpl

@@ -9,6 +9,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from hasteward import InvalidInput, Value
 from hasteward_sql import Tls
 from hasteward_standalone.databases import DbType
+from hasteward_standalone.resources import MAX_TABLE_LOCK_SECONDS
 
 
 class SecretRef(BaseModel):
@@ -84,6 +85,14 @@ class StandaloneDatabaseSpec(BaseModel):
         description="For a busy MySQL: let writes wait for at most 2 seconds, if a backup cannot otherwise"
         " find its position in the binary log.",
     )
+    table_lock_seconds: int | None = Field(
+        default=None,
+        alias="tableLockSeconds",
+        ge=0,
+        le=MAX_TABLE_LOCK_SECONDS,
+        description="For MariaDB and MySQL: how long writes to MyISAM, Aria and MEMORY tables may wait for a"
+        " backup. Default: 10. 0 takes no lock.",
+    )
 
     def options(self) -> dict[str, Value]:
         """Return the equivalent command-line options."""
@@ -110,6 +119,7 @@ class StandaloneDatabaseSpec(BaseModel):
             "exclude_path": self.exclude_paths,
             "may_be_empty": self.may_be_empty,
             "binlog_lock": self.binlog_lock,
+            "table_lock_seconds": self.table_lock_seconds,
         }
 
 

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 #: the API group and the plural of the custom resource that declares a database without an operator
 GROUP = "clinic.hasteward.prplanit.com"
 PLURAL = "standalonedatabases"
+MAX_TABLE_LOCK_SECONDS = 3600
 
 
 def db_type(options: Mapping[str, Value]) -> DbType:
@@ -171,6 +172,14 @@ OPTIONS = (
         " binlog position for point-in-time recovery.",
         Kind.BOOLEAN,
         default=False,
+    ),
+    OptionSpec(
+        "table_lock_seconds",
+        "For mariadb and mysql: how long writes to MyISAM, Aria and MEMORY tables may wait, so that these tables are"
+        " dumped at the same moment as the others. Default: 10. 0 takes no lock.",
+        Kind.INTEGER,
+        metavar="SECONDS",
+        maximum=MAX_TABLE_LOCK_SECONDS,
     ),
     OptionSpec(
         "db_tls",

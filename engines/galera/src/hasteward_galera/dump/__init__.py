@@ -118,6 +118,7 @@ def _dump_without_galera(
         context, server = on_primary(context, cluster, facts, writes=False)
     else:
         server = on_member(context, cluster, facts, options.instance)
+    seconds = context.options.get("table_lock_seconds")
     proof = mysql.dump(
         context,
         cluster,
@@ -126,6 +127,7 @@ def _dump_without_galera(
         options.selection,
         flag_incomplete=options.flag_incomplete,
         announce=options.announce,
+        table_lock_seconds=seconds if isinstance(seconds, int) else None,
     )
     proof = _add_cluster_wide_state(context, proof, server, other_members(cluster, facts, server))
     # After `on_primary`, check_lease also raises if the primary has changed during the dump.

@@ -25,6 +25,7 @@ from .comparison.compare import compare_backups as compare_backups
 from .comparison.compare import compare_with_server as compare_with_server
 from .comparison.compare import without_position as without_position
 from .contents import list_contents as list_contents
+from .dump.lock_check import table_lock_checks as table_lock_checks
 from .dump.lock_diagnosis import announcing_locks as announcing_locks
 from .dump.run import FORMAT as FORMAT
 from .dump.run import dump as dump

@@ -7,14 +7,14 @@ import re
 from collections.abc import Mapping
 from typing import Self
 
-from pydantic import BaseModel, ConfigDict, ValidationError, field_validator, model_validator
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
 
 from hasteward import InvalidInput, Value
 from hasteward_sql import Address, Tls
 from hasteward_standalone.databases import DATABASES, DbType
 from hasteward_standalone.facts.members import HOST, PORTS, check_selector, parse_hosts
 from hasteward_standalone.facts.patterns import check_patterns
-from hasteward_standalone.resources import DEFAULT_USERS, db_type, folder_name
+from hasteward_standalone.resources import DEFAULT_USERS, MAX_TABLE_LOCK_SECONDS, db_type, folder_name
 
 #: the members of a MongoDB replica set, as its tools take them: [SET/]HOST[:PORT],...
 _MEMBER = r"(?:\w[\w.-]*|\[[0-9a-fA-F:.]+\])(?::\d{1,5})?"
@@ -53,6 +53,7 @@ class StandaloneSettings(BaseModel):
     selector: str = ""
     primary_only: bool = False
     binlog_lock: bool = False
+    table_lock_seconds: int | None = Field(default=None, ge=0, le=MAX_TABLE_LOCK_SECONDS)
 
     @field_validator("path", "exclude_path", "may_be_empty", "include_path")
     @classmethod

@@ -20,6 +20,7 @@ _LABELS = frozenset(
         "exclude-paths",
         "may-be-empty",
         "binlog-lock",
+        "table-lock-seconds",
     }
 )
 RANDOM_PASSWORD_VARIABLES = ("MARIADB_RANDOM_ROOT_PASSWORD", "MYSQL_RANDOM_ROOT_PASSWORD")
@@ -64,6 +65,12 @@ def use_of(container: Container) -> ContainerUse | None:
     }
     if binlog_lock == "true":
         options["binlog_lock"] = True
+    if seconds := container.label("table-lock-seconds"):
+        if not re.fullmatch("[0-9]{1,9}", seconds):
+            raise InvalidInput(
+                f"the label table-lock-seconds is {seconds!r}, not a number", code="option.invalid"
+            )
+        options["table_lock_seconds"] = int(seconds)
     parse_settings(options)  # only to validate them
     # only root can read every file, and give it its owner back
     user = "0" if kind is DbType.FILES else ""

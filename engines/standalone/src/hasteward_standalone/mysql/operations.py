@@ -53,6 +53,7 @@ class Operations(DatabaseOperations):
         server = self._server(where)
         yield Check("database", f"{server.flavour} {server.version} answers to {server.user}")
         yield Check("programs", f"{where} has {server.client} and {server.dumper}")
+        yield from mysql.table_lock_checks(self.context, server, self.wanted.table_lock_seconds)
         yield from mysql.restore_checks(self.context, server)
 
     def identify(self) -> tuple[Identity, Place] | None:
@@ -80,6 +81,7 @@ class Operations(DatabaseOperations):
             flag_incomplete=options.flag_incomplete,
             announce=options.announce,
             binlog_lock=self.wanted.binlog_lock,
+            table_lock_seconds=self.wanted.table_lock_seconds,
         )
 
     def restore(self, source: RestoreSource, options: RestoreOptions) -> RestoreOutcome:

@@ -60,10 +60,10 @@ def test_the_table_is_found_in_the_failed_statement(message: str, found: TableFa
     assert table_failure(message, SHOP) == found
 
 
-def test_a_table_that_the_dump_program_takes_for_the_damaged_one_is_reported_too() -> None:
+def test_a_table_whose_name_differs_from_the_damaged_one_in_case_keeps_its_rows() -> None:
     damage = {"log": TableFailure("log", 1194, "crashed", opens=True)}
 
-    assert list(unread_rows(["Log", "log", "orders"], damage)) == ["Log", "log"]
+    assert list(unread_rows(["Log", "log", "orders"], damage)) == ["log"]
 
 
 def test_a_table_that_the_catalog_finds_locked_is_not_damaged() -> None:

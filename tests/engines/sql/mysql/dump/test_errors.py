@@ -79,30 +79,7 @@ def test_a_dump_that_stalls_behind_a_waiting_change_names_the_table(shop: Any, s
     )
 
 
-def test_float_columns_that_a_dump_rounds_are_named_by_backup_and_restore(shop: Any, steward: Any) -> None:
-    shop.sql(
-        "CREATE DATABASE geo; CREATE TABLE geo.p (rough FLOAT, fixed FLOAT(10, 6), exact DOUBLE);"
-        "INSERT INTO geo.p VALUES (122.419418, 122.419418, 122.419418);"
-        "CREATE VIEW geo.v AS SELECT * FROM geo.p"
-    )
-    asked = "SELECT fixed + 0e0 = CAST(122.419418 AS FLOAT), exact, rough = fixed FROM geo.p"
-    assert shop.sql(asked) == "1\t122.419418\t1\n"
-
-    steward.backup()
-    steward.restore("geo")
-
-    assert shop.sql(asked) == "1\t122.419418\t0\n"
-    assert (
-        "of geo are dumped with six digits, and can hold more: p.rough;" in warned(steward, "dump.rounded")[0]
-    )
-    assert warned(steward, "restore.rounded") == [
-        "the snapshot has six digits of the FLOAT columns of geo: p.rough"
-    ]
-
-
-def test_each_table_that_is_unreadable_or_not_transactional_is_a_gap_until_it_is_excluded(
-    shop: Any, steward: Any
-) -> None:
+def test_each_table_that_is_unreadable_is_a_gap_until_it_is_excluded(shop: Any, steward: Any) -> None:
     shop.sql(
         "CREATE DATABASE old; USE old; CREATE TABLE `a.b` (n INT) ENGINE MyISAM;"
         "CREATE SEQUENCE s ENGINE Aria;"
@@ -115,7 +92,6 @@ def test_each_table_that_is_unreadable_or_not_transactional_is_a_gap_until_it_is
 
     assert {key: gap.lost for key, gap in gaps.items()} == {
         ("dump.unread_table", "old.torn"): True,
-        ("dump.no_transactions", "old.a.b"): False,
     }
     steward.gaps(databases=("old",), exclude_table_data=[shlex.split(gap.hint)[-1] for gap in gaps.values()])
     assert steward.reporter.warnings() == []

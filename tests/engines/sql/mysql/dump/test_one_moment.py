@@ -17,7 +17,7 @@ from typing import Any
 import local_servers
 import pytest
 
-from hasteward import Manifest, Unproven
+from hasteward import Gap, Manifest, Unproven
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.pipelines.snapshots.catalog import list_backups
 from hasteward.pipelines.snapshots.manifests import manifest_of
@@ -162,12 +162,11 @@ def test_the_log_replays_from_the_position_that_a_user_without_further_rights_re
 @pytest.mark.parametrize(
     ("first", "during", "last"),
     [
-        ("CREATE TABLE b.m (n INT) ENGINE=MEMORY", "", ""),
         ("", "CREATE TABLE b.brief (n INT); DROP TABLE b.brief", ""),
         ("XA START 'x'; INSERT INTO b.t VALUES (3); XA END 'x'; XA PREPARE 'x'", "", "XA ROLLBACK 'x'"),
         ("", "CREATE USER newcomer", "DROP USER newcomer"),
     ],
-    ids=["no snapshot", "passing table", "prepared", "account"],
+    ids=["passing table", "prepared", "account"],
 )
 def test_a_position_that_may_not_be_that_of_the_rows_is_not_recorded_as_plain(
     site: Site, first: str, during: str, last: str
@@ -267,6 +266,30 @@ def test_tables_of_the_same_columns_that_are_exchanged_are_noticed(site: Site) -
     assert (site.warnings, site.server.sql(ROWS)) == (["dump.again"], "1\n1\n")
 
 
+def test_an_exchanged_partition_is_noticed(site: Site) -> None:
+    """The snapshot would have the row 1 in both tables, and the row 2 in neither."""
+    site.server.sql("CREATE TABLE a.`f-ä` (n INT PRIMARY KEY) PARTITION BY HASH (n) PARTITIONS 1 SELECT 2 n")
+    site.backup("SET NAMES utf8mb4; ALTER TABLE a.`f-ä` EXCHANGE PARTITION p0 WITH TABLE b.t")
+
+    site.replay()
+
+    assert (site.warnings, site.server.sql("SELECT * FROM a.`f-ä`, b.t")) == (["dump.again"], "1\t2\n")
+
+
+def test_schemas_that_are_written_between_their_transactions_are_a_gap(site: Site) -> None:
+    site.backup(REBUILD, REBUILD, BOTH)
+
+    (gap,) = [event for event in site.steward.reporter.events if isinstance(event, Gap)]
+    assert (gap.code, gap.subject, gap.torn) == ("dump.torn", "separate transactions", ("a", "b"))
+
+
+def test_a_table_that_is_altered_during_every_attempt_is_a_gap(site: Site) -> None:
+    site.backup(*(f"ALTER TABLE a.first ADD m{n} INT" for n in range(4)), databases=("a",))
+
+    (gap,) = [event for event in site.steward.reporter.events if isinstance(event, Gap)]
+    assert (gap.code, gap.subject, gap.torn) == ("dump.torn", "migration", ("a",))
+
+
 def test_a_schema_whose_dump_never_ends_does_not_cost_the_others_their_backup(site: Site) -> None:
     manifest = site.backup(*[REBUILD] * 5)
 
@@ -308,23 +331,23 @@ def test_history_is_not_given_up_for_the_one_moment(site: Site) -> None:
         "CREATE TABLE b.precise (n INT, s BIGINT UNSIGNED AS ROW START, e BIGINT UNSIGNED AS ROW END,"
         " PERIOD FOR SYSTEM_TIME (s, e)) WITH SYSTEM VERSIONING"
     )
-    site.backup()
+    catalog = site.backup().catalog
 
     site.replay()
 
     assert site.server.sql("SELECT n FROM a.t FOR SYSTEM_TIME ALL ORDER BY n") == "1\n2\n"
-    assert site.warnings == ["dump.separately", "dump.versioned"]
+    assert (site.warnings, catalog["one_moment"]) == (["dump.versioned"], True)
 
 
-@pytest.mark.parametrize(("other", "one_moment"), [("c", True), ("B", False)])
-def test_only_the_excluded_rows_are_left_out(site: Site, other: str, *, one_moment: bool) -> None:
+@pytest.mark.parametrize("other", ["c", "B"])
+def test_only_the_excluded_rows_are_left_out(site: Site, other: str) -> None:
     site.server.sql(f"CREATE DATABASE {other}; CREATE TABLE {other}.t SELECT 5 n")
     catalog = site.backup(exclude_table_data=("b.t",)).catalog
 
     site.replay()
 
     assert site.server.sql(f"{ROWS}; SELECT n FROM {other}.t") == "1\nNULL\n5\n"
-    assert (catalog["one_moment"], catalog["without_rows"]) == (one_moment, {"b": ["t"]})
+    assert (catalog["one_moment"], catalog["without_rows"]) == (True, {"b": ["t"]})
 
 
 def test_many_names_go_through_standard_input_as_they_are(site: Site) -> None:

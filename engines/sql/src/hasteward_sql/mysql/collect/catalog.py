@@ -48,8 +48,10 @@ PUBLIC = "PUBLIC"
 _PUBLIC_SINCE = (10, 11)
 #: MySQL can print password hashes in hexadecimal since this version
 _HEX_HASHES_SINCE = (8, 0, 17)
-#: storage engines that have a snapshot, are read-only, or keep no lasting rows of their own
-_CONSISTENT_ENGINES = ("INNODB", "ROCKSDB", "S3", "", "MEMORY", "BLACKHOLE", "MRG_MYISAM", "FEDERATED")
+#: storage engines whose rows lie in other tables, files or servers; a dump has only their definition
+ENGINES_WITHOUT_ROWS = ("MRG_MYISAM", "FEDERATED", "CONNECT", "OQGRAPH", "SPIDER", "SPHINX", "VP")
+#: storage engines that have a snapshot, are read-only, or keep no rows of their own
+_CONSISTENT_ENGINES = ("INNODB", "ROCKSDB", "TOKUDB", "S3", "", "BLACKHOLE", *ENGINES_WITHOUT_ROWS)
 
 
 @dataclass(frozen=True, slots=True)

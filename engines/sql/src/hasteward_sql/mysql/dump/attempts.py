@@ -10,14 +10,13 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from hasteward import EngineContext, HastewardError, RunFailed, SectionWriter, Unproven, Warned, some_of
-from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, CrossSchemaKey, Schema, is_ours
+from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, CrossSchemaKey, Schema, is_ours, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server, one_line
 from hasteward_sql.mysql.dump.binlog_position import (
-    POSITION_OPTION,
     BinlogState,
     NoPosition,
     dump_position,
@@ -26,7 +25,8 @@ from hasteward_sql.mysql.dump.binlog_position import (
     without_snapshot,
 )
 from hasteward_sql.mysql.dump.damage import TableFailure, table_failure
-from hasteward_sql.mysql.dump.definition_changes import Stamps, altered_tables, changed, read_stamps
+from hasteward_sql.mysql.dump.definition_changes import Stamps, altered, altered_tables, changed, read_stamps
+from hasteward_sql.mysql.dump.exchanges import exchanged_tables, read_table_ids
 from hasteward_sql.mysql.dump.schema_splitter import DumpedTables
 from hasteward_sql.mysql.dump.section_writer import (
     DumpStream,
@@ -36,7 +36,10 @@ from hasteward_sql.mysql.dump.section_writer import (
 )
 from hasteward_sql.mysql.dump.server_loss import has_gone_away, lost_at_table
 from hasteward_sql.mysql.dump.snapshot_position import SnapshotSearch
-from hasteward_sql.mysql.dump.source import DumpSource, read_source, why_separately
+from hasteward_sql.mysql.dump.source import DumpSource, read_source
+from hasteward_sql.mysql.dump.table_reader import LOCK_SECONDS, ReadOptions
+from hasteward_sql.mysql.dump.table_session import TableError
+from hasteward_sql.mysql.dump.table_text import ColumnsChangedError
 from hasteward_sql.mysql.facts.manifest import BinlogPosition, Catalog, SpansEntry
 from hasteward_sql.mysql.facts.row_sizes import RowSizes
 from hasteward_sql.shutdowns import with_shutdown
@@ -87,19 +90,26 @@ class _DamagedError(RunFailed):
 class SavedSchema:
     """A schema as it was dumped.
 
-    `empty` lists the tables whose rows the dump lacks, and `history` says whether system-versioned tables
-    have theirs. `changed` lists the objects that may be from another moment than the rest. `damaged` has the
-    tables of which only the definition could be read, with the server's error.
+    `empty` lists the tables whose rows the dump lacks. `changed` lists the objects that may be from another
+    moment than the rest. `damaged` has the tables of which only the definition could be read, with the
+    server's error.
     """
 
     schema: Schema
     spans: SpansEntry
     empty: list[str]
-    history: bool
+    #: the system-versioned tables whose rows are dumped without their history
+    without_history: list[str]
     crossings: Sequence[CrossSchemaKey]
     changed: Sequence[str] = ()
     row_sizes: RowSizes = field(default_factory=RowSizes)
     damaged: Mapping[str, str] = field(default_factory=dict)
+    #: those of the `changed` objects that were not merely created or dropped
+    altered: Sequence[str] = ()
+    #: the tables without transactions that are of the same moment as the others
+    consistent: Sequence[str] = ()
+    #: those that changed while they were read, and why they had no lock
+    torn: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -120,10 +130,14 @@ class DumpAttempts:
     saved: dict[str, SavedSchema] = field(default_factory=dict)
     #: whether all schemas were dumped in one transaction
     one_moment: bool = False
+    #: otherwise, the schemas that were written or migrated while they were dumped one by one
+    written: Sequence[str] = ()
     binlog: BinlogPosition | NoPosition = field(
         default=NoPosition("the schemas were dumped in separate transactions")
     )
     binlog_lock: bool = False
+    #: how long tables without transactions may be locked
+    lock_seconds: int = LOCK_SECONDS
     #: the binary log after the dump, if `binlog` holds only for the tables that were not changed until then
     _log_end: BinlogState | None = None
     #: the server's Unix time before the first attempt; None without a binary log
@@ -153,7 +167,8 @@ class DumpAttempts:
         A dump that concurrent DDL breaks (`_ChangedError`) is discarded and started again.
         """
         for _ in range(_SINGLE_TRANSACTION_ATTEMPTS):
-            if reason := self._why_separately():
+            if self._left_out:
+                reason = f"migrations keep breaking the dump of {some_of(self._left_out)}"
                 break
             try:
                 return self._dump_together()
@@ -162,22 +177,12 @@ class DumpAttempts:
                 self._restart(error)
         else:
             reason = f"migrations in {some_of(sorted(self._failures))} broke the dump twice"
-        self._warn(
-            "dump.separately",
-            "each schema is dumped in its own transaction, so schemas may be inconsistent with each other:"
-            f" {reason}",
-        )
+        self._warn("dump.separately", f"each schema is dumped in its own transaction: {reason}")
         while True:  # This ends, because a schema that fails too often is left out.
             try:
                 return self._dump_separately()
             except _ChangedError as error:
                 self._restart(error)
-
-    def _why_separately(self) -> str:
-        """Return the reason why one transaction cannot take all schemas, or "" if it can."""
-        if self._left_out:
-            return f"migrations keep breaking the dump of {some_of(self._left_out)}"
-        return why_separately(self.server, self.source)
 
     def record_position(self, catalog: Catalog) -> str:
         """Add the dump's time and binary log position to `catalog`, for point-in-time recovery.
@@ -212,7 +217,8 @@ class DumpAttempts:
         names = []
         for name, saved in self.saved.items():
             tables = without_snapshot(saved.schema.tables, saved.schema.sequences)
-            names += [f"{name}.{table}" for table in tables if table not in saved.empty]
+            settled = {*saved.empty, *saved.consistent}
+            names += [f"{name}.{table}" for table in tables if table not in settled]
         return names
 
     def _find_position(
@@ -240,26 +246,26 @@ class DumpAttempts:
         """Dump all schemas in one transaction, and find its position in the binary log if there is a log."""
         log = read_log(self.context, self.server, self.source.schemas.values())
         self._begin_attempt()
-        search = None
-        options = []
-        if isinstance(log, BinlogState):
-            # MariaDB's dump program can report the position in comments. For MySQL it must be searched.
-            if self.server.flavour is Flavour.MYSQL:
-                search = SnapshotSearch(self.context, self.server, may_lock=self.binlog_lock)
-            else:
-                options = [POSITION_OPTION]
-        stream = self._write_schemas(self.source.uses.in_order(self.source.schemas), options, search)
+        options = ReadOptions(self.lock_seconds)
+        # MariaDB reports the position of a snapshot. For MySQL it must be searched.
+        if isinstance(log, BinlogState) and self.server.flavour is Flavour.MYSQL:
+            search = SnapshotSearch(self.context, self.server, may_lock=self.binlog_lock)
+            options = replace(options, search=search)
+        elif isinstance(log, BinlogState):
+            options = replace(options, reports_position=True)
+        stream = self._write_schemas(self.source.uses.in_order(self.source.schemas), options)
         self._require_unchanged(stream)
-        self.saved = {name: self._describe_dump(name, dumped) for name, dumped in stream.dumped.items()}
+        self.saved = {name: self._describe_dump(name, stream) for name in stream.dumped}
         self.one_moment = True
-        report = search or bytes(stream.splitter.remarks)
+        report = options.search or bytes(stream.splitter.remarks)
         self.binlog = self._find_position(log, report) if isinstance(log, BinlogState) else log
 
     def _require_unchanged(self, stream: DumpStream) -> None:
         """Raise `_ChangedError` if definitions changed, or a selected schema appeared, during the dump."""
         checksums_now = read_stamps(self.context, self.server)
+        exchanged = self._exchanged(stream.dumped)
         changes = {
-            name: self._changed_objects(name, dumped, checksums_now.get(name, {}))
+            name: self._changed_objects(name, dumped, checksums_now.get(name, {})) + exchanged[name]
             for name, dumped in stream.dumped.items()
         }
         for name in sorted(checksums_now.keys() - self.source.stamps.keys()):
@@ -278,6 +284,8 @@ class DumpAttempts:
         again. So the schemas that have failed most often come first.
         """
         self._begin_attempt()
+        writes_before = self._read_last_writes()
+        stamps_before = self.source.stamps
         busy_first = sorted(self.source.schemas, key=lambda name: -self._failures[name])
         for name in self.source.uses.in_order(busy_first):
             while name not in self.saved and name not in self._left_out and self._still_exists(name):
@@ -292,6 +300,24 @@ class DumpAttempts:
                         raise
         if not self.saved:
             raise Unproven("every schema was dropped during the dump", code="dump.changing")
+        if writes_before:
+            writes = {
+                name: schema.changed for name, schema in read_schemas(self.context, self.server).items()
+            }
+            stamps = read_stamps(self.context, self.server)
+            self.written = [
+                name
+                for name in sorted(self.saved)
+                if (writes.get(name), stamps.get(name)) != (writes_before.get(name), stamps_before.get(name))
+            ]
+
+    def _read_last_writes(self) -> dict[str, str]:
+        """Return the time of each schema's last write, which any later write changes; {} for one schema."""
+        if len(self.source.schemas) == 1:
+            return {}
+        writes = {name: schema.changed for name, schema in read_schemas(self.context, self.server).items()}
+        self.server.plain(self.context, "DO SLEEP(1)")  # These times are whole seconds.
+        return writes
 
     def _still_exists(self, name: str) -> bool:
         """Return whether the schema still exists, just before its dump.
@@ -309,20 +335,33 @@ class DumpAttempts:
         """
         before = self.source
         failures = self._failures[name]
-        # with their columns named, rows that do not fit their table are noticed
-        options = ["--complete-insert"] if failures >= _ACCEPT_CREATED_AFTER else []
-        dumped = self._write_schemas([name], options).dumped[name]
-        saved = self._describe_dump(name, dumped)
+        options = ReadOptions(self.lock_seconds, checks_columns=failures >= _ACCEPT_CREATED_AFTER)
+        stream = self._write_schemas([name], options)
+        dumped = stream.dumped[name]
+        saved = self._describe_dump(name, stream)
         stamps = self._read_stamps(name)
-        changes = self._changed_objects(name, dumped, stamps)
+        exchanged = self._exchanged([name])[name]
+        changes = self._changed_objects(name, dumped, stamps) + exchanged
         if not changes:
             return saved
         self._read_source()
-        altered = altered_tables(before.stamps.get(name, {}), stamps)
-        accept_after = _ACCEPT_ALTERED_AFTER if altered else _ACCEPT_CREATED_AFTER
+        old_stamps = before.stamps.get(name, {})
+        has_altered_tables = exchanged or altered_tables(old_stamps, stamps)
+        accept_after = _ACCEPT_ALTERED_AFTER if has_altered_tables else _ACCEPT_CREATED_AFTER
         if failures < accept_after or not _is_restorable(name, dumped, before, self.source):
             raise _ChangedError([name], f"{name} ({some_of(changes)})")
-        return replace(saved, schema=dumped.described(saved.schema), changed=changes)
+        return replace(
+            saved,
+            schema=dumped.described(saved.schema),
+            changed=changes,
+            altered=sorted({*altered(old_stamps, stamps), *exchanged}),
+        )
+
+    def _exchanged(self, names: Collection[str]) -> dict[str, list[str]]:
+        """Return, for each of these schemas, the tables that EXCHANGE PARTITION has changed."""
+        before = self.source.table_ids
+        after = read_table_ids(self.context, self.server, self.source.schemas.values()) if before else {}
+        return {name: exchanged_tables(self.source.schemas[name], before, after) for name in names}
 
     def _begin_attempt(self) -> None:
         """Write the sections that precede the schemas, and forget the schemas of an earlier attempt."""
@@ -330,31 +369,32 @@ class DumpAttempts:
         self.opening = write_global_objects(self.context, self.server, self.writer)
         self.saved = {}
 
-    def _write_schemas(
-        self, names: Sequence[str], options: Sequence[str], search: SnapshotSearch | None = None
-    ) -> DumpStream:
+    def _write_schemas(self, names: Sequence[str], options: ReadOptions) -> DumpStream:
         """Dump these schemas into `writer`. A failure caused by a migration raises `_ChangedError`.
 
-        `options` are extra options for the dump program. `search` finds MySQL's binary log position. Nobody
-        migrates a scratch server, so its errors are raised as they are.
+        Nobody migrates a scratch server, so its errors are raised as they are.
         """
         stream = DumpStream(self.context, self.server, self.writer, self.source, self.opening.accounts)
         begun = self.context.clock.monotonic()
         try:
-            stream.write(names, options, search)
+            stream.write(names, options)
         except (RunFailed, Unproven) as error:
-            if self.server.scratch or stream.current not in self.source.schemas:
+            schema = error.schema if isinstance(error, TableError | ColumnsChangedError) else stream.current
+            if self.server.scratch or schema not in self.source.schemas:
                 raise
-            failure = table_failure(error.message, self.source.schemas[stream.current])
+            failure = table_failure(error.message, self.source.schemas[schema])
+            if isinstance(error, TableError):
+                failure = error.failure
+            is_migration = isinstance(error, ColumnsChangedError) or _MIGRATION_ERROR.search(error.message)
             if error.code == "dump.failed" and failure and failure.is_damage:
-                self._raise_if_new_damage(stream.current, failure)
+                self._raise_if_new_damage(schema, failure)
             elif failure and failure.is_lost_connection:
-                self._check_server(error, stream.current, failure.table, begun, is_certain=True)
+                self._check_server(error, schema, failure.table, begun, is_certain=True)
             elif error.code == "proof.no_trailer" and stream.splitter.last_table:
                 # A server that is its container's first process takes the dump program down with it.
-                self._check_server(error, stream.current, stream.splitter.last_table, begun, is_certain=False)
-            elif isinstance(error, RunFailed) and _MIGRATION_ERROR.search(error.message):
-                raise _ChangedError([stream.current], one_line(error.message)) from error
+                self._check_server(error, schema, stream.splitter.last_table, begun, is_certain=False)
+            elif isinstance(error, RunFailed) and is_migration:
+                raise _ChangedError([schema], one_line(error.message)) from error
             raise with_shutdown(error) from error.__cause__
         return stream
 
@@ -386,18 +426,26 @@ class DumpAttempts:
         unexpected = (self.source.schemas[name].tables.keys() - {MARKER_TABLE}) ^ dumped.tables.keys()
         return sorted({*changed(self.source.stamps.get(name, {}), after), *unexpected, *dumped.torn})
 
-    def _describe_dump(self, name: str, dumped: DumpedTables) -> SavedSchema:
+    def _describe_dump(self, name: str, stream: DumpStream) -> SavedSchema:
         """Combine what the catalog and the dump say about a schema, for the manifest."""
         source = self.source
+        schema = source.schemas[name]
+        dumped = stream.dumped[name]
+        torn = stream.torn.get(name, {})
+        consistent = [table for table in source.without_transactions(name) if table not in torn]
+        if not stream.torn:  # The rows of a MERGE table are those of its MyISAM tables.
+            consistent += [table for table, engine in schema.tables.items() if engine.upper() == "MRG_MYISAM"]
         without_rows = [table for table in source.empty.get(name, ()) if table in dumped.tables]
         return SavedSchema(
-            schema=source.schemas[name],
+            schema=schema,
             spans=dumped.spans.entry(),
-            empty=[*without_rows, *source.schemas[name].unread],
-            history=source.has_history(name),
+            empty=[*without_rows, *schema.unread],
+            without_history=[table for table in schema.versioned if (name, table) in source.without_history],
             crossings=source.crossings_of(name),
             row_sizes=dumped.row_sizes,
             damaged=source.damaged.get(name, {}),
+            consistent=consistent,
+            torn=torn,
         )
 
     def _record_failure(self, error: _ChangedError) -> None:

@@ -26,6 +26,13 @@ from hasteward_sql.mysql.facts.session_settings import LOG_BIN
 
 #: makes the dump program report the position in comments
 POSITION_OPTION = "--master-data=2"
+#: The same for a session of our own. The GTID is looked up later, because that reads a whole log.
+MARK_POSITION = (
+    "SELECT MAX(IF(VARIABLE_NAME LIKE '%FILE', VARIABLE_VALUE, NULL)),"
+    " MAX(IF(VARIABLE_NAME LIKE '%POSITION', VARIABLE_VALUE, NULL)) INTO @file, @offset"
+    " FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME LIKE 'BINLOG_SNAPSHOT%';"
+)
+PRINT_POSITION = "SELECT @file, @offset, BINLOG_GTID_POS(@file, @offset);"
 _OFFSET = re.compile(rb"^-- CHANGE MASTER TO MASTER_LOG_FILE='(.+)', MASTER_LOG_POS=(\d+);$", re.MULTILINE)
 _GTID = re.compile(rb"^-- SET GLOBAL gtid_slave_pos='([\d,-]*)';$", re.MULTILINE)
 #: Status counters of the statements that the log and the dump may have on different sides of the position.
@@ -81,13 +88,13 @@ class NoPosition:
     reason: str
 
 
-def without_snapshot(engines: Mapping[str, str], sequences: Collection[str]) -> list[str]:
+def without_snapshot(engines: Mapping[str, str], settled: Collection[str]) -> list[str]:
     """Return the tables whose storage engine gives a transaction no consistent snapshot.
 
-    Sequences do not count, because the binary log has their whole state.
+    The `settled` ones do not count. Sequences are among them, because the binary log has their whole state.
     """
     tables = [table for table, engine in engines.items() if engine not in {"InnoDB", "BLACKHOLE"}]
-    return [table for table in tables if table not in sequences]
+    return [table for table in tables if table not in settled]
 
 
 def read_clock(context: EngineContext, server: Server) -> int | None:
@@ -161,6 +168,13 @@ def _state_sql(server: Server) -> str:
         return f"{_STATE}; DO BINLOG_GTID_POS('', 4); XA RECOVER"
     # A prepared transaction that we may not see makes the replay fail at its commit.
     return f"{_STATE}; XA RECOVER" if server.privileges.has_any(["XA_RECOVER_ADMIN"]) else _STATE
+
+
+def position_comments(output: bytearray) -> bytes:
+    """Return the comments in which the dump program would report the output of `PRINT_POSITION`."""
+    file, offset, gtid = output.rstrip(b"\n").split(b"\t")
+    position = b"\n-- CHANGE MASTER TO MASTER_LOG_FILE='%b', MASTER_LOG_POS=%b;\n" % (file, offset)
+    return position + b"-- SET GLOBAL gtid_slave_pos='%b';\n" % gtid
 
 
 def _snapshot_end(report: bytes | SnapshotSearch) -> LogEnd | NoPosition:

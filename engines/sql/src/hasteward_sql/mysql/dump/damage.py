@@ -87,15 +87,5 @@ def without_unopened(schema: Schema, failures: Mapping[str, TableFailure]) -> Sc
 
 
 def unread_rows(tables: Collection[str], failures: Mapping[str, TableFailure]) -> dict[str, str]:
-    """Return those of a schema's `tables` that are dumped without rows because of damage, with the reason.
-
-    The dump program ignores case in the names that it leaves out, so a namesake loses its rows too.
-    """
-    reasons = {}
-    for name in tables:
-        for damaged, failure in failures.items():
-            if name == damaged:
-                reasons[name] = failure.text
-            elif name.lower() == damaged.lower() and failure.opens:
-                reasons.setdefault(name, f"the dump program cannot tell it from the damaged table {damaged}")
-    return reasons
+    """Return those of a schema's `tables` that are dumped without rows because of damage, with the reason."""
+    return {name: failure.text for name, failure in failures.items() if name in tables}

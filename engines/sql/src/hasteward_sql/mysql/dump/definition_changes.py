@@ -56,6 +56,11 @@ def changed(before: Stamps, after: Stamps) -> list[str]:
     return sorted({name for (_, name), _ in before.items() ^ after.items()})
 
 
+def altered(before: Stamps, after: Stamps) -> list[str]:
+    """Return the objects of any kind that exist in both readings, with different definitions."""
+    return sorted({name for (kind, name), stamp in before.items() if after.get((kind, name), stamp) != stamp})
+
+
 def altered_tables(before: Stamps, after: Stamps) -> list[str]:
     """Return the tables that were altered, or replaced by another table of the same name."""
     return [

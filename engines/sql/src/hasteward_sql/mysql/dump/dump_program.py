@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from hasteward import EngineContext, Refused
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, Schema, not_system_schema
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
+from hasteward_sql.mysql.facts.quoting import encoded
 
 _OWN = not_system_schema("TABLE_SCHEMA")
 #: bytes of options that fit into the URL of an exec beside the wrapper
@@ -19,6 +20,8 @@ _ARGUMENT_BYTES = 1024 * 1024
 _ARGUMENT_OVERHEAD = 9
 #: Runs "$@" with more arguments from the first line of standard input. The other lines are the option file.
 _ARGUMENTS_FROM_STDIN = 'IFS= read -r w; eval "exec \\"\\$@\\" $(printf %b "$w")"'
+#: MariaDB can load the history of a system-versioned table since this version
+_HISTORY_SINCE = (10, 11)
 _NOT_PLAIN = re.compile(rb"[^ -\[\]-~]")
 
 
@@ -39,7 +42,7 @@ def as_line(text: str) -> str:
 
     A shell script can then take any text from its standard input with a single ``read``.
     """
-    return _NOT_PLAIN.sub(lambda match: b"\\0%03o" % ord(match[0]), text.encode()).decode()
+    return _NOT_PLAIN.sub(lambda match: b"\\0%03o" % ord(match[0]), encoded(text)).decode()
 
 
 def fits_command_line(options: Iterable[str]) -> bool:
@@ -154,37 +157,14 @@ def check_program(context: EngineContext, server: Server) -> None:
         )
 
 
-def without_history(context: EngineContext, server: Server, schemas: Iterable[Schema]) -> set[str]:
-    """Return the schemas whose system-versioned tables cannot be dumped with their history.
-
-    If the dump program is asked for history, it fails at a transaction-precise table.
-    """
-    names = {schema.name for schema in schemas if schema.versioned}
-    if not names or b"dump-history" not in server.dumper_help:
-        return names
-    precise = "DATA_TYPE = 'bigint' AND GENERATION_EXPRESSION = 'ROW START'"
-    sql = (
-        f"SELECT DISTINCT {as_hex('TABLE_SCHEMA')} FROM information_schema.COLUMNS WHERE {_OWN} AND {precise}"  # noqa: S608 - words of ours
-    )
-    return names & {str(name) for (name,) in server.rows(context, sql)}
-
-
-def rounded_columns(
+def without_history(
     context: EngineContext, server: Server, schemas: Iterable[Schema]
-) -> dict[str, list[str]]:
-    """Return the columns whose values a dump may round, by schema.
-
-    A server prints a FLOAT with six digits, unless its type says how many, and no option of the dump program
-    changes that.
-    """
-    tables = {schema.name: schema.tables for schema in schemas}
-    names = ", ".join(map(as_hex, ("TABLE_SCHEMA", "TABLE_NAME", "COLUMN_NAME")))
-    is_plain_float = (
-        "DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL AND IFNULL(GENERATION_EXPRESSION, '') = ''"
-    )
-    sql = f"SELECT {names} FROM information_schema.COLUMNS WHERE {_OWN} AND {is_plain_float}"  # noqa: S608 - words of ours
-    columns: dict[str, list[str]] = {}
-    for schema, table, column in sorted(tuple(map(str, row)) for row in server.rows(context, sql)):
-        if table in tables.get(schema, ()):
-            columns.setdefault(schema, []).append(f"{table}.{column}")
-    return columns
+) -> set[tuple[str, str]]:
+    """Return schema and name of the system-versioned tables whose history a server could not load."""
+    versioned = {(schema.name, table) for schema in schemas for table in schema.versioned}
+    if not versioned or server.release < _HISTORY_SINCE:
+        return versioned
+    by_transaction = "DATA_TYPE = 'bigint' AND GENERATION_EXPRESSION = 'ROW START'"
+    names = f"{as_hex('TABLE_SCHEMA')}, {as_hex('TABLE_NAME')}"
+    sql = f"SELECT {names} FROM information_schema.COLUMNS WHERE {_OWN} AND {by_transaction}"  # noqa: S608 - words of ours
+    return versioned & {(str(schema), str(table)) for schema, table in server.rows(context, sql)}

@@ -2,17 +2,58 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from hasteward import Gap
+from hasteward import Gap, some_of
 from hasteward_sql.gaps import or_without_rows
 from hasteward_sql.mysql.dump.attempts import SavedSchema
 from hasteward_sql.mysql.dump.selection import matching_tables
 from hasteward_sql.mysql.facts.quoting import qualified
 
 
+def torn_gaps(dumps: Collection[SavedSchema], written: Sequence[str]) -> Iterator[Gap]:
+    """Yield a gap for each cause for which data has changed while it was read.
+
+    `written` are the schemas that changed while each was dumped in its own transaction. If only one did, the
+    others are of its moment too.
+    """
+    if gap := _unlocked_gap(dumps):
+        yield gap
+    again = "back up again when the migration has ended"
+    if altered := [f"{saved.schema.name}.{name}" for saved in dumps for name in saved.altered]:
+        text = (
+            f"these objects were altered during every attempt, and may not fit the rest: {some_of(altered)}"
+        )
+        schemas = tuple(saved.schema.name for saved in dumps if saved.altered)
+        yield Gap("dump.torn", text, subject="migration", hint=again, torn=schemas)
+    if len(written) > 1:
+        text = (
+            "because of DDL each schema was dumped in its own transaction, and these changed meanwhile, so"
+            f" they may not fit each other: {some_of(written)}"
+        )
+        hint = f"{again}; for a table that is truncated all the time, give --exclude-table-data SCHEMA.TABLE"
+        yield Gap("dump.torn", text, subject="separate transactions", hint=hint, torn=tuple(written))
+
+
+def _unlocked_gap(dumps: Iterable[SavedSchema]) -> Gap | None:
+    """Return the gap for the tables without transactions that have changed while they were read, if any."""
+    reasons = {(saved.schema.name, table): why for saved in dumps for table, why in saved.torn.items()}
+    if not reasons:
+        return None
+    names = sorted(".".join(name) for name in reasons)
+    return Gap(
+        "dump.torn",
+        f"tables without transactions changed during the dump, and may not fit the others: {some_of(names)};"
+        f" they had no lock: {'; '.join(dict.fromkeys(reasons.values()))}",
+        subject="no transactions",
+        hint=f"convert them to InnoDB, as with ALTER TABLE {qualified(*min(reasons))} ENGINE=InnoDB; or,"
+        " except in Galera, allow a longer lock with --table-lock-seconds and the privilege LOCK TABLES",
+        torn=tuple(names),
+    )
+
+
 def table_gaps(saved: SavedSchema, patterns: Sequence[str]) -> Iterator[Gap]:
-    """Yield a gap for each table of a dumped schema that is unreadable, not transactional or lacks history.
+    """Yield a gap for each table of a dumped schema that is unreadable or lacks its history.
 
     Tables whose rows `patterns` exclude are not reported.
     """
@@ -35,11 +76,6 @@ def table_gaps(saved: SavedSchema, patterns: Sequence[str]) -> Iterator[Gap]:
         cause = f"cannot be read and {lacking} not in the backup: {unread[table]}"
         yield gap("dump.unread_table", table, cause, "repair, restore or drop it")
     excluded.update(unread)
-    for table in sorted(set(schema.unsafe) - excluded):
-        cause = f"is not transactional ({schema.tables[table]}), and may be dumped in the middle of a change"
-        yield gap("dump.no_transactions", table, cause, f"ALTER TABLE {qualified(name, table)} ENGINE=InnoDB")
-    if saved.history:
-        return
-    for table in sorted(set(schema.versioned) - excluded):
-        remedy = "use mariadb-dump 10.11 or newer, and keep transaction-precise tables out of its schema"
+    for table in sorted(set(saved.without_history) - excluded):
+        remedy = "version it by TIMESTAMP(6) instead of transaction ID, in MariaDB 10.11 or newer"
         yield gap("dump.versioned", table, "is system-versioned, and is saved without its history", remedy)

@@ -24,7 +24,7 @@ from hasteward import (
     some_of,
 )
 from hasteward_sql.mysql.collect.accounts import untouched_accounts
-from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, CrossSchemaKey, Schema
+from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, CrossSchemaKey
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.hidden_objects import without_hidden
 from hasteward_sql.mysql.collect.lock import locked
@@ -32,13 +32,14 @@ from hasteward_sql.mysql.collect.privilege_checks import check_backup_privileges
 from hasteward_sql.mysql.collect.server_setup import read_setup
 from hasteward_sql.mysql.collect.tablespaces import read_tablespaces
 from hasteward_sql.mysql.dump.attempts import DumpAttempts, SavedSchema, SchemasCallback
-from hasteward_sql.mysql.dump.dump_program import check_program, rounded_columns
-from hasteward_sql.mysql.dump.gaps import table_gaps
+from hasteward_sql.mysql.dump.dump_program import check_program
+from hasteward_sql.mysql.dump.gaps import table_gaps, torn_gaps
 from hasteward_sql.mysql.dump.lock_diagnosis import naming_locks
 from hasteward_sql.mysql.dump.position_report import report_position
 from hasteward_sql.mysql.dump.section_writer import ACCOUNTS_NOT_DUMPED, write_grants
 from hasteward_sql.mysql.dump.selection import warn_of_keys, warn_of_unmatched
-from hasteward_sql.mysql.dump.source import DumpSource, read_source, why_separately
+from hasteward_sql.mysql.dump.source import DumpSource, read_source
+from hasteward_sql.mysql.dump.table_reader import LOCK_SECONDS
 from hasteward_sql.mysql.facts.manifest import Catalog, SchemaEntry
 from hasteward_sql.table_rows import SIZED, cyclic_tables, manifest_rows, referenced_tables
 
@@ -56,6 +57,7 @@ def dump(
     flag_incomplete: SchemasCallback = None,
     announce: SchemasCallback = None,
     binlog_lock: bool = False,
+    table_lock_seconds: int | None = None,
     is_recovered: bool = False,
 ) -> DumpProof:
     """Show the plan, then write every section of a server's dump to `sink`, holding the server's lock.
@@ -63,8 +65,10 @@ def dump(
     `binlog_lock` allows a short pause of writes, to find the binary log position. `announce` is called with
     the schemas to dump, and `flag_incomplete` with the schemas that a restore has left incomplete.
     `is_recovered` means that the server was loaded from a backup, so it may lack what `selection` excludes.
+    Tables without transactions are locked for at most `table_lock_seconds`, by default 10.
     """
     selection = selection or Selection()
+    lock_seconds = LOCK_SECONDS if table_lock_seconds is None else table_lock_seconds
     with naming_locks(context, server), locked(context, server, reading=True) as locked_context:
         check_backup_privileges(locked_context, server, selection)
         check_program(locked_context, server)
@@ -76,7 +80,15 @@ def dump(
             return DumpProof(server.where, server.version, (), planned_only=True)
         if announce:
             announce(list(source.schemas))
-        proof = _write(locked_context, server, sink, source, flag_incomplete, binlog_lock=binlog_lock)
+        proof = _write(
+            locked_context,
+            server,
+            sink,
+            source,
+            flag_incomplete,
+            binlog_lock=binlog_lock,
+            lock_seconds=lock_seconds,
+        )
         # The context differs only if the server's lock was taken. Check that it was held to the end.
         if locked_context is not context:
             locked_context.check_lease()
@@ -91,6 +103,7 @@ def _write(
     flag: SchemasCallback,
     *,
     binlog_lock: bool,
+    lock_seconds: int,
 ) -> DumpProof:
     """Write the approved dump to `sink`, warn about its gaps, and return its sections and catalog.
 
@@ -102,27 +115,17 @@ def _write(
     )
     context.reporter.emit(Progress("dump", 0, about=sum(schema.size for schema in source.schemas.values())))
     writer = SectionWriter(context, sink, server.algorithm)
-    attempts = DumpAttempts(context, server, writer, source, flag, binlog_lock=binlog_lock)
+    attempts = DumpAttempts(
+        context, server, writer, source, flag, binlog_lock=binlog_lock, lock_seconds=lock_seconds
+    )
     attempts.run()
     write_grants(writer, attempts.opening.accounts)
     _report_gaps(context, server, attempts.source, attempts.saved.values())
+    for gap in torn_gaps(attempts.saved.values(), attempts.written):
+        context.reporter.emit(gap)
     catalog = _catalog(context, server, attempts)
-    _report_rounded_columns(context, server, [saved.schema for saved in attempts.saved.values()], catalog)
     report_position(context, server, attempts, catalog)
     return DumpProof(server.where, server.version, writer.sections, dict(catalog))
-
-
-def _report_rounded_columns(
-    context: EngineContext, server: Server, schemas: Iterable[Schema], catalog: Catalog
-) -> None:
-    """Warn about the FLOAT columns whose values the dump may round, and record them in `catalog`."""
-    for name, columns in rounded_columns(context, server, schemas).items():
-        catalog["schemas"][name]["rounded"] = columns
-        text = (
-            f"FLOAT columns of {name} are dumped with six digits, and can hold more: {', '.join(columns)};"
-            " a column that is altered to DOUBLE is dumped exactly"
-        )
-        context.reporter.emit(Warned("dump.rounded", text))
 
 
 def _plan(cluster: ClusterRef, server: Server, source: DumpSource) -> Plan:
@@ -133,8 +136,7 @@ def _plan(cluster: ClusterRef, server: Server, source: DumpSource) -> Plan:
     steps += [
         Step(f"dump schema {name} ({rounded_size(schema.size)})") for name, schema in source.schemas.items()
     ]
-    reason = why_separately(server, source)
-    notes = [f"each schema in its own transaction: {reason}" if reason else "all schemas in one transaction"]
+    notes = ["all schemas in one transaction"]
     notes += [f"without their rows in {name}: {', '.join(tables)}" for name, tables in source.empty.items()]
     if not server.sees_accounts:
         notes.append(ACCOUNTS_NOT_DUMPED.format(server.user))
@@ -160,10 +162,10 @@ def _report_gaps(
         context.reporter.emit(Warned("dump.accounts", text))
     for saved in dumps:
         schema = saved.schema
-        if saved.changed:
+        if passing := [name for name in saved.changed if name not in saved.altered]:
             text = (
-                f"these objects of {schema.name} were created, altered or dropped during its dump,"
-                f" and may be missing or inconsistent: {some_of(saved.changed)}"
+                f"these objects of {schema.name} were created or dropped during its dump, so the backup may"
+                f" or may not have them: {some_of(passing)}"
             )
             context.reporter.emit(Warned("dump.counts", f"{text}; back up again after the migration"))
         if server.scratch:
@@ -190,6 +192,7 @@ def _catalog(context: EngineContext, server: Server, attempts: DumpAttempts) -> 
         "flavour": server.flavour.value,
         "lower_case_table_names": server.lower_case,
         "time_zone": server.zone,
+        "exact_floats": True,
         "one_moment": attempts.one_moment,
         "schemas": schemas,
         "without_rows": {name: saved.empty for name, saved in attempts.saved.items() if saved.empty},
@@ -253,6 +256,8 @@ def _schema_entry(saved: SavedSchema, referenced: list[str], cyclic: list[str]) 
     }
     if schema.triggers and not saved.changed:
         entry["triggered"] = sorted(set(schema.trigger_tables.values()))
+    if saved.consistent:
+        entry["consistent"] = sorted(saved.consistent)
     if schema.loading:
         entry["incomplete"] = True
     if saved.spans:  # the byte offsets of the tables within the schema's section

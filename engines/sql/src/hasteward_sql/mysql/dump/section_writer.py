@@ -19,6 +19,7 @@ from hasteward import (
     RunFailed,
     SectionWriter,
     StepDone,
+    StreamProof,
     Unproven,
     Warned,
     download,
@@ -37,6 +38,7 @@ from hasteward_sql.mysql.collect.catalog import (
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.remote_servers import read_servers
 from hasteward_sql.mysql.collect.views import read_views, views_sql
+from hasteward_sql.mysql.dump.binlog_position import POSITION_OPTION
 from hasteward_sql.mysql.dump.dump_program import (
     definitions_options,
     dump_command,
@@ -46,8 +48,8 @@ from hasteward_sql.mysql.dump.dump_program import (
 )
 from hasteward_sql.mysql.dump.inventory import title
 from hasteward_sql.mysql.dump.schema_splitter import END_MARKER, DumpedTables, SchemaSplitter
-from hasteward_sql.mysql.dump.snapshot_position import SnapshotSearch
-from hasteward_sql.mysql.dump.source import DumpSource
+from hasteward_sql.mysql.dump.source import DumpSource, suits_dump_program
+from hasteward_sql.mysql.dump.table_reader import ReadOptions, TableReader
 from hasteward_sql.mysql.facts.quoting import account as account_sql
 from hasteward_sql.mysql.facts.quoting import identifier, quoted
 from hasteward_sql.mysql.facts.scanner import Scanner, Unit, scan
@@ -130,7 +132,7 @@ def _readable_accounts(context: EngineContext, server: Server) -> list[Account]:
 
 @dataclass(slots=True)
 class DumpStream:
-    """One run of the dump program, whose output is split into a tables section for each schema.
+    """One transaction's dump of tables, which is split into a tables section for each schema.
 
     The sections of programs and views lie between these. They are read beforehand, because a server aborts a
     dump that is kept waiting, and are held compressed, because there may be thousands of schemas.
@@ -145,46 +147,32 @@ class DumpStream:
     current: str = ""
     dumped: dict[str, DumpedTables] = field(default_factory=dict)
     splitter: SchemaSplitter = field(default_factory=SchemaSplitter)
+    #: by schema, the tables without transactions that changed while they were read, and why they had no lock
+    torn: dict[str, dict[str, str]] = field(default_factory=dict)
     #: For each schema that is not written yet: its tables without rows, its programs and its views.
     _prefetched: dict[str, list[bytes]] = field(default_factory=dict)
     #: the open tables section of `current`, and the function that appends to it
     _section: ExitStack = field(default_factory=ExitStack)
     _write: Callable[[bytes], None] = field(init=False)
 
-    def write(
-        self, names: Sequence[str], options: Sequence[str], search: SnapshotSearch | None = None
-    ) -> None:
-        """Run the dump program, and write all sections of the schemas `names`.
-
-        `search` tries to prove the dump's position in the binary log. If this method raises, none of the
-        written sections is proven.
-        """
+    def write(self, names: Sequence[str], options: ReadOptions) -> None:
+        """Write all sections of the schemas `names`. If this raises, none of them is proven."""
         context, server = self.context, self.server
-        source = self.source
-        schemas = [source.schemas[name] for name in names]
-        for schema in schemas:
-            self._prefetch(schema)
-        history = ["--dump-history"] if any(source.has_history(name) for name in names) else []
-        argv, feed = dump_command(server, tables_options(server, schemas, source.empty, [*options, *history]))
+        uses_program = suits_dump_program(server, self.source, names)
+        for name in names:
+            self._prefetch(self.source.schemas[name], with_rowless=uses_program and not skips_rows(server))
         scanner = Scanner()
         what = f"the dump of {some_of(names)}"
 
         def receive(chunk: bytes | memoryview) -> None:
             self._distribute(scanner.feed(chunk))
 
-        with self._section, server.naming_option_files():
-            proof = search.download(argv, receive, what=what, feed=feed) if search else None
-            if proof is None:  # Nothing is written yet: there was no search, or it found no position.
-                proof = download(
-                    context,
-                    server.place,
-                    argv,
-                    receive,
-                    what=what,
-                    algorithm=server.algorithm,
-                    feed=feed,
-                    with_digest=False,
-                )
+        with self._section:
+            if uses_program:
+                proof = self._run_program(names, options, receive, what)
+            else:
+                reader = TableReader(context, server, self.source, names, options, receive, self.torn)
+                proof = reader.run()
             self._distribute(scanner.end())
             self.splitter.require_end(what)
             self._end_schema()
@@ -197,16 +185,47 @@ class DumpStream:
         text = f"tables {some_of(names)}: {rounded_size(proof.length)}, proven complete"
         context.reporter.emit(StepDone("dump", text, routine=True))
 
-    def _prefetch(self, schema: Schema) -> None:
+    def _run_program(
+        self,
+        names: Sequence[str],
+        options: ReadOptions,
+        receive: Callable[[bytes | memoryview], None],
+        what: str,
+    ) -> StreamProof:
+        """Pass the dump program's output for the schemas `names` to `receive`."""
+        server, search = self.server, options.search
+        schemas = [self.source.schemas[name] for name in names]
+        more = [POSITION_OPTION] if options.reports_position else []
+        if options.checks_columns:  # With their columns named, rows that do not fit their table are noticed.
+            more.append("--complete-insert")
+        if any(schema.versioned for schema in schemas):
+            more.append("--dump-history")
+        argv, feed = dump_command(server, tables_options(server, schemas, self.source.empty, more))
+        with server.naming_option_files():
+            if search and (proof := search.download(argv, receive, what=what, feed=feed)):
+                return proof
+            # Nothing is written yet: there was no search, or it found no position.
+            return download(
+                self.context,
+                server.place,
+                argv,
+                receive,
+                what=what,
+                algorithm=server.algorithm,
+                feed=feed,
+                with_digest=False,
+            )
+
+    def _prefetch(self, schema: Schema, *, with_rowless: bool) -> None:
         """Read a schema's programs and views before the main dump starts, and keep them compressed.
 
-        If the dump program cannot skip only the rows of a table, the definitions of such tables are read too.
+        `with_rowless` adds the tables without rows, for a dump program that cannot skip only their rows.
         Reading them later would keep the main dump waiting, and the server would abort it.
         """
         self.current = schema.name
         rowless = b""
         empty_tables = self.source.empty.get(schema.name)
-        if empty_tables and not skips_rows(self.server):
+        if empty_tables and with_rowless:
             options = definitions_options(self.server, schema.name, empty_tables)
             rowless = _dump_to_memory(
                 self.context, self.server, options, f"the tables without rows of {schema.name}"

@@ -54,16 +54,14 @@ def warn_of_unmatched(context: EngineContext, schemas: Sequence[Schema], selecti
 def matching_tables(schemas: Sequence[Schema], pattern: str, *, unread: bool = False) -> set[tuple[str, str]]:
     """Return schema and name of each table that a shell pattern matches, as TABLE or as SCHEMA.TABLE.
 
-    With `unread`, tables that the server cannot open count too. The dump program ignores case in the names
-    that it leaves out, so tables whose names differ only in case match together.
+    With `unread`, tables that the server cannot open count too.
     """
     matched = set()
     for schema in schemas:
         tables = [name for name in schema.tables if name not in schema.sequences]
         if unread:
             tables += schema.unread
-        hits = {table.lower() for table in tables if _matches_table(pattern, schema.name, table)}
-        matched |= {(schema.name, table) for table in tables if table.lower() in hits}
+        matched |= {(schema.name, table) for table in tables if _matches_table(pattern, schema.name, table)}
     if not matched and _UNCLOSED.search(pattern):
         raise InvalidInput(
             f"{pattern} is not a valid pattern: its [ is not closed",

@@ -39,7 +39,7 @@ _COMMITTING = (
 )
 _NO_COMMIT = [b"0", b"Ongoing_anonymous_transaction_count\t0"]
 #: the dump program prints this only inside its transaction
-_HAS_SNAPSHOT = b"\n-- Current Database: "
+HAS_SNAPSHOT = b"\n-- Current Database: "
 _BEGINNING_BYTES = 64 * 1024
 
 
@@ -68,6 +68,7 @@ class SnapshotSearch:
         There are two rounds of attempts. In the second, writes are paused if `may_lock` is set. Return None,
         with nothing written, if no position can be proven.
         """
+        self.end = None
         try:
             for pause in (False, self.may_lock):
                 with self._sessions:
@@ -129,7 +130,7 @@ class SnapshotSearch:
                 write(chunk)
                 return
             beginning.extend(chunk)
-            if _HAS_SNAPSHOT in beginning:
+            if HAS_SNAPSHOT in beginning:
                 write(self._prove_position(control, bytes(beginning)))
 
         proof = download(

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from hasteward import EngineContext, Hint, Refused, RunFailed, Selection, Suggestion, some_of
+from hasteward import EngineContext, Hint, Refused, RunFailed, Selection, Suggestion
 from hasteward_sql.mysql.collect.catalog import (
+    ENGINES_WITHOUT_ROWS,
+    MARKER_TABLE,
     NEW_PREFIX,
     CrossSchemaKey,
     Schema,
@@ -19,6 +21,7 @@ from hasteward_sql.mysql.collect.marks import incomplete_schemas, interrupted_ru
 from hasteward_sql.mysql.collect.parked_tables import parked_name, without_parked
 from hasteward_sql.mysql.collect.privilege_checks import check_routines
 from hasteward_sql.mysql.collect.schema_order import SchemaDependencies, read_schema_dependencies
+from hasteward_sql.mysql.dump.columns import TableName, inexact_tables
 from hasteward_sql.mysql.dump.damage import Damage, passing_trouble, unread_rows, without_unopened
 from hasteward_sql.mysql.dump.definition_changes import Stamps, read_stamps
 from hasteward_sql.mysql.dump.dump_program import (
@@ -26,6 +29,7 @@ from hasteward_sql.mysql.dump.dump_program import (
     tables_options,
     without_history,
 )
+from hasteward_sql.mysql.dump.exchanges import TableIds, read_table_ids
 from hasteward_sql.mysql.dump.selection import select_schemas
 
 
@@ -42,8 +46,12 @@ class DumpSource:
     schemas: Mapping[str, Schema]
     #: by schema, the tables whose rows are left out
     empty: Mapping[str, list[str]]
-    #: the schemas whose system-versioned tables are dumped without their history
-    without_history: set[str]
+    #: the system-versioned tables that are dumped without their history
+    without_history: set[TableName]
+    #: the tables with values that the dump program would change
+    inexact: set[TableName]
+    #: read like `stamps`, to notice EXCHANGE PARTITION
+    table_ids: TableIds
     #: the foreign keys from one schema into another
     crossings: Sequence[CrossSchemaKey]
     #: by schema, what restores have recorded in its marker table
@@ -63,9 +71,23 @@ class DumpSource:
         """The selected schemas that a restore has not finished."""
         return [kept.live for kept in incomplete_schemas(self.marks) if self.selection.holds(kept.live)]
 
-    def has_history(self, name: str) -> bool:
-        """Return whether the schema `name` has system-versioned tables whose history can be dumped."""
-        return bool(self.schemas[name].versioned) and name not in self.without_history
+    def tables(self, schema: str) -> list[str]:
+        """Return the tables and sequences that the dump of `schema` has."""
+        return [name for name in self.schemas[schema].tables if name != MARKER_TABLE]
+
+    def has_rows(self, schema: str, table: str) -> bool:
+        """Return whether the dump has the rows of a table, and not only its definition."""
+        engine = self.schemas[schema].tables.get(table)
+        is_stored = engine is not None and engine.upper() not in ENGINES_WITHOUT_ROWS
+        return is_stored and table not in self.empty.get(schema, ())
+
+    def has_history(self, schema: str, table: str) -> bool:
+        """Return whether a table is system-versioned, and its history can be dumped."""
+        return table in self.schemas[schema].versioned and (schema, table) not in self.without_history
+
+    def without_transactions(self, schema: str) -> list[str]:
+        """Return the tables of `schema` whose rows are dumped, and that no transaction covers."""
+        return [table for table in self.schemas[schema].unsafe if self.has_rows(schema, table)]
 
     def crossings_of(self, name: str) -> list[CrossSchemaKey]:
         """Return the foreign keys from tables of the schema `name` to other schemas."""
@@ -114,6 +136,8 @@ def read_source(
         schemas=by_name,
         empty=without_rows,
         without_history=current_only,
+        inexact=inexact_tables(context, server),
+        table_ids=read_table_ids(context, server, schemas),
         crossings=cross_schema_keys,
         marks=marks,
         uses=dependencies,
@@ -121,25 +145,24 @@ def read_source(
     )
 
 
-def why_separately(server: Server, source: DumpSource) -> str:
-    """Return the reason why one run of the dump program cannot take all schemas, or "" if it can."""
-    with_history = [name for name in source.schemas if source.has_history(name)]
-    if source.without_history and with_history:
-        return (
-            f"beside the transaction-precise tables of {some_of(sorted(source.without_history))},"
-            f" those of {some_of(with_history)} would lose their history"
-        )
-    # The dump program ignores case in the names of tables whose rows it skips.
-    skipped: set[str] = set()
-    for name, tables in source.empty.items():
-        skipped.update(f"{name}.{table}".lower() for table in tables)
-    for name, schema in source.schemas.items():
-        for table in schema.tables:
-            if f"{name}.{table}".lower() in skipped and table not in source.empty.get(name, ()):
-                return f"{server.dumper} would take {name}.{table} for a table whose rows are excluded"
-    if not fits_command_line(tables_options(server, list(source.schemas.values()), source.empty)):
-        return "the names of all schemas and views do not fit into one command line"
-    return ""
+def suits_dump_program(server: Server, source: DumpSource, names: Sequence[str]) -> bool:
+    """Return whether the dump program would dump the schemas `names` exactly, and at one moment."""
+    schemas = [source.schemas[name] for name in names]
+    if any(name in names and source.has_rows(name, table) for name, table in source.inexact):
+        return False
+    if not server.scratch and any(map(source.without_transactions, names)):
+        return False
+    # It dumps the history of all system-versioned tables or of none, and fails if one has none.
+    lacks_history = b"dump-history" not in server.dumper_help or bool(source.without_history)
+    if lacks_history and any(schema.versioned for schema in schemas):
+        return False
+    # It ignores case in the names of the tables whose rows it skips.
+    skipped = {f"{name}.{table}".lower() for name in names for table in source.empty.get(name, ())}
+    for schema in schemas:
+        namesakes = [table for table in schema.tables if f"{schema.name}.{table}".lower() in skipped]
+        if not set(namesakes) <= set(source.empty.get(schema.name, ())):
+            return False
+    return fits_command_line(tables_options(server, schemas, source.empty))
 
 
 def _refuse_half_swapped(marks: Mapping[str, Mapping[str, bytes]]) -> None:

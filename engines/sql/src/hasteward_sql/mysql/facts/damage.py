@@ -17,7 +17,7 @@ _SERVER_ERRORS = {1033, 1034, 1194, 1195, 1712, 1812, 1814, 1877}
 _WRAPPING_ERRORS = {2, 29, 1016, 1017, 1024, 1030}
 _CAUSE = re.compile(r"(?:Got error|Errcode:|errno:?) (\d+)")
 _NO_SUCH_FILE = 2
-_CLIENT_ERROR = re.compile(r"ERROR (\d+) \(\w+\)(?: at line \d+)?: (.*)")
+CLIENT_ERROR = re.compile(r"ERROR (\d+) \(\w+\)(?: at line \d+)?: (.*)")
 _PASSING_TROUBLE = re.compile(
     r"Lock wait timeout|Deadlock found|Too many open files|No space left|Out of memory|was interrupted"
 )
@@ -33,7 +33,7 @@ def is_damage(number: int, text: str) -> bool:
 
 def damage_in(message: str) -> str:
     """Return the server's words if the client's `message` reports a damaged table, otherwise ""."""
-    error = _CLIENT_ERROR.search(message)
+    error = CLIENT_ERROR.search(message)
     return error[2] if error and is_damage(int(error[1]), error[2]) else ""
 
 

@@ -45,6 +45,8 @@ class SchemaEntry(SpansEntry):
     without_rows: NotRequired[list[str]]
     #: FLOAT columns, as TABLE.COLUMN
     rounded: NotRequired[list[str]]
+    #: tables without transactions that were locked or unchanged, and so are of the snapshot's moment
+    consistent: NotRequired[list[str]]
     #: the tables that have triggers
     triggered: NotRequired[list[str]]
     #: whether a restore had left it incomplete, so that its tables may have `write_barriers`
@@ -141,6 +143,8 @@ class Catalog(TypedDict):
     without_rows: NotRequired[dict[str, list[str]]]
     #: whether the InnoDB rows of all schemas were read in one transaction
     one_moment: NotRequired[bool]
+    #: whether FLOAT values have all their digits
+    exact_floats: NotRequired[bool]
     binlog: NotRequired[BinlogPosition]
     #: in place of `binlog`, if some tables have no snapshot or DDL ran during the dump
     conditional_binlog: NotRequired[ConditionalPosition]

@@ -70,7 +70,8 @@ def read_start(logs: LogReader, base: RestoreSource, *, with_programs: bool = Fa
     engines = {}
     for schema, entry in catalog["schemas"].items():
         tracker.permanent.update(tracker.name(schema, table) for table in entry["tables"])
-        for name in without_snapshot(entry["tables"], entry.get("sequences", ())):
+        settled = {*entry.get("sequences", ()), *entry.get("consistent", ())}
+        for name in without_snapshot(entry["tables"], settled):
             engines[tracker.name(schema, name)] = entry["tables"][name]
         for name in tables_without_rows(catalog, schema):
             reason = f"backup {base.snapshot_id[:8]} has left out its rows, so only newer rows come back"
