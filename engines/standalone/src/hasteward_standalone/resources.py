@@ -175,8 +175,8 @@ OPTIONS = (
     ),
     OptionSpec(
         "table_lock_seconds",
-        "For mariadb and mysql: how long writes to MyISAM, Aria and MEMORY tables may wait, so that these tables are"
-        " dumped at the same moment as the others. Default: 10. 0 takes no lock.",
+        "For mariadb and mysql: how long writes to MyISAM, Aria and MEMORY tables may wait, so that"
+        " these tables are dumped at the same moment as the others. Default: 10. 0 takes no lock.",
         Kind.INTEGER,
         metavar="SECONDS",
         maximum=MAX_TABLE_LOCK_SECONDS,

@@ -284,7 +284,8 @@ def test_schemas_that_are_written_between_their_transactions_are_a_gap(site: Sit
 
 
 def test_a_table_that_is_altered_during_every_attempt_is_a_gap(site: Site) -> None:
-    site.backup(*(f"ALTER TABLE a.first ADD m{n} INT" for n in range(4)), databases=("a",))
+    site.server.sql("CREATE TABLE a.done (n INT)")
+    site.backup(*(f"ALTER TABLE a.done ADD m{n} INT" for n in range(4)), databases=("a",))
 
     (gap,) = [event for event in site.steward.reporter.events if isinstance(event, Gap)]
     assert (gap.code, gap.subject, gap.torn) == ("dump.torn", "migration", ("a",))

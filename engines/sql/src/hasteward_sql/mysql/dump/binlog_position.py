@@ -172,7 +172,7 @@ def _state_sql(server: Server) -> str:
 
 def position_comments(output: bytearray) -> bytes:
     """Return the comments in which the dump program would report the output of `PRINT_POSITION`."""
-    file, offset, gtid = output.rstrip(b"\n").split(b"\t")
+    file, offset, gtid = bytes(output).rstrip(b"\n").split(b"\t")
     position = b"\n-- CHANGE MASTER TO MASTER_LOG_FILE='%b', MASTER_LOG_POS=%b;\n" % (file, offset)
     return position + b"-- SET GLOBAL gtid_slave_pos='%b';\n" % gtid
 

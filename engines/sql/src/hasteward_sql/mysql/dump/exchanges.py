@@ -27,7 +27,7 @@ def read_table_ids(context: EngineContext, server: Server, schemas: Iterable[Sch
         rows = server.table(context, f"SELECT TABLE_ID, NAME FROM information_schema.{view}")  # noqa: S608 - words of ours
     except RunFailed:  # The view is a plugin, which can be turned off.
         return {}
-    return dict(map(tuple, rows))
+    return {row[0]: row[1] for row in rows}
 
 
 def exchanged_tables(schema: Schema, before: TableIds, after: TableIds) -> list[str]:

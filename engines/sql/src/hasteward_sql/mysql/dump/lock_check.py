@@ -21,7 +21,7 @@ def table_lock_checks(context: EngineContext, server: Server, seconds: int | Non
         excluded = set().union(*(matching_tables(schemas, text) for text in selection.exclude_table_data))
     except HastewardError as error:
         return [Check("table lock", error.message, CheckStatus.SKIPPED)]
-    reasons = {}
+    reasons: dict[str, str] = {}
     for schema in schemas:
         if reason := why_no_lock(server, schema.name, seconds):
             tables = [table for table in schema.unsafe if (schema.name, table) not in excluded]

@@ -12,6 +12,10 @@ _CHUNK_BYTES = 256 * 1024
 _MEMORY_BYTES = 4 * 1024 * 1024
 
 
+class SpoolFullError(Exception):
+    """The spool has no room for more."""
+
+
 class Spool:
     """Stores entries one after the other, in at most `limit` bytes and half of the free space in TMPDIR."""
 
@@ -22,33 +26,23 @@ class Spool:
         self.room = min(limit, max(free // 2, _MEMORY_BYTES))
         self._file = tempfile.SpooledTemporaryFile(_MEMORY_BYTES, buffering=0)  # noqa: SIM115 - see `close`
         self._entries: dict[Hashable, range] = {}
-        #: the end of the unfinished entry; None if it has found no room
-        self._end: int | None = 0
+        #: where the unfinished entry lies
+        self._start = self._end = 0
 
-    def __contains__(self, key: Hashable) -> bool:
-        return key in self._entries
-
-    def add(self, data: bytes) -> bool:
-        """Append to the unfinished entry. Return False if there is no room for that entry."""
-        end, self._end = self._end, None
-        if end is not None and end + len(data) <= self.room:
-            with suppress(OSError):
-                self._file.seek(end)
-                if self._file.write(data) == len(data):
-                    self._end = end + len(data)
-        return self._end is not None
+    def add(self, data: bytes) -> None:
+        """Append to the unfinished entry, or raise SpoolFullError."""
+        try:
+            self._file.seek(self._end)
+            if self._end + len(data) > self.room or self._file.write(data) != len(data):
+                raise SpoolFullError
+        except OSError as error:
+            raise SpoolFullError from error
+        self._end += len(data)
 
     def finish(self, key: Hashable) -> None:
-        """Store the unfinished entry as `key`, or drop it if it has found no room."""
-        if self._end is not None:
-            self._entries[key] = range(self._used, self._end)
-        self._end = self._used
-
-    def drop_from(self, key: Hashable) -> None:
-        """Drop the unfinished entry, and `key` with all later entries if it was stored."""
-        while key in self._entries:
-            self._entries.popitem()
-        self._end = self._used
+        """Store the unfinished entry as `key`."""
+        self._entries[key] = range(self._start, self._end)
+        self._start = self._end
 
     def read(self, key: Hashable) -> Iterator[bytes]:
         """Yield the bytes of an entry."""
@@ -57,10 +51,11 @@ class Spool:
         for offset in entry[::_CHUNK_BYTES]:
             yield self._file.read(min(_CHUNK_BYTES, entry.stop - offset))
 
+    def clear(self) -> None:
+        """Drop all entries."""
+        self._entries = {}
+        self._start = self._end = 0
+
     def close(self) -> None:
         """Free the space."""
         self._file.close()
-
-    @property
-    def _used(self) -> int:
-        return next(reversed(self._entries.values()), range(0)).stop

@@ -11,7 +11,7 @@ are equal it is of that moment too, and otherwise it is torn.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
@@ -23,7 +23,7 @@ from hasteward_sql.mysql.dump.binlog_position import MARK_POSITION, PRINT_POSITI
 from hasteward_sql.mysql.dump.columns import Column, read_columns
 from hasteward_sql.mysql.dump.snapshot_position import HAS_SNAPSHOT, SnapshotSearch
 from hasteward_sql.mysql.dump.source import DumpSource
-from hasteward_sql.mysql.dump.spool import Spool
+from hasteward_sql.mysql.dump.spool import Spool, SpoolFullError
 from hasteward_sql.mysql.dump.table_lock import NoLockError, TableLock, too_slow
 from hasteward_sql.mysql.dump.table_session import PUSH, Part, TableSession
 from hasteward_sql.mysql.dump.table_text import FOOTER, HEADER, SESSION, TableQuery, TableText, heading
@@ -74,10 +74,15 @@ class TableReader:
     torn: dict[str, dict[str, str]] = field(default_factory=dict)
     _queries: dict[str, list[TableQuery]] = field(default_factory=dict)
     _spool: Spool = field(init=False)
-    #: why each table without transactions is not locked
+    #: the tables to lock, smallest first, and why each other table without transactions is not locked
+    _locked: list[TableQuery] = field(default_factory=list)
     _unlocked: dict[TableQuery, str] = field(default_factory=dict)
+    #: the locked tables that the last attempt has read in the first half of its time
+    _quick: list[TableQuery] = field(default_factory=list)
     #: the digest of the first reading of each unlocked table
     _first: dict[TableQuery, bytes] = field(default_factory=dict)
+    #: whether the spool has overflowed, so that no unlocked table is read ahead
+    _lacks_room: bool = False
 
     def run(self) -> StreamProof:
         """Write the dump, and return the proof of the transaction's output."""
@@ -89,22 +94,23 @@ class TableReader:
             ]
         seconds = self.options.lock_seconds
         with closing(Spool(_BYTES_PER_SECOND * max(seconds, LOCK_SECONDS))) as self._spool:
-            lockable = self._choose_lockable()
-            # If the time does not suffice, the smallest tables get a second lock without the others.
-            for is_last in (False, True):
-                if not lockable:
-                    break
-                self._read_unlocked()
-                quick: list[TableQuery] = []
+            self._choose_locked()
+            has_failed = False
+            while True:  # This ends, because each failure gives something up.
                 try:
-                    return self._read_locked(lockable, quick)
+                    return self._attempt()
                 except NoLockError as error:
-                    self._spool.drop_from(lockable[0])
-                    kept = [] if is_last else quick
-                    self._unlocked |= dict.fromkeys(lockable[len(kept) :], str(error))
-                    lockable = kept
-            self._read_unlocked()
-            return self._read_transaction()
+                    # The smallest tables get a second lock, without those that took too long.
+                    self._unlock(str(error), keep=0 if has_failed else len(self._quick))
+                    has_failed = True
+                except SpoolFullError:
+                    self._unlock(_NO_ROOM, keep=0 if self._lacks_room else len(self._quick))
+                    self._lacks_room = True
+
+    def _unlock(self, reason: str, *, keep: int) -> None:
+        """Give up the lock on all tables but the `keep` smallest."""
+        self._unlocked |= dict.fromkeys(self._locked[keep:], reason)
+        del self._locked[keep:]
 
     def _query(self, schema: str, table: str, columns: Sequence[Column]) -> TableQuery:
         source = self.source
@@ -124,129 +130,117 @@ class TableReader:
     def _size(self, query: TableQuery) -> int:
         return self.source.schemas[query.schema].sizes.get(query.name, 0)
 
-    def _choose_lockable(self) -> list[TableQuery]:
-        """Return the tables to lock, smallest first. Note why the others without transactions are not."""
+    def _choose_locked(self) -> None:
+        """Decide which of the tables without transactions are locked."""
         if self.server.scratch:  # Nobody writes to it.
-            return []
+            return
         unsafe = []
+        reasons = {}
+        seconds = self.options.lock_seconds
         for name, queries in self._queries.items():
             tables = set(self.source.without_transactions(name))
             unsafe += [query for query in queries if query.name in tables]
-        seconds = self.options.lock_seconds
-        lockable = []
+            reasons[name] = why_no_lock(self.server, name, seconds)
         total = 0
         for query in sorted(unsafe, key=self._size):
-            if reason := why_no_lock(self.server, query.schema, seconds):
-                self._unlocked[query] = reason
-                continue
             total += self._size(query)
-            if total > _BYTES_PER_SECOND * seconds:
+            if reason := reasons[query.schema]:
+                self._unlocked[query] = reason
+            elif total > _BYTES_PER_SECOND * seconds:
                 self._unlocked[query] = too_slow(seconds)
             elif total > self._spool.room:
                 self._unlocked[query] = _NO_ROOM
             else:
-                lockable.append(query)
-        return lockable
+                self._locked.append(query)
 
-    def _read_unlocked(self) -> None:
-        """Read the unlocked tables for the first time, and spool the smallest, as far as there is room.
-
-        The smallest are read last, so that their two readings are close together.
-        """
-        unread = sorted((query for query in self._unlocked if query not in self._first), key=self._size)
-        room = self._spool.room // 2  # The rest is for the locked tables.
-        parts = []
-        for query in unread:
-            room -= self._size(query)
-            parts.append(self._first_reading(query, is_spooled=room >= 0))
-        if parts:
-            session = TableSession(self.context, self.server, "the dump of the tables without transactions")
-            session.run([Part(SESSION), *reversed(parts)])
-
-    def _first_reading(self, query: TableQuery, *, is_spooled: bool) -> Part:
-        digest = hashlib.sha256()
-
-        def write(output: bytes) -> None:
-            digest.update(output)
-            if is_spooled:
-                self._spool.add(output)
-
-        def end() -> None:
-            self._first[query] = digest.digest()
-            if is_spooled:
-                self._spool.finish(query)
-
-        return _reading(query, write, end)
-
-    def _read_locked(self, queries: Sequence[TableQuery], quick: list[TableQuery]) -> StreamProof:
-        """Spool `queries` under the lock, and write the dump. Or raise NoLockError and write nothing.
-
-        `quick` gets those that were read in the first half of the time.
-        """
+    def _attempt(self) -> StreamProof:
+        """Write the dump. If this raises NoLockError or SpoolFullError, nothing is written."""
+        self._spool.clear()
+        self._quick = []
+        self._read_first()
+        if not self._locked:
+            return self._read_transaction(after_snapshot=lambda: None)
         seconds = self.options.lock_seconds
-
-        def write(output: bytes) -> None:
-            if not self._spool.add(output):
-                raise NoLockError(_NO_ROOM)
 
         def end(query: TableQuery) -> None:
             self._spool.finish(query)
             if lock.elapsed < seconds / 2:
-                quick.append(query)
+                self._quick.append(query)
 
-        parts = [_reading(query, write, partial(end, query)) for query in queries]
+        parts = [_reading(query, self._spool.add, partial(end, query)) for query in self._locked]
         lock = TableLock(self.context, self.server, parts, seconds)
         with lock.held():
-            return self._read_transaction(locked=set(queries), after_snapshot=lock.release)
+            return self._read_transaction(after_snapshot=lock.release)
 
-    def _read_transaction(
-        self, locked: Container[TableQuery] = (), after_snapshot: Callable[[], None] = lambda: None
-    ) -> StreamProof:
-        """Take the snapshot, call `after_snapshot`, and then write all tables in their order."""
+    def _read_first(self) -> None:
+        """Take the digest of each unlocked table. The smallest come last, close to their second reading."""
+        parts = [Part(SESSION)]
+        digests = {query: hashlib.sha256() for query in self._unlocked if query not in self._first}
+        for query in sorted(digests, key=self._size, reverse=True):
+            parts.append(Part(query.sql, digests[query].update, table=(query.schema, query.name)))
+        if digests:
+            TableSession(self.context, self.server, "the dump of the tables without transactions").run(parts)
+        self._first |= {query: digest.digest() for query, digest in digests.items()}
+
+    def _unlocked_ahead(self) -> list[TableQuery]:
+        """Return the smallest unlocked tables, as far as the spool has room beside the locked ones."""
+        room = self._spool.room - sum(map(self._size, self._locked))
+        ahead = []
+        for query in sorted(self._unlocked, key=self._size):
+            room -= self._size(query)
+            if room >= 0 and not self._lacks_room:
+                ahead.append(query)
+        return ahead
+
+    def _read_transaction(self, *, after_snapshot: Callable[[], None]) -> StreamProof:
+        """Take the snapshot, call `after_snapshot`, and then write all tables in their order.
+
+        The dump gets the second reading of an unlocked table, because a replay of the binary log relies on
+        its rows being no older than the snapshot.
+        """
         options = self.options
+        self.torn.clear()
         begin = f"{_BEGIN} {MARK_POSITION}" if options.reports_position else _BEGIN
-        parts = [
-            Part(f"{begin} SELECT '{HAS_SNAPSHOT.decode().lstrip()}';", end=after_snapshot),
-            Part(PUSH, end=partial(self.write, HEADER)),
-        ]
-        spooled = [query for query in reversed(self._first) if query in self._spool]
-        parts += [self._in_transaction(query, None) for query in spooled]
+        parts = [Part(f"{begin} SELECT '{HAS_SNAPSHOT.decode().lstrip()}';", end=after_snapshot), Part(PUSH)]
+        ahead = self._unlocked_ahead()
+        for query in ahead:
+            parts.append(self._in_transaction(query, self._spool.add, partial(self._spool.finish, query)))
+        parts.append(Part("", end=partial(self.write, HEADER)))
         if options.reports_position:
             position = bytearray()
             parts.append(
                 Part(PRINT_POSITION, position.extend, lambda: self.write(position_comments(position)))
             )
+        spooled = {*self._locked, *ahead}
         for name, queries in self._queries.items():
             parts.append(Part("", end=partial(self.write, heading("Current Database:", name))))
             for query in queries:
                 text = TableText(query, self.write, checks_columns=options.checks_columns)
-                if query in locked or (query in self._first and query in self._spool):
+                if query in spooled:
                     parts.append(Part("", end=partial(self._write_spooled, query, text)))
                 else:
-                    parts.append(self._in_transaction(query, text))
+                    parts.append(self._in_transaction(query, text.write, text.end))
         session = TableSession(self.context, self.server, f"the dump of {some_of(self.names)}")
         proof = session.run(parts, options.search)
         self.write(FOOTER)
         return proof
 
-    def _in_transaction(self, query: TableQuery, text: TableText | None) -> Part:
-        """Return the part that reads a table into `text`, and compares it with its first reading, if any."""
-        first = self._first.get(query)
+    def _in_transaction(self, query: TableQuery, write: _Write, end: Callable[[], None]) -> Part:
+        """Return the part that reads a table, and compares it with its first reading, if it had one."""
+        if query not in self._first:
+            return _reading(query, write, end, then=_NEXT_TABLE)
         digest = hashlib.sha256()
 
-        def write(output: bytes) -> None:
-            if first:
-                digest.update(output)
-            if text:
-                text.write(output)
+        def digest_and_write(output: bytes) -> None:
+            digest.update(output)
+            write(output)
 
-        def end() -> None:
-            if first and first != digest.digest():
+        def compare_and_end() -> None:
+            if digest.digest() != self._first[query]:
                 self.torn.setdefault(query.schema, {})[query.name] = self._unlocked[query]
-            if text:
-                text.end()
+            end()
 
-        return _reading(query, write, end, then=_NEXT_TABLE)
+        return _reading(query, digest_and_write, compare_and_end, then=_NEXT_TABLE)
 
     def _write_spooled(self, query: TableQuery, text: TableText) -> None:
         for output in self._spool.read(query):
