@@ -205,8 +205,8 @@ def test_an_older_snapshot_that_drops_and_selects_its_schema_leaves_the_live_one
 def test_a_storage_engine_that_the_server_lacks_is_named(mariadb: Any, steward: Any, tmp_path: Path) -> None:
     """The test packages have no removable engine, so the dump is rewritten to name an unknown one."""
     try:
-        mariadb.sql("CREATE DATABASE s; CREATE TABLE s.t (n INT) ENGINE=Aria")
-        edited_backup(steward, tmp_path, "s/=Aria/=Gone/")
+        mariadb.sql("CREATE DATABASE s; CREATE TABLE s.t (n INT)")
+        edited_backup(steward, tmp_path, "s/=InnoDB/=Gone/")
         steward.restore(keep_old=False)
     finally:
         mariadb.sql("DROP DATABASE s")

@@ -54,7 +54,7 @@ CREATE TRIGGER `gä` BEFORE DELETE ON t FOR EACH ROW SET @x = 'ä';
 #: a user with the grants that the manual lists
 BACKUP_USER = (
     "CREATE USER keeper@localhost IDENTIFIED BY 'x';"
-    " GRANT SELECT, SHOW VIEW, TRIGGER, EVENT ON *.* TO keeper@localhost"
+    " GRANT SELECT, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES ON *.* TO keeper@localhost"
 )
 
 

@@ -9,7 +9,7 @@ import shlex
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -17,7 +17,7 @@ from typing import Any
 import local_servers
 import pytest
 
-from hasteward import Gap, Manifest, Unproven
+from hasteward import Manifest, Unproven
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.pipelines.snapshots.catalog import list_backups
 from hasteward.pipelines.snapshots.manifests import manifest_of
@@ -75,11 +75,12 @@ class Site:
     server: Any
     steward: standalone_kit.Steward
     folder: Path
+    gaps: Sequence[tuple[str, str, tuple[str, ...]]] = ()
 
     def backup(self, *during: str, before: tuple[str, ...] = (), **options: Any) -> Manifest:
         (self.folder / "before").write_text("\n".join(before))
         (self.folder / "during").write_text("\n".join(during))
-        self.steward.backup(**options)
+        self.gaps = [(gap.code, gap.subject, gap.torn) for gap in self.steward.backup(**options).gaps]
         (entry,) = list_backups(self.steward.repository, SnapshotFilter())
         return manifest_of(self.steward.repository, entry)
 
@@ -267,28 +268,25 @@ def test_tables_of_the_same_columns_that_are_exchanged_are_noticed(site: Site) -
 
 
 def test_an_exchanged_partition_is_noticed(site: Site) -> None:
-    """The snapshot would have the row 1 in both tables, and the row 2 in neither."""
-    site.server.sql("CREATE TABLE a.`f-ä` (n INT PRIMARY KEY) PARTITION BY HASH (n) PARTITIONS 1 SELECT 2 n")
-    site.backup("SET NAMES utf8mb4; ALTER TABLE a.`f-ä` EXCHANGE PARTITION p0 WITH TABLE b.t")
+    """It changes no definition, and the dump program reads both tables without an error."""
+    site.server.sql("CREATE TABLE b.`p-1` (n INT PRIMARY KEY) PARTITION BY HASH (n) PARTITIONS 1 SELECT 2 n")
+    site.backup("ALTER TABLE b.`p-1` EXCHANGE PARTITION p0 WITH TABLE b.t")
 
     site.replay()
 
-    assert (site.warnings, site.server.sql("SELECT * FROM a.`f-ä`, b.t")) == (["dump.again"], "1\t2\n")
+    assert (site.warnings, site.server.sql("SELECT * FROM b.`p-1`, b.t")) == (["dump.again"], "1\t2\n")
 
 
 def test_schemas_that_are_written_between_their_transactions_are_a_gap(site: Site) -> None:
     site.backup(REBUILD, REBUILD, BOTH)
 
-    (gap,) = [event for event in site.steward.reporter.events if isinstance(event, Gap)]
-    assert (gap.code, gap.subject, gap.torn) == ("dump.torn", "separate transactions", ("a", "b"))
+    assert site.gaps == [("dump.torn", "separate transactions", ("a", "b"))]
 
 
 def test_a_table_that_is_altered_during_every_attempt_is_a_gap(site: Site) -> None:
-    site.server.sql("CREATE TABLE a.done (n INT)")
-    site.backup(*(f"ALTER TABLE a.done ADD m{n} INT" for n in range(4)), databases=("a",))
+    site.backup(before=tuple(f"ALTER TABLE a.t ADD m{n} INT" for n in range(4)), databases=("a",))
 
-    (gap,) = [event for event in site.steward.reporter.events if isinstance(event, Gap)]
-    assert (gap.code, gap.subject, gap.torn) == ("dump.torn", "migration", ("a",))
+    assert site.gaps == [("dump.torn", "migration", ("a",))]
 
 
 def test_a_schema_whose_dump_never_ends_does_not_cost_the_others_their_backup(site: Site) -> None:

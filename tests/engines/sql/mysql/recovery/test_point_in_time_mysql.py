@@ -187,20 +187,14 @@ def test_the_lock_holds_writes_back_and_ends_without_its_run(site: LoggedSite) -
 
 
 @pytest.mark.long
-def test_only_a_myisam_table_that_was_written_during_the_dump_is_in_doubt(site: LoggedSite) -> None:
-    site.sql(
-        "CREATE TABLE a.still (n INT) ENGINE MyISAM; CREATE TABLE a.cache (n INT) ENGINE MEMORY;"
-        " CREATE TABLE b.hits (n INT PRIMARY KEY) ENGINE MyISAM; INSERT INTO b.hits VALUES (1)"
-    )
-    # to a replay, this looks like a row that the dump has already
-    again = "SET sql_log_bin = 0; DELETE FROM b.hits; SET sql_log_bin = 1; INSERT INTO b.hits VALUES (1)"
-    with around_each_dump(site, after=f"{again}; CREATE TABLE IF NOT EXISTS a.t (n INT)"):
-        back_up(site)
+def test_tables_without_transactions_are_replayed(site: LoggedSite) -> None:
+    site.sql("CREATE TABLE a.still (n INT) ENGINE MyISAM; CREATE TABLE a.cache (n INT) ENGINE MEMORY")
+    back_up(site)
     site.sql("INSERT INTO a.still VALUES (5); INSERT INTO a.cache VALUES (6); INSERT INTO b.t VALUES (1, '')")
     site.sql("SET binlog_format = STATEMENT; UPDATE b.t SET x = UUID()")
     then = moment()
     site.sql("DELETE FROM a.still; DELETE FROM a.cache")
-    assert {"b.hits", "b.t"} <= set(re.findall(r"b\.\w+", site.refusal()))
+    assert "b.t" in re.findall(r"b\.\w+", site.refusal())
     site.said("restore", "--database", "a", "--at", then, "--yes")
     assert (site.numbers("a.still"), site.numbers("a.cache")) == ("5", "6")
 

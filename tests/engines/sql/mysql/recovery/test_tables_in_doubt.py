@@ -21,30 +21,30 @@ FLAVOURS = [
     pytest.param(False, id="mariadb"),
     pytest.param(True, id="oracle", marks=[pytest.mark.long, needs_mysql]),
 ]
-#: `a.first` is larger than a pipe, so the dump program waits in it while nobody reads
-TABLES = """CREATE TABLE a.first (x LONGTEXT) SELECT REPEAT('x', 900000) x;
+#: `a.first` is larger than a pipe, so the client waits in it. CSV reports no size, so it is read first.
+TABLES = """CREATE TABLE a.first (x LONGTEXT NOT NULL) ENGINE=CSV SELECT REPEAT('x', 900000) x;
 CREATE TABLE a.quiet (n INT) ENGINE=MyISAM SELECT 1 n; CREATE TABLE a.heap (n INT) ENGINE=MEMORY SELECT 1 n;
 CREATE TABLE b.hits (n INT PRIMARY KEY) ENGINE=MyISAM SELECT 1 n;"""
 PAUSING = """#!/bin/bash
 set -o pipefail
-case "$* " in *"--databases -- a "*) cd {folder} ;; *) exec {real} "$@" ;; esac
-{real} "$@" | {{ head -c 200000; MYSQL_PWD=$(cat word) {client} -uroot <during >&2; cat; }}
+case "$*" in *--quick*) script=$(cat) ;; *) exec {real} "$@" ;; esac
+case $script in *"CONSISTENT SNAPSHOT"*) cd {folder} ;; *) exec {real} "$@" <<<"$script" ;; esac
+{real} "$@" <<<"$script" | {{ head -c 200000; MYSQL_PWD=$(cat word) {real} -uroot <during >&2; cat; }}
 """
 
 
-def back_up_during(site: LoggedSite, sql: str) -> str:
-    """`sql` runs after the dump's snapshot, and before any table but `a.first` is read."""
+def back_up_during(site: LoggedSite, sql: str, *options: str, status: int = 5) -> str:
+    """`sql` runs after the dump's snapshot, and before any table but `a.first` is read without a lock."""
     folder, path = site.tool.folder, site.tool.environment["PATH"]
-    client, dumper = "mariadb", "mariadb-dump"
+    client = "mariadb"
     if isinstance(site.server, MySQL):
-        client, dumper, path = "mysql", "mysqldump", f"{site.server.path}:/usr/bin:/bin"
+        client, path = "mysql", f"{site.server.path}:/usr/bin:/bin"
     (folder / "during").write_text(sql)
-    (folder / dumper).write_text(
-        PAUSING.format(folder=folder, real=shutil.which(dumper, path=path), client=client)
-    )
-    (folder / dumper).chmod(0o755)
+    (folder / client).write_text(PAUSING.format(folder=folder, real=shutil.which(client, path=path)))
+    (folder / client).chmod(0o755)
     via = shlex.join([*site.server.prefix, f"PATH={folder}:{path}"])
-    return " ".join(site.tool.said("backup", *site.flags, "--via", via).split())
+    options = options or ("--table-lock-seconds", "0")
+    return " ".join(site.tool.said("backup", *site.flags, "--via", via, *options, status=status).split())
 
 
 def named(text: str) -> set[str]:
@@ -68,9 +68,22 @@ def test_only_the_table_that_was_written_during_the_dump_is_in_doubt(mysql: bool
 
         assert named(site.refusal(*at)) == {"b.hits"}
         site.said("restore", *at, "--database", "a", "--dry-run")
-        assert named(site.said("restore", *at, "--force", "--yes")) == {"b.hits"}
+        assert named(site.said("restore", *at, "--force", "--yes", status=5)) == {"b.hits"}
 
         assert [site.numbers(table) for table in tables] == ["1,3", "1,3", "1,3", "2,3"]
+
+
+@pytest.mark.parametrize("mysql", FLAVOURS)
+def test_a_table_that_was_locked_is_not_in_doubt(mysql: bool) -> None:
+    with logged_site("--binlog-format=ROW", mysql=mysql) as site:
+        site.sql(f"{TABLES} CREATE TABLE a.large (x LONGTEXT) SELECT REPEAT('x', 900000) x")
+        back_up_during(site, "UPDATE b.hits SET n = 2", "--table-lock-seconds", "600", status=0)
+        at = ("--at", moment())
+        site.sql("DROP DATABASE b")
+
+        site.said("restore", *at, "--database", "b", "--yes")
+
+        assert site.numbers("b.hits") == "2"
 
 
 @pytest.mark.long
