@@ -129,8 +129,8 @@ class GaleraEngine(EngineSpec):
         return (
             OptionSpec(
                 "table_lock_seconds",
-                "Without Galera: how long writes to MyISAM, Aria and MEMORY tables may wait, so that these tables are"
-                " dumped at the same moment as the others. Default: 10. 0 takes no lock.",
+                "Without Galera: how long writes to MyISAM, Aria and MEMORY tables may wait, so that"
+                " these tables are dumped at the same moment as the others. Default: 10. 0 takes no lock.",
                 Kind.INTEGER,
                 metavar="SECONDS",
                 maximum=3600,

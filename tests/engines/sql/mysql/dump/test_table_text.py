@@ -43,7 +43,7 @@ def converted(output: bytes, size: int, *, checks_columns: bool = False) -> list
 
 @pytest.mark.parametrize("seed", range(8))
 def test_rows_are_written_as_the_dump_program_writes_them(seed: int) -> None:
-    chance = random.Random(seed)
+    chance = random.Random(seed)  # noqa: S311 - test data
 
     def value() -> bytes | None:
         repeats = chance.choice([1] * 30 + [chance.randrange(200_000, 600_000)])
