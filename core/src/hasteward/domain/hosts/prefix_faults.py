@@ -105,7 +105,7 @@ def explain(prefix: Sequence[str], trial: Trial) -> InvalidInput | None:
 
 def _explain_end(words: Sequence[str], trial: Trial, output: str) -> InvalidInput | None:
     """Return the error for a prefix that has ended without starting sh, or None if that may pass."""
-    sudo = _last_position(words, {"sudo"})
+    sudo = _last_position(words, {"sudo", "sudo-rs"})
     refusal = _SUDO_REFUSAL.search(trial.output)
     if sudo is not None and refusal:
         return _sudo_refusal(words[:sudo], words[sudo + 1 :], refusal[0])

@@ -85,6 +85,7 @@ def test_a_file_that_is_missed_twice_is_a_gap(streamed: Any, site: Path, tmp_pat
     assert list(gaps(streamed)) == [("files.moving", str(site))]
 
 
+@pytest.mark.always
 def test_busy_logs_sessions_and_renamed_files_raise_nothing(walked: Any, site: Path, tmp_path: Path) -> None:
     large = "x" * 600_000
     write(site, {"log": large, "state": large, "session": "1", "new/a": "a", "new/b": "b", "cur/c": ""})
@@ -143,6 +144,13 @@ def test_a_file_that_is_rewritten_once_is_read_again(streamed: Any, site: Path, 
     assert gaps(streamed) == {}
 
     assert exported(streamed).extractfile("./store").read() == (site / "store").read_bytes()
+
+
+def test_files_that_cannot_be_listed_are_saved_with_a_gap(streamed: Any, site: Path, tmp_path: Path) -> None:
+    write(site, {"page": "saved"})
+    streamed.via = with_tool(tmp_path, "find", "exit 127")
+
+    assert list(gaps(streamed)) == [("files.sqlite", str(site))]
 
 
 def test_another_tar_is_a_gap_only_if_it_drops_attributes(streamed: Any, site: Path, tmp_path: Path) -> None:

@@ -205,6 +205,13 @@ def test_the_sizes_of_a_release_that_counted_sidecars_are_corrected() -> None:
     assert corrected == {"": 15_000, "/d": 11_000, "/d/a.db": 1024, "/d/a.db-wal": 0, "/d/data": 1000}
 
 
+def test_a_database_with_a_line_break_in_its_name_is_copied(streamed: Any, site: Path) -> None:
+    with closing(sqlite3.connect(site / "new\nline")) as connection:
+        connection.execute("CREATE TABLE t (v)")
+
+    assert (streamed.backup().sections, streamed.reporter.warnings()) == (2, [])
+
+
 def test_a_file_that_is_only_named_like_a_journal_is_data(streamed: Any, site: Path) -> None:
     write(site, {"trip": "notes", "trip-journal": "x" * 200_000})
     streamed.backup()

@@ -16,8 +16,7 @@ from pathlib import Path
 
 from hasteward import EngineContext, Place, RunFailed, capture
 from hasteward_standalone.collect.location import is_here
-from hasteward_standalone.files.collect.scripts import reading_argv
-from hasteward_standalone.files.collect.shell import PREFIX, filter_paths
+from hasteward_standalone.files.collect.shell import ask_about_paths, filter_paths
 
 #: the size of every database is a multiple of this
 _PAGE = 512
@@ -41,13 +40,7 @@ for number, name in enumerate(sys.argv[2:]):
     except OSError:
         pass
 """
-_FIND = rf"""cd -- "$1" && stat -c %s . >/dev/null && find . -prune >/dev/null && awk 'BEGIN {{}}' || exit
-find . -name '{PREFIX}*' -prune -o -type f -exec stat -c '%s %n' {{}} + 2>/dev/null |
-  LC_ALL=C awk '$1 > 0 && $1 % {_PAGE} == 0' | while IFS= read -r line; do
-    name=${{line#* }}
-    case $(head -c 15 "$name") in 'SQLite format 3') printf '%s\n' "$name" ;; esac
-  done 2>/dev/null
-exit 0"""
+_HEADER = "SQLite format 3"
 #: The user changes after the imports, because the owner may not be able to read this Python. With a path in
 #: place of the URI, it only tests whether the owner reaches that file, and the directory `copy`.
 _PYTHON = """import os, sqlite3, sys
@@ -163,15 +156,13 @@ def recognize_databases(
     return filter_paths(context, where, _MAGIC, folder, paths)
 
 
-def find_databases(context: EngineContext, where: Place, folder: str) -> list[str]:
-    """Return the relative paths of the SQLite databases below `folder`.
-
-    Raise RunFailed if `where` lacks the programs for the search.
-    """
-    answer = capture(context, where, reading_argv(_FIND, folder))
-    if answer.exit_status != 0:
-        raise RunFailed(answer.stderr.strip(), code="files.unread")
-    return sorted(line[2:] for line in answer.stdout.decode("utf-8", "surrogateescape").split("\n") if line)
+def remote_databases_among(
+    context: EngineContext, where: Place, folder: str, paths: Sequence[str]
+) -> list[str]:
+    """Return the `paths` in a directory of another machine or a container that are SQLite databases."""
+    code = f'[ "$(head -c {len(_HEADER)} "$p")" != "{_HEADER}" ] || printf yes'
+    answers = ask_about_paths(context, where, code, [f"{folder}/{path}" for path in paths])
+    return [path for path, answer in zip(paths, answers, strict=True) if answer]
 
 
 def copy_command(where: Place, path: str) -> list[str]:

@@ -40,7 +40,7 @@ _PACKAGED = re.compile(r"/(usr/share|(usr/)?(lib|lib64|libexec|bin|sbin))/")
 #: Nobody keeps data here. That excuses a link from being a gap, unless it has replaced something saved.
 _OF_SYSTEM = re.compile(
     r"/(usr/)?$|/(usr/(local/)?)?(share|include|lib|lib32|lib64|libexec|bin|sbin)/|/usr/src/(linux|kernels)"
-    r"|/(boot|snap|nix/store|gnu/store|run(?!/media/)|var/(log|cache|lock|run))/"
+    r"|/(boot|snap|nix/store|gnu/store|run(?!/media/)|var/(log|cache|lock|run|lib/ca-certificates))/"
     r"|/etc/(ssl/certs|pki/ca-trust|localtime|hosts|resolv\.conf)/"
 )
 #: the link of a program, as in a virtualenv, or of a choice among packages
@@ -125,7 +125,9 @@ def _report_outside_data(context: EngineContext, where: Place, outward: Mapping[
     kinds = dict(zip(paths, ask_about_paths(context, where, _KIND_OF_DATA, paths), strict=True))
     links_by_folder: dict[str, list[str]] = {}
     for link, target in targets.items():
-        if kinds[target]:
+        # Packages link files of /etc to those that they generate, such as /etc/sgml/catalog.
+        is_generated = kinds[target] == "file" and "/etc/" in link and target.startswith("/var/lib/")
+        if kinds[target] and not is_generated:
             folder = target if kinds[target] == "folder" else posixpath.dirname(target)
             links_by_folder.setdefault(printable_name(folder), []).append(link)
     for folder, links in links_by_folder.items():

@@ -109,8 +109,8 @@ class _Folder:
     databases: list[str] = field(default_factory=list)
     nested: set[str] = field(default_factory=set)
     outline: Outline = field(default_factory=Outline)
-    #: why its SQLite databases could not be looked for
-    unsearched: str = ""
+    #: whether its files could be listed, which finds its SQLite databases
+    is_searched: bool = True
 
     @property
     def is_empty(self) -> bool:
@@ -324,24 +324,23 @@ def _survey_for_tar(finder: Finder, folder: _Folder, changes: Changes, *, databa
             folder.excluded.append(path)
         folder.has_files = folder.has_files or not (is_directory or folder.exclude.matches(path))
 
+    candidates = []
+
     def note(status: FileStatus) -> None:
         if stat.S_ISREG(status.mode):
             changes.add_before(folder.name, status, folder.outline.time)
+            if sqlite.may_be_database(status.size):
+                candidates.append(status.path)
 
     if folder.exclude:
         finder.walk(folder.name, take)
     if not databases:
         return
     folder.outline = read_outline(finder.context, finder.where, folder.name, folder.exclude, finder.algorithm)
-    finder.stat_all(folder.name, folder.exclude, note)
-    try:
-        paths = sqlite.find_databases(finder.context, finder.where, folder.name)
-    except RunFailed as error:
-        if error.code != "files.unread":
-            raise
-        folder.unsearched = error.message or "the search has failed"
-    else:
-        folder.databases = [path for path in paths if not folder.exclude.matches(path)]
+    folder.is_searched = finder.stat_all(folder.name, folder.exclude, note)
+    folder.databases = sqlite.remote_databases_among(
+        finder.context, finder.where, folder.name, sorted(candidates)
+    )
 
 
 def _check_empty(
@@ -385,11 +384,10 @@ def _check_empty(
 def _check_gaps(context: EngineContext, where: Place, folder: _Folder) -> None:
     """Report a gap if the search for SQLite databases has failed, and for each running database server."""
     name = folder.name
-    if folder.unsearched:
-        text = f"SQLite databases in {name} are saved as files, as they cannot be found: {folder.unsearched}"
-        context.reporter.emit(
-            Gap("files.sqlite", text, subject=name, hint=f"install find, stat and awk in {where}")
-        )
+    if not folder.is_searched:
+        text = f"the files in {name} cannot be listed, so SQLite databases there are saved as plain files"
+        hint = f"install find and stat in {where}"
+        context.reporter.emit(Gap("files.sqlite", text, subject=name, hint=hint))
     check_servers(context, where, name, folder.outline)
 
 
