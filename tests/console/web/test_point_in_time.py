@@ -106,10 +106,10 @@ def test_a_relative_time_stays_that_of_the_plan(console: Console, wiki: LoggedSi
 
 @pytest.mark.long
 def test_a_restore_can_go_on_without_a_constraint_that_fails(console: Console, wiki: LoggedSite) -> None:
-    # the dump rounds both numbers to the same six digits
+    # the server keeps both numbers, but dumps them without their decimals
     wiki.sql(
         "CREATE DATABASE c; CREATE TABLE c.t (n INT, f FLOAT, UNIQUE by_f (f));"
-        " INSERT INTO c.t VALUES (1, 7654321), (2, 7654322)"
+        " INSERT INTO c.t VALUES (1, 7.1), (2, 7.2); ALTER TABLE c.t MODIFY f FLOAT(9, 0)"
     )
     at = moment()
     wiki.sql("DELETE FROM c.t")

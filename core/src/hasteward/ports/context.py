@@ -472,6 +472,7 @@ class RestoreOutcome:
     `in_place` is set if an existing database was filled, so that no undo is suggested.
     `skipped` is what `RestoreOptions.may_skip` has left out; the run then exits with status 5.
     `paths` are the files and folders that were restored, by their paths in the backup; empty means all.
+    `rounded` are the columns whose values the backup holds with too few digits; the status is then 5 too.
     """
 
     restored: tuple[str, ...] = ()
@@ -483,6 +484,7 @@ class RestoreOutcome:
     in_place: bool = False
     skipped: tuple[SkippedObject, ...] = ()
     paths: tuple[str, ...] = ()
+    rounded: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

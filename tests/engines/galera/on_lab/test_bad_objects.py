@@ -15,17 +15,21 @@ from tests.engines.galera.support.galera_site import MEMBERS, Site
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
-#: A dump has six digits of a FLOAT, so keys get duplicates and a check is violated. MariaDB keeps the check.
+#: A server keeps the decimals that ALTER TABLE takes away, but does not dump them. So keys get duplicates
+#: and a check is violated. MariaDB keeps the check.
 APP = """
 CREATE DATABASE app; USE app;
 CREATE TABLE m (id INT PRIMARY KEY, f FLOAT, UNIQUE by_f (f));
-INSERT INTO m VALUES (1, 7654321), (2, 7654322), (3, 3);
+INSERT INTO m VALUES (1, 76543.1), (2, 76543.2), (3, 3);
 CREATE TABLE p (f FLOAT PRIMARY KEY); INSERT INTO p SELECT f FROM m;
-CREATE TABLE z (f FLOAT PRIMARY KEY, CONSTRAINT z_f FOREIGN KEY (f) REFERENCES m (f));
+ALTER TABLE m MODIFY f FLOAT(9, 0); ALTER TABLE p MODIFY f FLOAT(9, 0) NOT NULL;
+CREATE TABLE z (f FLOAT(9, 0) PRIMARY KEY, CONSTRAINT z_f FOREIGN KEY (f) REFERENCES m (f));
 INSERT INTO z VALUES (3);
-CREATE TABLE checked (f FLOAT PRIMARY KEY CHECK (f > 7654320)); INSERT INTO checked VALUES (7654321);
+CREATE TABLE checked (f FLOAT PRIMARY KEY, CHECK (f + 0e0 > 76543)); INSERT INTO checked VALUES (76543.1);
+ALTER TABLE checked MODIFY f FLOAT(9, 0) NOT NULL;
 CREATE TABLE large (id INT PRIMARY KEY, x TEXT, f FLOAT UNIQUE);
-INSERT INTO large SELECT seq, REPEAT('x', 1000), IF(seq > 4998, 7649322 + seq, seq) FROM seq_1_to_5000;
+INSERT INTO large SELECT seq, REPEAT('x', 1000), IF(seq > 4998, 76043.2 + seq / 10, seq) FROM seq_1_to_5000;
+ALTER TABLE large MODIFY f FLOAT(9, 0);
 CREATE TABLE larger LIKE large; INSERT INTO larger SELECT id, x, id FROM large;
 """
 TABLES = ("m", "p", "z", "checked", "large", "larger")

@@ -158,18 +158,19 @@ def test_keys_are_matched_as_the_server_does(shop: Shop) -> None:
         CREATE TABLE exact (k varchar(9) PRIMARY KEY) COLLATE utf8mb4_bin;
         CREATE TABLE prefix (k text, kind enum('a', 'b'), flag bit(8), day date,
           PRIMARY KEY (day, k(3), kind, flag));
-        CREATE TABLE rounded (k float PRIMARY KEY); SET sql_mode = '';
+        CREATE TABLE floating (k float PRIMARY KEY); SET sql_mode = '';
         INSERT INTO folded VALUES ('rene'); INSERT INTO exact VALUES ('bob');
-        INSERT INTO prefix VALUES ('abcdef', 'b', 49, 0); INSERT INTO rounded VALUES (1234567)""")
+        INSERT INTO prefix VALUES ('abcdef', 'b', 49, 0); INSERT INTO floating VALUES (1234567), (1234568)""")
     shop.backup()
-    shop.sql("UPDATE folded SET k = 'René '; UPDATE exact SET k = 'Bob'; TRUNCATE prefix; TRUNCATE rounded")
+    shop.sql("UPDATE folded SET k = 'René '; UPDATE exact SET k = 'Bob'; TRUNCATE prefix")
+    shop.sql("DELETE FROM floating LIMIT 1")
 
-    report = shop.diff()
+    shop.diff()
     shop.apply()
 
     assert shop.rows("folded") + shop.rows("exact") == ["René ", "Bob", "bob"]
-    assert shop.rows("prefix") + shop.rows("rounded") == ["abcdef|b|1|0000-00-00"]
-    assert "rows.rounded_key" in report.notes("rounded")
+    assert shop.rows("prefix") == ["abcdef|b|1|0000-00-00"]
+    assert shop.sql("SELECT k + 0e0 FROM floating ORDER BY k") == ["1234567", "1234568"]
 
 
 @pytest.mark.long

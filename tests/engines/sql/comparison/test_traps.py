@@ -138,18 +138,21 @@ def test_a_trigger_that_keeps_changing_the_rows_stops_the_file(shop: Shop) -> No
 
 
 @only_mariadb_and_mysql
-def test_an_intact_float_is_not_rounded_and_a_rounded_one_is_named(shop: Shop) -> None:
+def test_a_float_is_compared_and_put_back_with_all_its_digits(shop: Shop) -> None:
     shop.sql("""
         CREATE TABLE parts (id int PRIMARY KEY, name text, weight float);
         INSERT INTO parts VALUES (1, 'bolt', 1234567), (2, 'nut', 7654321)""")
     shop.backup()
     shop.sql("UPDATE parts SET name = 'oops'; DELETE FROM parts WHERE id = 2")
 
-    report = shop.diff("--changed", "parts.name")
+    shop.diff("--changed", "parts.name")
+    shop.sql("UPDATE parts SET weight = 1234568")
+    assert "a row has changed since the comparison" in shop.apply_is_stopped()
+    report = shop.diff("--changed", "parts.name", "--changed", "parts.weight")
     shop.apply()
 
-    assert "weight" in report.notes("parts")["rows.rounded"]
-    assert shop.sql("SELECT name, weight + 0e0 FROM parts ORDER BY id") == ["bolt|1234567", "nut|7654320"]
+    assert "rows.rounded" not in report.notes("parts")
+    assert shop.sql("SELECT name, weight + 0e0 FROM parts ORDER BY id") == ["bolt|1234567", "nut|7654321"]
 
 
 def test_a_renamed_column_does_not_come_back_empty(shop: Shop) -> None:

@@ -49,7 +49,7 @@ from hasteward_sql.mysql.dump.definition_equivalence import DefinitionComparer
 from hasteward_sql.mysql.dump.inventory import Definition, Digests, DumpInventory, by_text
 from hasteward_sql.mysql.dump.run import dump
 from hasteward_sql.mysql.facts.compatibility import without_default_role
-from hasteward_sql.mysql.facts.manifest import catalog_of
+from hasteward_sql.mysql.facts.manifest import catalog_of, has_exact_floats
 from hasteward_sql.mysql.facts.rejections import object_failed
 from hasteward_sql.mysql.restore.run import restore
 from hasteward_sql.mysql.scratch_programs import find_server, short_release
@@ -180,13 +180,15 @@ def start_failure(stderr: str, folder: str) -> RunFailed:
 class MysqlScratch:
     """A running `hasteward.ScratchServer`.
 
-    `zone_known` says whether the manifest has the source's time zone.
+    `zone_known` says whether the manifest has the source's time zone, and `exact_floats` whether the backup
+    has all digits of its FLOAT values.
     """
 
     context: EngineContext
     cluster: ClusterRef
     server: Server
     zone_known: bool
+    exact_floats: bool
     _digests: Digests = by_text
     _without_plugin: Sequence[str] = ()
 
@@ -262,7 +264,9 @@ class MysqlScratch:
     def inventory(self) -> Inventory:
         """Return a new reader that digests a dump's objects, to compare the backup with its restored copy."""
         now = self.context.clock.now()
-        return DumpInventory(_USER, self._digests_now, zone_known=self.zone_known, now=now)
+        return DumpInventory(
+            _USER, self._digests_now, zone_known=self.zone_known, rounds_floats=not self.exact_floats, now=now
+        )
 
     def _digests_now(self, definitions: Mapping[str, Definition]) -> Mapping[str, int]:
         """Return a digest of each definition, by the method that applies at the time of this call.
@@ -310,7 +314,13 @@ def start(
     _check_engines(approving, server, storage_engines(catalog))
     if time_zones or needs_time_zones(catalog):
         capture(approving, place, ["sh", "-c", _TIME_ZONES, "sh", flavour, server.client])
-    return MysqlScratch(approving, cluster, server, zone_known=bool(catalog.get("time_zone")))
+    return MysqlScratch(
+        approving,
+        cluster,
+        server,
+        zone_known=bool(catalog.get("time_zone")),
+        exact_floats=has_exact_floats(manifest),
+    )
 
 
 def _require_scratch_server(context: EngineContext, server: Server, folder: str) -> None:

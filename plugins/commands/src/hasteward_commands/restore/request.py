@@ -14,7 +14,7 @@ from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.app.storage.error_order import repository_errors_first
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
-from hasteward.domain.restore.skipped_objects import DATA_TORN, OBJECTS_SKIPPED, ROWS_MISSING
+from hasteward.domain.restore.skipped_objects import DATA_TORN, OBJECTS_SKIPPED, ROWS_MISSING, VALUES_ROUNDED
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.suggestion import Hint, Suggestion, with_flags
 from hasteward.domain.units import some_of
@@ -88,6 +88,7 @@ class RestoreData(Result):
     `skipped` lists the objects that the restore went on without. `missingRows` lists the tables whose rows
     could not be read for the backup, and `missingRowsHints` the restores that bring these rows back.
     `torn` lists the restored data that changed while the backup read it, and `tornHints` what to do about it.
+    `rounded` lists the columns whose values the backup holds with too few digits.
 
     `passedOver` lists the data that was not taken, although it is newer or may hold other commits. Each item
     has its `time`, the `reason`, the `command` that takes it, and the `text` with all three. Unless it is
@@ -114,10 +115,11 @@ class RestoreData(Result):
     passed_over: tuple[dict[str, Any], ...] = ()
     torn: tuple[str, ...] = ()
     torn_hints: tuple[str, ...] = ()
+    rounded: tuple[str, ...] = ()
 
     @property
     def status(self) -> ExitCode:
-        """The exit status: PARTIAL if rows are missing or not of one moment, or an object was skipped."""
+        """The exit status: PARTIAL if rows are missing, torn or rounded, or an object was skipped."""
         return ExitCode.PARTIAL if self.errors_within else ExitCode.OK
 
     @property
@@ -138,6 +140,15 @@ class RestoreData(Result):
                 f" {some_of(self.torn)} changed while it was made",
                 hint=Hint.of_lines(self.torn_hints),
                 code=DATA_TORN,
+            )
+            errors.append(error_data(error))
+        if self.rounded:
+            error = RunFailed(
+                f"the backup is restored, but the release that made it has rounded {some_of(self.rounded)}",
+                hint=Hint(
+                    "only the replaced data and newer backups have all digits: ", Suggestion("get backups")
+                ),
+                code=VALUES_ROUNDED,
             )
             errors.append(error_data(error))
         if self.skipped:
@@ -268,6 +279,7 @@ class RestoreRequest:
             missing_rows_hints=result.unrestored.restores,
             torn=result.torn.parts,
             torn_hints=result.torn.hints,
+            rounded=result.outcome.rounded,
             passed_over=tuple(
                 _passed_over_data(data, command, self.repository.words) for data in result.passed_over
             ),

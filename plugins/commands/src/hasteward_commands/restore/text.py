@@ -60,6 +60,7 @@ def _left_out(data: RestoreData, paint: Paint) -> Iterable[str]:
     """Yield the rows and objects that the restore went on without, and how to get them."""
     yield from (f"  missing:  the rows of {table}" for table in data.missing_rows)
     yield from (f"  torn:     {part} changed while the backup was made" for part in data.torn)
+    yield from (f"  rounded:  the backup lacks digits of {column}" for column in data.rounded)
     yield from (f"  note:     {item['text']}" for item in data.passed_over)
     for skipped in data.skipped:
         yield f"  skipped:  {skipped.title}: {skipped.reason}"

@@ -105,9 +105,16 @@ class Report:
 
 
 class Shop:
-    """One database, and the command line in this process with a repository in memory."""
+    """One database, and the command line in this process with a real `repository`, or one in memory."""
 
-    def __init__(self, server: Server, folder: Path, capture: pytest.CaptureFixture[str]) -> None:
+    def __init__(
+        self,
+        server: Server,
+        folder: Path,
+        capture: pytest.CaptureFixture[str],
+        *,
+        repository: Path | None = None,
+    ) -> None:
         self.server = server
         self.is_postgresql = server.is_postgresql
         self.script = folder / "back.sql"
@@ -119,8 +126,9 @@ class Shop:
             *("--via", shlex.join(server.prefix), "--secret-file", str(secret)),
         )
         self.flags = (*self._server_flags, "--database", DATABASE)
-        repository = FakeRepository(chunk=65536)
-        self._world = World(repository=lambda *_: repository)
+        in_memory = FakeRepository(chunk=65536)
+        self._world = World() if repository else World(repository=lambda *_: in_memory)
+        self._repository = str(repository or "/nowhere/store")
         self._capture = capture
 
     def sql(self, text: str) -> list[str]:
@@ -131,7 +139,7 @@ class Shop:
 
     def hasteward(self, *arguments: str, status: int = 0) -> Done:
         earlier_output = self._capture.readouterr().out
-        flags = (*self.flags, "--backups-path", "/nowhere/store")
+        flags = (*self.flags, "--backups-path", self._repository)
         code = main([*arguments, *(self._server_flags if arguments[0] == "undo" else flags)], self._world)
         output, errors = self._capture.readouterr()
         print(earlier_output, shlex.join(arguments), output, errors, sep="\n")  # shown if the test fails

@@ -75,8 +75,7 @@ _POSTGRESQL_PRELUDE = "CREATE TYPE mood AS ENUM ('', 'it''s', 'a,b'); CREATE TYP
 _MYSQL_TYPES = {
     "blob": ("''", "X'00ff5c0a0927'", "X'5c4e'", "X'bf27'", "'NULL'"),
     "binary(3)": ("''", "X'ff'", "'a  '"),
-    # A dump has six digits of FLOAT.
-    "float": ("0.1", "-123456", "1e-30"),
+    "float": ("0.1", "-1234567", "1e-30"),
     "bigint unsigned": ("0", "18446744073709551615"),
     "int(5) zerofill": ("0", "42"),
     "timestamp(6)": ("'1971-01-01 00:00:01'", "'2026-10-25 02:30:00.000001'"),

@@ -12,7 +12,7 @@ from hasteward_sql.mysql.comparison.reader import SchemaReader
 CREATE = b"CREATE TABLE `t` (\n  `n` double,\n  `word` text,\n  `data` blob\n) ENGINE=InnoDB;\n"
 FIRST = b"(-0,'),(NULL;\t0x41,-0,\\'\\\\',%b)"
 SECOND = b"(-0.5,'',NULL)"
-LINES = b'0\t),(NULL;\\t0x41,-0,\\q\\s\t\\0"\xe4\n-0.5\t\t\\N\n'
+LINES = b'-0e0\t),(NULL;\\t0x41,-0,\\q\\s\t\\0"\xe4\n-0.5\t\t\\N\n'
 OF_MARIADB = b"INSERT INTO `t` VALUES\n%b,\n%b;\n" % (FIRST % b"'\\0\\\"\\\xe4'", SECOND)
 OF_MYSQL = b"INSERT INTO `t` VALUES %b,%b;\n" % (FIRST % b"_binary '\\0\\\"\xe4'", SECOND)
 COMPLETE = b"REPLACE INTO `t` (`n`, `word`, `data`) VALUES %b;\n"

@@ -31,6 +31,28 @@ def between(kind: str, first: bytes, second: bytes, *, zone_known: bool = True) 
     )
 
 
+@pytest.mark.parametrize(
+    ("restored", "exact", "rounded"),
+    [(b"12345.669921875", [], []), (b"12345.7001953125", ["t"], []), (b"12345.8", ["t"], ["t"])],
+)
+def test_a_rounded_float_is_a_difference_unless_the_backup_itself_has_six_digits(
+    restored: bytes, exact: list[str], rounded: list[str]
+) -> None:
+    def differing(saved: bytes, *, rounds_floats: bool) -> list[str]:
+        sides = []
+        for value in (saved, restored):
+            inventory = DumpInventory("root", rounds_floats=rounds_floats)
+            inventory.begin("tables", "app")
+            inventory.write(table(b"`f` float") + b"INSERT INTO `t` VALUES (%b),(NULL);\n" % value)
+            sides.append(inventory.things())
+        return ["t" for text in differences(*sides) if "rows of table t" in text]
+
+    assert differing(b"12345.669921875", rounds_floats=False) == exact
+    assert differing(b"12345.7", rounds_floats=True) == rounded
+    # a dump that claims all digits and has six is found out, because no FLOAT has that value
+    assert differing(b"12345.7", rounds_floats=False) == ["t"]
+
+
 def table(*columns: bytes) -> bytes:
     return b"CREATE TABLE `t` (\n  " + b",\n  ".join(columns) + b"\n) ENGINE=InnoDB COMMENT='a;\\n''b';\n"
 

@@ -12,9 +12,10 @@ from tests.engines.sql.mysql.support.mysql_kit import needs_mysql
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
-#: A dump has six digits of a FLOAT, so this key gets duplicates.
+#: A server keeps the decimals that ALTER TABLE takes away, but does not dump them.
+#: So this key gets duplicates.
 DUPLICATES = """CREATE TABLE b.m (n INT PRIMARY KEY, f FLOAT, UNIQUE by_f (f));
-INSERT INTO b.m VALUES (1, 7654321), (2, 7654322)"""
+INSERT INTO b.m VALUES (1, 76543.1), (2, 76543.2); ALTER TABLE b.m MODIFY f FLOAT(9, 0)"""
 
 
 def test_other_schemas_recover_and_the_table_is_refused_by_name() -> None:
@@ -41,7 +42,7 @@ def test_bad_keys_that_were_dropped_since_are_not_missed_and_the_others_can_be_a
     with logged_site("--binlog-format=ROW", mysql=mysql) as site:
         site.sql(
             f"{DUPLICATES}; USE b; ALTER TABLE m ADD UNIQUE second (f), ADD UNIQUE third (f);"
-            " CREATE TABLE k (f FLOAT, CONSTRAINT to_m FOREIGN KEY (f) REFERENCES m (f))"
+            " CREATE TABLE k (f FLOAT(9, 0), CONSTRAINT to_m FOREIGN KEY (f) REFERENCES m (f))"
         )
         site.said("backup")
         site.sql(

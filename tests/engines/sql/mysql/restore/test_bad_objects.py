@@ -11,15 +11,17 @@ from hasteward import OBJECT_FAILED, RunFailed
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward_sql.mysql.facts.rejections import rejection_in
 
-#: A dump has six digits of a FLOAT, so these keys get duplicates. Two tables refer to the bad key.
+#: A server keeps the decimals that ALTER TABLE takes away, but does not dump them. So these keys get
+#: duplicates. Two tables refer to the bad key.
 DUPLICATES = """
 CREATE DATABASE fine; CREATE TABLE fine.t (n INT PRIMARY KEY) SELECT 1 n;
 CREATE DATABASE lab; USE lab;
 CREATE TABLE m (id INT AUTO_INCREMENT PRIMARY KEY, f FLOAT, n INT, UNIQUE by_f (f), UNIQUE by_n (n));
-INSERT INTO m VALUES (0, 7654321, 1), (0, 7654322, 2), (0, 3, 3);
+INSERT INTO m VALUES (0, 76543.1, 1), (0, 76543.2, 2), (0, 3, 3);
 CREATE TABLE a (n INT, CONSTRAINT a_n FOREIGN KEY (n) REFERENCES m (n)) SELECT 1 n;
 CREATE TABLE p (f FLOAT PRIMARY KEY, id INT AUTO_INCREMENT UNIQUE) ENGINE MyISAM SELECT f FROM m;
-CREATE TABLE z (f FLOAT, CONSTRAINT z_f FOREIGN KEY (f) REFERENCES m (f)) SELECT 3 f;
+ALTER TABLE m MODIFY f FLOAT(9, 0); ALTER TABLE p MODIFY f FLOAT(9, 0) NOT NULL;
+CREATE TABLE z (f FLOAT(9, 0), CONSTRAINT z_f FOREIGN KEY (f) REFERENCES m (f)) SELECT 3 f;
 CREATE TRIGGER counted BEFORE INSERT ON m FOR EACH ROW SET NEW.n = 99;
 """
 LARGE = """
@@ -27,7 +29,7 @@ CREATE DATABASE lab; USE lab;
 CREATE TABLE a (id INT PRIMARY KEY, x TEXT, n INT, KEY (n))
   SELECT seq id, REPEAT('x', 1000) x, seq n FROM seq_1_to_5000;
 CREATE TABLE b (PRIMARY KEY (id), f FLOAT UNIQUE, KEY (n)) SELECT *, id f FROM a;
-UPDATE b SET f = 7654320 + id WHERE id < 3;
+UPDATE b SET f = 76543 + id / 10 WHERE id < 3; ALTER TABLE b MODIFY f FLOAT(9, 0);
 """
 VIEWS = """
 CREATE DATABASE other COLLATE utf8mb4_general_ci; CREATE TABLE other.t (b CHAR(1)) SELECT 'a' b;

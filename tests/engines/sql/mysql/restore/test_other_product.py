@@ -84,6 +84,20 @@ def test_an_application_moves_with_force(sides: dict[str, Side], origin: str, de
     assert "account app@localhost comes without: GRANT `viewer`" in warnings
 
 
+@BOTH_WAYS
+def test_a_float_moves_with_all_its_digits(sides: dict[str, Side], origin: str, destination: str) -> None:
+    old, new = sides[origin], sides[destination]
+    old.back_up(
+        "CREATE DATABASE app; CREATE TABLE app.t (f FLOAT PRIMARY KEY);"
+        "INSERT INTO app.t VALUES (12345.67), (1234567), (1234568), (1e-45), (3.4028234663852886e38)"
+    )
+
+    new.steward.restore(force=True)
+
+    values = "SELECT f * 1e0 FROM app.t ORDER BY f"
+    assert new.server.sql(values) == old.server.sql(values)
+
+
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("origin", "sql", "named"),

@@ -163,7 +163,7 @@ def test_four_sessions_restore_what_one_does(many: Any, steward: Any) -> None:
 
 @pytest.mark.servers
 def test_a_large_table_goes_first_and_is_not_blamed_for_a_small_one(mariadb: Any, steward: Any) -> None:
-    """Without a primary key, `a` is never cut. A dump has six digits of a FLOAT, so it gets a duplicate."""
+    """Without a primary key, `a` is never cut. Its dump lacks decimals, so it gets a duplicate."""
     mariadb.sql(
         "CREATE DATABASE lab; USE lab; CREATE TABLE a (f FLOAT UNIQUE) SELECT 1 f;"
         "CREATE TABLE b (n INT PRIMARY KEY, k INT, KEY (k)) SELECT 1 n, 1 k"
@@ -177,7 +177,7 @@ def test_a_large_table_goes_first_and_is_not_blamed_for_a_small_one(mariadb: Any
         )
         assert mariadb.sql(by_age).split() == ["lab/b", "lab/a"]
 
-        mariadb.sql("INSERT INTO lab.a VALUES (7654321), (7654322)")
+        mariadb.sql("INSERT INTO lab.a VALUES (7.1), (7.2); ALTER TABLE lab.a MODIFY f FLOAT(9, 0)")
         steward.backup()
         with pytest.raises(RunFailed, match=r"constraint a\.f of schema lab"):
             steward.restore()

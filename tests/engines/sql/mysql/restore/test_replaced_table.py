@@ -317,7 +317,7 @@ def test_every_value_is_copied_exactly(server: Any, steward: Any) -> None:
             " n INT AUTO_INCREMENT PRIMARY KEY, twice INT AS (e = 'a') STORED, hidden BLOB INVISIBLE, d DATE,"
             f" e ENUM('a'), f FLOAT, j JSON, at TIMESTAMP NULL ON UPDATE CURRENT_TIMESTAMP) {options};"
             f"INSERT INTO {tables[name]} (n, hidden, d, e, f, j, at) VALUES"
-            " (0, X'00ff', 0, 'wrong', 1.5, '[1.0]', '2025-11-02 05:30'),"
+            " (0, X'00ff', 0, 'wrong', 12345.67, '[1.0]', '2025-11-02 05:30'),"
             " (1, '', '2020-00-01', 'a', NULL, NULL, '2025-11-02 06:30')"
         )
     steward.backup()
@@ -327,7 +327,6 @@ def test_every_value_is_copied_exactly(server: Any, steward: Any) -> None:
         change = f"UPDATE {table} SET f = 1234567, at = at; INSERT INTO {table} (n) VALUES (70);"
         spoilt = server.sql(session + change + look)
         put_back(steward, name)
-        assert "six digits of these FLOAT columns, in every row: f" in str(steward.approval.plans[-1].notes)
         assert server.sql(look) == saved, name
         assert server.sql(f"{session} INSERT {table} () VALUES (); SELECT MAX(n) FROM {table}") == "71\n", (
             name

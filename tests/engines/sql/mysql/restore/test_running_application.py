@@ -98,9 +98,10 @@ def test_the_application_cannot_take_a_key_of_the_backup(server: Any, steward: A
 @pytest.mark.long
 @pytest.mark.parametrize("server", ["oracle"], indirect=True)
 def test_a_user_who_cannot_keep_writers_out_is_not_told_to_give_up_a_key(server: Any, steward: Any) -> None:
-    # A dump has six digits of a FLOAT, so the load meets a duplicate whose origin it cannot know.
+    # The dump lacks the decimals, so the load meets a duplicate whose origin it cannot know.
     server.sql(
-        f"{OPTIONS} CREATE TABLE sizes (f FLOAT UNIQUE); INSERT INTO sizes VALUES (7654321), (7654322)"
+        f"{OPTIONS} CREATE TABLE sizes (f FLOAT UNIQUE); INSERT INTO sizes VALUES (7.1), (7.2);"
+        " ALTER TABLE sizes MODIFY f FLOAT(9, 0)"
     )
     steward.backup()
     server.sql("DROP DATABASE tiny")

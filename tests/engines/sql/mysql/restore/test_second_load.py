@@ -19,9 +19,11 @@ from tests.engines.sql.mysql.support.mysql_kit import needs_mysql
 
 pytestmark = pytest.mark.servers
 
-#: A dump has six digits of a FLOAT, so this key gets a duplicate.
+#: A server keeps the decimals that ALTER TABLE takes away, but does not dump them.
+#: So this key gets a duplicate.
 BAD_INDEX = """USE tiny; CREATE TABLE notes (n INT PRIMARY KEY, twice INT AS (n * 2));
-CREATE TABLE sizes (f FLOAT UNIQUE); INSERT INTO sizes VALUES (7654321), (7654322);"""
+CREATE TABLE sizes (f FLOAT UNIQUE); INSERT INTO sizes VALUES (7.1), (7.2);
+ALTER TABLE sizes MODIFY f FLOAT(9, 0);"""
 
 
 @contextlib.contextmanager

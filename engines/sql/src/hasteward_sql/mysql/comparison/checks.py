@@ -8,9 +8,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from hasteward_sql.mysql.comparison.staging import StagedRows
 from hasteward_sql.mysql.comparison.steps import StepChain
 from hasteward_sql.mysql.facts.quoting import identifier, qualified
-from hasteward_sql.mysql.restore.rows.column_types import NUMBERS
+from hasteward_sql.mysql.restore.rows.column_types import NUMBERS, has_empty_member
 from hasteward_sql.mysql.restore.rows.definition import TRANSACTIONAL
-from hasteward_sql.mysql.restore.rows.values import text_sql
+from hasteward_sql.mysql.restore.rows.values import INVALID_ENUM, text_sql
 
 
 def checks_before(steps: StepChain, rows: StagedRows) -> Iterator[str]:
@@ -164,9 +164,14 @@ def _is_same(rows: StagedRows, column: str, staged_column: str) -> str:
     live, staged = f"live.{identifier(column)}", f"staged.{identifier(staged_column)}"
     same_bytes = f"CAST({live} AS BINARY) <=> CAST({staged} AS BINARY)"
     column_type = rows.type_of(column)
-    if column_type == "float":
+    definition = rows.table.stored[column]
+    if definition.is_rounded:
         # as text, the live value has the same six digits as in the dump
         return f"({live} <=> {staged} OR {same_bytes})"
+    if column_type == "set":
+        return f"({live} | 0) <=> ({staged} | 0)"
+    if has_empty_member(definition.type):
+        return f"IF(({live} | 0) = 0, {staged} <=> '{INVALID_ENUM.decode()}', {same_bytes})"
     if column_type == "json":
         # MySQL prints a DECIMAL within JSON as 1.10, and reads that as 1.1
         read_again = f"CAST(CAST({live} AS CHAR) AS JSON)"

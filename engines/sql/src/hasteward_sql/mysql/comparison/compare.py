@@ -42,6 +42,7 @@ def compare_with_server(
     client = client_command(server)
     dialect = MysqlDialect(
         context.run.id,
+        source.manifest,
         options,
         client=client,
         lower_case=server.lower_case,
@@ -60,7 +61,8 @@ def compare_with_server(
 
 def compare_backups(context: EngineContext, source: RestoreSource, options: CompareOptions) -> RowComparison:
     """Compare `source` with `CompareOptions.against`, without a server."""
-    return compare_rows(context, MysqlDialect(context.run.id, options), source, options, _no_live_dump)
+    dialect = MysqlDialect(context.run.id, source.manifest, options)
+    return compare_rows(context, dialect, source, options, _no_live_dump)
 
 
 def without_position(server: Server) -> Server:

@@ -15,14 +15,14 @@ from hasteward_sql.mysql.comparison.reader import SchemaReader
 from hasteward_sql.mysql.comparison.script import write_script
 from hasteward_sql.mysql.comparison.staging import literal_writer
 from hasteward_sql.mysql.facts.look import MysqlLook
-from hasteward_sql.mysql.facts.manifest import catalog_of
+from hasteward_sql.mysql.facts.manifest import catalog_of, has_exact_floats
 from hasteward_sql.mysql.facts.scanner import unquoted
 from hasteward_sql.mysql.restore.rows.column_types import spelling
 from hasteward_sql.mysql.restore.server.checks import check_source
 
 
 class MysqlDialect:
-    """Serves one comparison.
+    """Serves one comparison of a `backup`.
 
     `client` is the command that logs in to the server, and `lower_case` is its lower_case_table_names. For a
     comparison of two backups, the second backup tells both, and the `flavour`; there is no `look` then.
@@ -31,6 +31,7 @@ class MysqlDialect:
     def __init__(
         self,
         run_id: str,
+        backup: Manifest,
         options: CompareOptions,
         *,
         client: Sequence[str] = (),
@@ -38,7 +39,9 @@ class MysqlDialect:
         flavour: Flavour = Flavour.MARIADB,
         look: MysqlLook | None = None,
     ) -> None:
+        self._rounds_floats = not has_exact_floats(backup)
         if options.against is not None:
+            self._rounds_floats |= not has_exact_floats(options.against.manifest)
             catalog = catalog_of(options.against.manifest)
             flavour = Flavour(catalog["flavour"])
             client = client or ["mysql" if flavour is Flavour.MYSQL else "mariadb"]
@@ -81,8 +84,11 @@ class MysqlDialect:
 
         The reader is kept, because the script needs the table definitions that it collects.
         """
-        self._readers.append(SchemaReader(self._schema, take_rows, wants_rows, self._fold_name))
-        return self._readers[-1]
+        reader = SchemaReader(
+            self._schema, take_rows, wants_rows, self._fold_name, rounds_floats=self._rounds_floats
+        )
+        self._readers.append(reader)
+        return reader
 
     def shown(self, table: TableName) -> str:
         """Return a table's name as ``--table`` takes it. In these products a `TableName` has one part."""

@@ -257,7 +257,7 @@ def _insert(steps: StepChain, rows: StagedRows) -> str:
     Rows that triggers have already created are skipped; a later UPDATE gives them their values.
     """
     columns = ", ".join(map(identifier, rows.columns))
-    values = ", ".join(f"staged.{identifier(name)}" for name in rows.columns)
+    values = ", ".join(rows.value_for(name, name) for name in rows.columns)
     source, condition = f"{rows.name} AS staged", rows.is_row
     if rows.filler_count:
         source = rows.joined("LEFT JOIN")
@@ -285,7 +285,7 @@ def _update(steps: StepChain, rows: StagedRows, condition: str = "") -> str:
     # A column with ON UPDATE CURRENT_TIMESTAMP (`stamped`) keeps its value if it is assigned to itself.
     values = {name: f"live.{identifier(name)}" for name in rows.table.stamped}
     for live, staged in _updated_columns(rows).items():
-        values[live] = f"staged.{identifier(staged)}"
+        values[live] = rows.value_for(live, staged)
     assignments = ", ".join(f"live.{identifier(name)} = {value}" for name, value in values.items())
     statement = f"UPDATE {rows.joined()}\n  SET {assignments}\n  WHERE {steps.is_reached}{condition}"
     return steps.run(statement, f"table {rows.table.name}: a row could not be updated")

@@ -13,6 +13,7 @@ from hasteward_sql.mysql.facts.quoting import identifier
 from hasteward_sql.mysql.restore.rows.column_types import NUMBERS, base_type
 from hasteward_sql.mysql.restore.rows.definition import DumpedTable
 from hasteward_sql.mysql.restore.rows.values import (
+    INVALID_ENUM,
     WriteLiteral,
     binary_literal,
     number_literal,
@@ -88,6 +89,11 @@ class StagedRows:
         """Return the type of a live column, without its length."""
         return base_type(self.table.stored[column].type)
 
+    def value_for(self, column: str, staged_column: str) -> str:
+        """Return the SQL for the value that a live column gets. As text, a SET would lose the member ''."""
+        value = f"staged.{identifier(staged_column)}"
+        return f"{value} | 0" if self.type_of(column) == "set" else value
+
     def joined(self, join: str = "STRAIGHT_JOIN", key: Sequence[str] = ()) -> str:
         """Return SQL that joins the temporary table (``staged``) to the ``live`` table.
 
@@ -108,8 +114,9 @@ class StagedRows:
         for staged, live in self._sources().items():
             value = f"live.{identifier(live)}"
             if self.type_of(live) == "enum":
-                # as text, because strict mode rejects the '' that stands for an invalid value
-                value = f"CONCAT({value})"
+                # as text, because strict mode rejects the '' that stands for an invalid value,
+                # and with room for the other spelling of that value
+                value = f"CONCAT({value}, '{INVALID_ENUM.decode()}')"
             elif _LONG_VARCHAR.match(self.table.stored[live].type) and not self._is_in_key(staged):
                 # as TEXT or BLOB, which do not count towards the largest size of a row
                 value = f"REPEAT({value}, 1000)"
@@ -150,7 +157,7 @@ class StagedRows:
         writers = [literal_writer(self.table, name) for name in columns]
         enums = [position for position, name in enumerate(columns) if self.type_of(name) == "enum"]
         for values, remark in self._rows():
-            if enums and not all(values[position] for position in enums):
+            if any(values[position] in {b"", INVALID_ENUM} for position in enums):
                 self.has_empty_enum = True
             literals = [write(value) for write, value in zip(writers, values, strict=True)]
             yield b"(%b),%b\n" % (b", ".join(literals), remark)

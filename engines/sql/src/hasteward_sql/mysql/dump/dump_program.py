@@ -123,11 +123,6 @@ def definitions_options(server: Server, schema: str, tables: Sequence[str]) -> l
     return [*_base_table_options(server), "--no-data", "--", schema, *tables]
 
 
-def rows_options(server: Server, schema: str, tables: Sequence[str]) -> list[str]:
-    """Return the options that dump these tables with their rows."""
-    return [*_base_table_options(server), "--", schema, *tables]
-
-
 def programs_options(server: Server, schema: Schema) -> list[str]:
     """Return the options that dump only the triggers, routines and events of a schema."""
     # with --opt, MariaDB's program sets an SQL mode that MySQL no longer has

@@ -91,18 +91,26 @@ class DumpInventory(LineInventory):
     """Reads a dump as a stream, and collects a digest for each object in it."""
 
     def __init__(
-        self, user: str, digests: Digests = by_text, *, zone_known: bool = True, now: datetime | None = None
+        self,
+        user: str,
+        digests: Digests = by_text,
+        *,
+        zone_known: bool = True,
+        rounds_floats: bool = False,
+        now: datetime | None = None,
     ) -> None:
         """Start an empty inventory. `digests` computes the digests of tables' and views' definitions.
 
         `user` is the account that restores; it exists already, so it is ignored. `zone_known` is whether the
         server that restores has the time zone of the source. Events that have ended by `now` may be missing
-        or disabled: a server does that when it creates them.
+        or disabled: a server does that when it creates them. `rounds_floats` compares only six digits of a
+        FLOAT, which is all that an old backup has.
         """
         super().__init__()
         self._user = user
         self._digests = digests
         self._zone_known = zone_known
+        self._rounds_floats = rounds_floats
         #: an event whose last run is on or before this date may have ended
         self._event_cutoff_date = f"{now + _TIME_ZONE_MARGIN:%Y-%m-%d}".encode() if now else b""
         self._schema = ""
@@ -204,7 +212,11 @@ class DumpInventory(LineInventory):
             table, listed_columns = insert_target(unit)
             entry = self._named(self._label("rows of table", table))
             self._row_hasher = RowHasher(
-                entry, self._columns, listed_columns, history=self._rows_have_history
+                entry,
+                self._columns,
+                listed_columns,
+                history=self._rows_have_history,
+                rounds_floats=self._rounds_floats,
             )
             self._insert_head = unit.data
         elif definition := created_table(unit):

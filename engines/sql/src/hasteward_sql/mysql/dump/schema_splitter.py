@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 
 from hasteward import Unproven
 from hasteward_sql.mysql.collect.catalog import Schema
+from hasteward_sql.mysql.facts.preamble import allowing_invalid_dates
 from hasteward_sql.mysql.facts.row_sizes import RowSizes
 from hasteward_sql.mysql.facts.scanner import (
     CreatedTable,
@@ -79,7 +80,8 @@ class SchemaSplitter:
             self._at_end_marker = is_comment and END_MARKER in unit.data
             if not self._seen_schemas and (not is_comment or b"\n-- Server version" in unit.data):
                 # Every schema gets this header, so it must not name the first schema.
-                self._header.append(unit._replace(data=_FIRST_SCHEMA.sub(b"", unit.data)))
+                data = allowing_invalid_dates(_FIRST_SCHEMA.sub(b"", unit.data))
+                self._header.append(unit._replace(data=data))
             elif is_comment and not heading_text and unit.data.strip():
                 self.remarks += unit.data
             elif self._in_table:

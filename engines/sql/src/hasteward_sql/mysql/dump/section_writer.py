@@ -35,7 +35,7 @@ from hasteward_sql.mysql.collect.catalog import (
     read_accounts,
     read_public,
 )
-from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.remote_servers import read_servers
 from hasteward_sql.mysql.collect.views import read_views, views_sql
 from hasteward_sql.mysql.dump.binlog_position import POSITION_OPTION
@@ -50,6 +50,7 @@ from hasteward_sql.mysql.dump.inventory import title
 from hasteward_sql.mysql.dump.schema_splitter import END_MARKER, DumpedTables, SchemaSplitter
 from hasteward_sql.mysql.dump.source import DumpSource, suits_dump_program
 from hasteward_sql.mysql.dump.table_reader import ReadOptions, TableReader
+from hasteward_sql.mysql.facts.negative_zeros import NegativeZeros
 from hasteward_sql.mysql.facts.quoting import account as account_sql
 from hasteward_sql.mysql.facts.quoting import identifier, quoted
 from hasteward_sql.mysql.facts.scanner import Scanner, Unit, scan
@@ -149,6 +150,7 @@ class DumpStream:
     splitter: SchemaSplitter = field(default_factory=SchemaSplitter)
     #: by schema, the tables without transactions that changed while they were read, and why they had no lock
     torn: dict[str, dict[str, str]] = field(default_factory=dict)
+    _zeros: NegativeZeros = field(default_factory=NegativeZeros)
     #: For each schema that is not written yet: its tables without rows, its programs and its views.
     _prefetched: dict[str, list[bytes]] = field(default_factory=dict)
     #: the open tables section of `current`, and the function that appends to it
@@ -236,6 +238,8 @@ class DumpStream:
 
     def _distribute(self, units: Iterable[Unit]) -> None:
         """Write each piece of the dump to its schema's section; switch sections when a schema begins."""
+        if self.server.flavour is Flavour.MYSQL:
+            units = self._zeros.spelled_out(units)
         for name, group in groupby(self.splitter.split(units), itemgetter(0)):
             if name not in self.dumped:
                 self._end_schema()

@@ -178,6 +178,11 @@ def lacks_rows(catalog: Catalog) -> bool:
     return any(tables_without_rows(catalog, schema) for schema in catalog["schemas"])
 
 
+def has_exact_floats(manifest: Manifest) -> bool:
+    """Return whether the dump has all digits of its FLOAT values. Up to 0.2.3 it had six."""
+    return bool(manifest.catalog.get("exact_floats"))
+
+
 def has_position(catalog: Catalog) -> bool:
     """Return whether the dump has a position in the binary log, which point-in-time recovery needs."""
     return "binlog" in catalog or "conditional_binlog" in catalog

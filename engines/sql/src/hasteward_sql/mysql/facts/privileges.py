@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import glob
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from hasteward_sql.mysql.facts.quoting import account
@@ -25,7 +27,7 @@ _GRANTEE_IN_QUOTES = re.compile(
     rf"(GRANT (?:{NAME_STR}|[^`])*? TO )'(.*)'@'([^']*)'( WITH GRANT OPTION|)", re.DOTALL
 )
 _PATTERN_CHARACTER = re.compile(r"\\.|.", re.DOTALL)
-_WILDCARDS = {"%": ".*", "_": "."}
+_WILDCARDS = {"%": "*", "_": "?"}
 
 
 class _GrantLine(NamedTuple):
@@ -155,8 +157,10 @@ def _pattern_specificity(pattern: str, schema: str) -> int:
     """
     characters = _PATTERN_CHARACTER.findall(pattern)
     # An escaped character comes with its backslash, which [-1] leaves out.
-    regex = "".join(_WILDCARDS.get(character) or re.escape(character[-1]) for character in characters)
-    if not re.fullmatch(regex, schema, re.DOTALL):
+    shell_pattern = "".join(
+        _WILDCARDS.get(character) or glob.escape(character[-1]) for character in characters
+    )
+    if not fnmatchcase(schema, shell_pattern):
         return 0
     for position, character in enumerate(characters, start=1):
         if character in _WILDCARDS:

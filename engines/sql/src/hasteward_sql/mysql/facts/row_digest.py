@@ -7,6 +7,7 @@ binary values as text or in hexadecimal.
 from __future__ import annotations
 
 import re
+import struct
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
@@ -23,9 +24,10 @@ _PERIOD = re.compile(rb" GENERATED ALWAYS AS ROW (?:START|END)")
 #: These two patterns expect rows that have passed through `_normalise`.
 _ROW = re.compile(rb"\((?:[^')]*'[^']*')*[^')]*\)")
 _VALUE = re.compile(rb"(?:[^',]*'[^']*')+|[^,]+")
-#: a server prints a negative zero, and reads it as zero
-NEGATIVE_ZERO = rb"-(?=0(?:\.0*)?[,)])(?<=[(,]-)"
-_TEXT_OR_SIGN = re.compile(rb"('[^']*')|" + NEGATIVE_ZERO)
+#: A server reads -0 as 0. Its sign is lost in old backups, so a zero is compared without it.
+_NEGATIVE_ZERO = rb"-(?<=[(,]-)(0(?:\.0*)?)(?:e0)?(?=[,)])"
+_TEXT_OR_ZERO = re.compile(rb"('[^']*')|" + _NEGATIVE_ZERO)
+_FLOAT = re.compile(rb"float(?!\()\b")
 _ESCAPES = ((b"0", b"\0"), (b"n", b"\n"), (b"r", b"\r"), (b"Z", b"\x1a"), (b"q", b"'"))
 _OTHER_ESCAPE = re.compile(rb"\\(?!s)")
 
@@ -35,13 +37,15 @@ class Columns:
     """The columns of a table, and which of them need special treatment when rows are compared.
 
     The dump does not determine the values of `computed` columns: the server computes them when they are read,
-    or in an unknown time zone. `period` has the row start and row end of system versioning.
+    or in an unknown time zone. `period` has the row start and row end of system versioning. `floats` are
+    of the type FLOAT without a number of digits.
     """
 
     names: tuple[str, ...] = ()
     binary: frozenset[str] = frozenset()
     computed: frozenset[str] = frozenset()
     period: frozenset[str] = frozenset()
+    floats: frozenset[str] = frozenset()
 
     @classmethod
     def of(cls, create: bytes, *, zone_known: bool) -> Columns:
@@ -66,24 +70,36 @@ class Columns:
             binary=frozenset(name for name, sql in definitions.items() if _BINARY.match(sql)),
             computed=frozenset(name for name, sql in definitions.items() if is_computed(sql)),
             period=frozenset(name for name, sql in definitions.items() if _PERIOD.search(sql)),
+            floats=frozenset(name for name, sql in definitions.items() if _FLOAT.match(sql)),
         )
 
 
 class RowHasher:
     """Adds the rows of INSERT statements to the row count and the digest of a table."""
 
-    def __init__(self, table: DumpObject, columns: Columns, listed: Sequence[str], *, history: bool) -> None:
+    def __init__(
+        self,
+        table: DumpObject,
+        columns: Columns,
+        listed: Sequence[str],
+        *,
+        history: bool,
+        rounds_floats: bool,
+    ) -> None:
         """Find the positions of the values that must be ignored or decoded before a row of `table` is hashed.
 
         `listed` are the columns that the INSERT statements name, if any. Computed columns are ignored,
         because the dump does not determine them. So are row start and row end of a system-versioned table,
         unless the dump has its `history`: without that, the server gives each loaded row a new period.
+        `rounds_floats` is for the comparison with a dump that has only six digits of a FLOAT.
         """
         self._table = table
         names = listed or columns.names
         left_out = columns.computed if history else columns.computed | columns.period
         self._ignored_indexes = [index for index, name in enumerate(names) if name in left_out]
         self._binary = [index for index, name in enumerate(names) if name in columns.binary]
+        rounded = columns.floats if rounds_floats else ()
+        self._rounded = [index for index, name in enumerate(names) if name in rounded]
         self._column_count = len(names)
         self._partial_line: list[bytes] = []
         self._in_first_line = True
@@ -107,12 +123,12 @@ class RowHasher:
 
     def _add_rows(self, rows: list[bytes]) -> None:
         """Count `rows` and add their hashes to the digest. A sum does not depend on their order."""
-        hash_row = self._hash_values if self._ignored_indexes or self._binary else hash
+        hash_row = self._hash_values if self._ignored_indexes or self._binary or self._rounded else hash
         self._table.rows = (self._table.rows or 0) + len(rows)
         self._table.digest += sum(map(hash_row, rows))
 
     def _hash_values(self, row: bytes) -> int:
-        """Hash a row with its binary values decoded and its ignored columns blanked.
+        """Hash a row with its binary values decoded, and its rounded and ignored columns treated so.
 
         A row with an unexpected number of values is hashed as it is written.
         """
@@ -121,6 +137,8 @@ class RowHasher:
             return hash(row)
         for index in self._binary:
             values[index] = _decode_binary(values[index])
+        for index in self._rounded:
+            values[index] = six_digits(values[index])
         for index in self._ignored_indexes:
             values[index] = None
         return hash(tuple(values))
@@ -132,15 +150,24 @@ def values_in(rows: bytes) -> Iterator[list[bytes]]:
         yield _VALUE.findall(row, 1, len(row) - 1)
 
 
+def six_digits(value: bytes) -> bytes:
+    """Return a dumped FLOAT with the digits that a server prints, in one spelling. NULL stays as it is."""
+    try:
+        (stored,) = struct.unpack("f", struct.pack("f", float(value)))
+    except (ValueError, OverflowError):
+        return value
+    return b"%.15g" % (float(f"{stored:.6g}") or 0)
+
+
 def plain_quotes(rows: bytes) -> bytes:
     r"""Rewrite escaped backslashes as ``\s`` and escaped quotes as ``\q``, so quotes only delimit strings."""
     return rows.replace(b"\\\\", b"\\s").replace(b"\\'", b"\\q")
 
 
 def _normalise(rows: bytes) -> bytes:
-    """Apply `plain_quotes`, and drop the sign of negative zeros, which a server loads as plain zeros."""
+    """Apply `plain_quotes`, and drop the sign of negative zeros."""
     rows = plain_quotes(rows)
-    return _TEXT_OR_SIGN.sub(rb"\1", rows) if re.search(NEGATIVE_ZERO, rows) else rows
+    return _TEXT_OR_ZERO.sub(rb"\1\2", rows) if re.search(_NEGATIVE_ZERO, rows) else rows
 
 
 def _decode_binary(value: bytes) -> bytes | None:

@@ -162,6 +162,8 @@ class RecoveredMariadb:
             announce=options.announce,
             is_recovered=True,
         )
+        # The rows of a backup that has rounded them stay rounded, however exactly they are dumped now.
+        proof = replace(proof, catalog=proof.catalog | {"exact_floats": scratch.exact_floats})
         if self.events:
             events = {
                 schema: states for schema, states in self.events.items() if self.visibility.shows(schema)

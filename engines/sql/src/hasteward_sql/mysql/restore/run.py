@@ -42,6 +42,7 @@ from hasteward_sql.mysql.restore.edits.catalog_correction import reconciled
 from hasteward_sql.mysql.restore.edits.other_product import prepare_move
 from hasteward_sql.mysql.restore.kept_usage import record_baselines
 from hasteward_sql.mysql.restore.load.empty_schema import check_empty, make_live, publish
+from hasteward_sql.mysql.restore.load.rounded_floats import rounding_notes
 from hasteward_sql.mysql.restore.load.snapshot import LoadState, RestoreItem, load, remove_loaded
 from hasteward_sql.mysql.restore.preflight.barrier_plan import triggered_tables, with_barriers
 from hasteward_sql.mysql.restore.preflight.key_check import marker_rows
@@ -89,6 +90,7 @@ def restore(
     doubts = check_doubts(doubted_tables, options)
     target = prepare(context, cluster, server, source, options, grouped=group is not None)
     differences += move.notes(target.accounts)
+    differences += rounding_notes({item.name: item.entry for item in target.items})
     if options.may_skip and not any(item.replaces_rows for item in target.items):
         differences.append(MAY_SKIP)
     if not context.approve(replace(target.plan, notes=(*doubts, *differences, *target.plan.notes))):
@@ -117,6 +119,10 @@ def restore(
     checks += [*outcome.checks, *counters.raised]
     skipped = (*skipped_objects(doubted_tables, options), *omissions.skipped)
     return replace(outcome, checks=tuple(checks), skipped=skipped)
+
+
+def _outcome(loading: LoadState, *, restored: tuple[str, ...], kept: tuple[str, ...] = ()) -> RestoreOutcome:
+    return RestoreOutcome(restored, kept, checks=tuple(loading.checks), rounded=tuple(loading.rounded))
 
 
 def _has_exact_counters(source: RestoreSource) -> bool:
@@ -165,7 +171,7 @@ class _Restore:
                     return self._replace_rows(loading)
                 self._take_out_damaged_tables()
                 if self.options.table:
-                    return RestoreOutcome(restored=(self._add_table(),), checks=tuple(loading.checks))
+                    return _outcome(loading, restored=(self._add_table(),))
                 self._make_live(loading)
             except BaseException:
                 self._clean_up()
@@ -209,12 +215,8 @@ class _Restore:
         self.target.access.report(self.context, schemas)
         for text in self.target.lacks:
             self.context.reporter.emit(Warned("restore.account", text))
-        return RestoreOutcome(
-            restored=tuple(item.names.live for item in items),
-            kept=tuple(kept),
-            checks=tuple(loading.checks),
-            switched_off=tuple(self._switched_off_events(loading, schemas)),
-        )
+        outcome = _outcome(loading, restored=tuple(item.names.live for item in items), kept=tuple(kept))
+        return replace(outcome, switched_off=tuple(self._switched_off_events(loading, schemas)))
 
     def _switched_off_events(self, loading: LoadState, schemas: Mapping[str, Schema]) -> list[str]:
         """Return messages about restored events that do not run, because they or the scheduler are off."""
@@ -319,7 +321,7 @@ class _Restore:
         is_kept = self.options.keep_old or not self._drop_old(item, read_schemas(context, server, names.old))
         kept = (names.old,) if is_kept else ()
         record_baselines(context, server, kept)
-        return RestoreOutcome(restored=(f"{names.live}.{name}",), kept=kept, checks=tuple(loading.checks))
+        return _outcome(loading, restored=(f"{names.live}.{name}",), kept=kept)
 
     def _make_live(self, loading: LoadState) -> None:
         """Swap in the schemas that replace live data, then make the missing or empty schemas live.

@@ -15,7 +15,10 @@ from hasteward_sql.mysql.facts.scanner import ANY_NAME, unquoted
 from hasteward_sql.mysql.facts.table_filter import FOREIGN_KEY
 
 #: the session settings under which a dump is loaded
-AS_THE_DUMP = b"SET foreign_key_checks = 0, sql_mode = 'NO_AUTO_VALUE_ON_ZERO', time_zone = '+00:00';\n"
+AS_THE_DUMP = (
+    b"SET foreign_key_checks = 0, sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES',"
+    b" time_zone = '+00:00';\n"
+)
 #: a clause of CREATE TABLE that a table can do without; the group is its name
 CONSTRAINT = re.compile(
     rb"PRIMARY KEY |(?:(?:UNIQUE |FULLTEXT |SPATIAL |VECTOR )?KEY|CONSTRAINT) (%b)" % ANY_NAME

@@ -38,8 +38,8 @@ from hasteward_sql.mysql.facts.compatibility import (
     with_new_row_end,
     with_unique_checks,
 )
-from hasteward_sql.mysql.facts.manifest import SchemaEntry, catalog_of
-from hasteward_sql.mysql.facts.preamble import SelectsSchemaError, checked_head
+from hasteward_sql.mysql.facts.manifest import SchemaEntry, catalog_of, has_exact_floats
+from hasteward_sql.mysql.facts.preamble import SelectsSchemaError, checked_head, with_invalid_dates
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite
 from hasteward_sql.mysql.facts.quoting import identifier
 from hasteward_sql.mysql.facts.rejections import Rejection, rejection_in
@@ -54,6 +54,7 @@ from hasteward_sql.mysql.facts.table_offsets import Span
 from hasteward_sql.mysql.restore.load.empty_schema import abandon_schema, is_linked, marked_sql, stands_alone
 from hasteward_sql.mysql.restore.load.generated_columns import recompute_generated_columns
 from hasteward_sql.mysql.restore.load.parallel import SchemaLoader, index_work, short_upload_limit
+from hasteward_sql.mysql.restore.load.rounded_floats import find_rounded
 from hasteward_sql.mysql.restore.load.salvage import Salvage
 from hasteward_sql.mysql.restore.load.sequences import advance_sequences
 from hasteward_sql.mysql.restore.programs.events import how_to_enable
@@ -100,6 +101,8 @@ class LoadState:
     servers: Collection[str]
     #: for each schema, a line that says what was verified
     checks: list[str] = field(default_factory=list)
+    #: the columns with values that the backup has rounded
+    rounded: list[str] = field(default_factory=list)
     #: the created accounts, with their default roles
     made: dict[str, str] = field(default_factory=dict)
     #: Stored programs and views by live schema, for schemas that replace nothing. They are kept in memory,
@@ -143,6 +146,7 @@ def load(
     schemas = read_schemas(context, server)
     check_movable(context, server, [schemas[item.names.new] for item in items if not item.names.in_place])
     loading.checks = [_verify_tables(context, server, item, schemas[item.names.new]) for item in items]
+    loading.rounded = find_rounded(context, server, source.manifest, [item.names for item in items])
     catalog = catalog_of(source.manifest)
     # a restore test compares its server with the dump, so there the sequences stay as they were dumped
     if catalog.get("galera") and not server.scratch:
@@ -556,6 +560,8 @@ def _adapters(
     `plain` removes the dump's first line, MariaDB's sandbox command, which some clients reject.
     """
     steps: list[Callable[[Chunks], Chunks]] = [strip_first_sandbox] if plain else []
+    if not has_exact_floats(source.manifest):  # made by 0.2.3 or earlier
+        steps.append(with_invalid_dates)
     if item.belongings:
         steps.append(partial(item.belongings.find_incoming, table=(item.name, item.table)))
     if item.table:
@@ -613,7 +619,7 @@ def _verify_tables(context: EngineContext, server: Server, item: RestoreItem, lo
 
 
 def _warn_of_differences(context: EngineContext, server: Server, item: RestoreItem, loaded: Schema) -> None:
-    """Warn about loaded tables with another storage engine, without their rows, or with rounded values.
+    """Warn about loaded tables with another storage engine, or without their rows.
 
     A server replaces a storage engine that it lacks with its default engine.
     """
@@ -630,6 +636,3 @@ def _warn_of_differences(context: EngineContext, server: Server, item: RestoreIt
     if empty := item.entry.get("without_rows"):
         text = f"the snapshot has no rows of these tables of {live} (ignore-table-data): {', '.join(empty)}"
         context.reporter.emit(Warned("restore.without_rows", text))
-    if rounded := item.entry.get("rounded"):
-        text = f"the snapshot has six digits of the FLOAT columns of {live}: {', '.join(rounded)}"
-        context.reporter.emit(Warned("restore.rounded", text))

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
@@ -24,7 +24,9 @@ from hasteward_sql.comparison.tables import TableName as ComparedName
 from hasteward_sql.mysql.collect.catalog import Schema
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.parked_tables import ForeignKeyLink, TableName, read_links
-from hasteward_sql.mysql.dump.dump_program import definitions_options, dump_command, rows_options
+from hasteward_sql.mysql.dump.dump_program import definitions_options, dump_command
+from hasteward_sql.mysql.dump.table_reader import read_tables
+from hasteward_sql.mysql.facts.manifest import has_exact_floats
 from hasteward_sql.mysql.facts.quoting import qualified
 from hasteward_sql.mysql.restore.rows.reader import TableReader
 from hasteward_sql.mysql.restore.server.blockers import session_sql
@@ -33,6 +35,8 @@ from hasteward_sql.mysql.restore.server.blockers import session_sql
 _REUSED: Final = "reused_keys"
 #: a locked table is not waited for, because this only makes a note
 _LOCK_SECONDS = 2
+
+_Write = Callable[[bytes | memoryview], None]
 
 
 def doubts_of_restore(
@@ -45,7 +49,7 @@ def doubts_of_restore(
     dumped_schema: str,
 ) -> KeyDoubts:
     """Return the doubts about the keys of a `table` of `live`, if it gets its rows from `source`."""
-    sides = _Sides(context, server, live, table)
+    sides = _Sides(context, server, live, table, rounds_floats=not has_exact_floats(source.manifest))
     incoming = partial(sides.read_backup, source, dumped_schema)
     return find_key_doubts(f"{live.name}.{table}", sides.describe, incoming=incoming, live=sides.read_live)
 
@@ -65,7 +69,7 @@ def doubts_of_parents(
     are. If a parent's key stands for another row by now, the restored rows get the wrong parent.
     """
     child_name = f"{live.name}.{table}"
-    child_sides = _Sides(context, server, live, table)
+    child_sides = _Sides(context, server, live, table, rounds_floats=not has_exact_floats(source.manifest))
     read_child = partial(child_sides.read_dumped, source, dumped_schema)
     try:
         child, _ = read_child(_ignore_rows)
@@ -79,7 +83,7 @@ def doubts_of_parents(
             keys_by_parent[parent].append(Referrer(child_name, key.columns, key.parent_columns, read_child))
     doubts = []
     for parent, foreign_keys in keys_by_parent.items():
-        parent_sides = _Sides(context, server, live, parent)
+        parent_sides = replace(child_sides, table=parent)
         parent_doubts = find_parent_doubts(
             f"{live.name}.{parent}",
             parent_sides.describe,
@@ -131,12 +135,20 @@ class _Sides:
     server: Server
     schema: Schema
     table: str
+    #: whether the backup has only six digits of a FLOAT, to which the live values are then rounded too
+    rounds_floats: bool = False
 
     def describe(self) -> Table:
         """Return the definition of the live table."""
         place = (self.schema.name, self.table)
-        options = definitions_options(self.server, self.schema.name, [self.table])
-        return self._dump(place, options, _ignore_rows)
+        context, server = self.context, self.server
+        argv, feed = dump_command(server, definitions_options(server, self.schema.name, [self.table]))
+        what = f"the dump of {'.'.join(place)}"
+
+        def dump(write: _Write) -> None:
+            download(context, server.place, argv, write, what=what, algorithm=server.algorithm, feed=feed)
+
+        return self._dump(place, dump, _ignore_rows)
 
     def read_live(self, take: TakeLines) -> RowSetFacts:
         """Pass on the live rows, and return the table's counters and the foreign keys into it."""
@@ -182,22 +194,19 @@ class _Sides:
 
     def _read(self, place: TableName, take: TakeLines, sequences: Sequence[str] = ()) -> Table:
         """Pass on the rows of a table, and return its definition. One of the `sequences` may fill its key."""
-        schema, name = place
-        return self._dump(place, rows_options(self.server, schema, [name, *sequences]), take)
+        schema = Schema(place[0], charset="", collation="", sequences=tuple(sequences))
+        dump = partial(read_tables, self.context, self.server, schema, [place[1], *sequences])
+        return self._dump(place, dump, take)
 
-    def _dump(self, place: TableName, options: Sequence[str], take: TakeLines) -> Table:
-        """Run the dump program with `options`, pass on the rows of the table `place`, and describe it."""
+    def _dump(self, place: TableName, dump: Callable[[_Write], None], take: TakeLines) -> Table:
+        """Let `dump` write the table `place`, pass on its rows, and describe it."""
         context, server = self.context, self.server
-        # The dump program would wait for a lock until the run is taken for stalled.
+        # The dump would wait for a lock until the run is taken for stalled.
         probe = f"SELECT 1 FROM {qualified(*place)} LIMIT 1"  # noqa: S608 - a quoted name
         server.plain(context, f"{session_sql(context, _LOCK_SECONDS)}; {probe}")
         reader = self._reader(place, take)
-        argv, feed = dump_command(server, options)
-        what = f"the dump of {'.'.join(place)}"
         with server.naming_option_files():
-            download(
-                context, server.place, argv, reader.write, what=what, algorithm=server.algorithm, feed=feed
-            )
+            dump(reader.write)
         return self._table_in(reader.finish(_blank_catalog(place[0])), place[1])
 
     def _reader(self, place: TableName, take: TakeLines) -> TableReader:
@@ -208,7 +217,13 @@ class _Sides:
         def take_rows(_table: ComparedName, lines: bytes) -> None:
             take(list(reader.tables[folded].stored), lines)
 
-        reader = TableReader(schema, take_rows, lambda table: table == (folded,), self._folded)
+        reader = TableReader(
+            schema,
+            take_rows,
+            lambda table: table == (folded,),
+            self._folded,
+            rounds_floats=self.rounds_floats,
+        )
         reader.begin("tables", schema)
         return reader
 

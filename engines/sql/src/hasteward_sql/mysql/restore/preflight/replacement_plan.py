@@ -51,9 +51,6 @@ def plan_restore(context: EngineContext, server: Server, item: RestoreItem, *, k
         )
     plan = _plan(context, server, table, item.names.old, keep_old=keep_old)
     notes = [*plan.notes, "after the load, changed columns or orphaned rows still refuse the restore"]
-    floats = [name for name, shape in table.columns.items() if shape.sql_type.split()[0] == "float"]
-    if floats:
-        notes.append(f"a backup has only six digits of these FLOAT columns, in every row: {some_of(floats)}")
     return replace(plan, notes=tuple(notes))
 
 

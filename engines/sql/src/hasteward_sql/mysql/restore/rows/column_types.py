@@ -13,6 +13,7 @@ TEXTS = frozenset({"char", "varchar", "tinytext", "text", "mediumtext", "longtex
 _BLOBS = frozenset({"varbinary", "tinyblob", "blob", "mediumblob", "longblob"})
 #: the collations without the rules of a language; in Swedish, for example, an accent makes another letter
 _IGNORES_ACCENTS = re.compile(r"utf\w+?_(?:general|unicode|unicode_520)_ci|[^_]+_(?:0900|uca1400)_ai_c[is]")
+_MEMBER = re.compile(r"'(?:[^']|'')*'")
 _LATIN_ACCENTS = re.compile(r"(?<=[a-zA-Z])[\u0300-\u036f]+")
 
 
@@ -40,6 +41,17 @@ def spelling(column_type: str) -> str:
         return column_type.removesuffix("(4)")
     # of DECIMAL(10,2), only the digits after the point show
     return re.sub(r"\(\d+,", "(", column_type.removesuffix(" unsigned"))
+
+
+def has_empty_member(column_type: str) -> bool:
+    """Return whether this is an ENUM or SET with the member '', which does not show in a value's text."""
+    return column_type.startswith(("enum(", "set(")) and "''" in _MEMBER.findall(column_type)
+
+
+def has_ambiguous_text(column_type: str, collation: str) -> bool:
+    """Return whether two values of a column may be the same text in Unicode."""
+    is_recoded = base_type(column_type) in TEXTS and not collation.startswith(("utf", "latin1", "binary"))
+    return is_recoded or has_empty_member(column_type)
 
 
 def fold_of(column_type: str, collation: str) -> Callable[[bytes], bytes] | None:

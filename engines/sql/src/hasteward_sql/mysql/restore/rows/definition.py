@@ -9,7 +9,7 @@ from hasteward_sql.comparison.tables import Column
 from hasteward_sql.mysql.facts.row_digest import Columns
 from hasteward_sql.mysql.facts.scanner import NAME, TEXT, clauses, unquoted
 from hasteward_sql.mysql.restore.counters.number_feeds import NumberFeed, NumberPlace, feeds_of_default
-from hasteward_sql.mysql.restore.rows.column_types import fold_of
+from hasteward_sql.mysql.restore.rows.column_types import fold_of, has_ambiguous_text
 
 #: the storage engines that can roll back
 TRANSACTIONAL = ("INNODB", "ROCKSDB", "TOKUDB")
@@ -53,6 +53,8 @@ class DumpedTable:
     nullable: set[str] = field(default_factory=set)
     #: the columns with ON UPDATE CURRENT_TIMESTAMP
     stamped: list[str] = field(default_factory=list)
+    #: the columns of which a dump writes some values in another form, because their text is ambiguous
+    ambiguous: set[str] = field(default_factory=set)
     #: the column that tells current rows from their history; "" without system versioning
     row_end: str = ""
     unique_keys: list[tuple[str, ...]] = field(default_factory=list)
@@ -126,12 +128,14 @@ def _add_column(table: DumpedTable, match: re.Match[bytes], default_collation: s
         table.feeds += feeds_of_default(place, default[1].decode(errors="replace"))
     # the first value of an ENUM is its default
     has_default = " DEFAULT " in attributes or " AUTO_INCREMENT" in attributes or column_type[:5] == "enum("
+    collation = _collation(attributes) or default_collation
+    if has_ambiguous_text(column_type, collation):
+        table.ambiguous.add(name)
     table.stored[name] = Column(
         name,
         column_type,
         is_required=name not in table.nullable and not has_default,
-        is_rounded=column_type.partition(" ")[0] == "float",
-        fold=fold_of(column_type, _collation(attributes) or default_collation),
+        fold=fold_of(column_type, collation),
     )
 
 

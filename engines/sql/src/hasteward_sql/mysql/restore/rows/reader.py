@@ -17,6 +17,7 @@ from hasteward_sql.mysql.collect.parked_tables import PARKED_PREFIX
 from hasteward_sql.mysql.dump.definitions import trigger_tables
 from hasteward_sql.mysql.facts.manifest import Catalog, tables_without_rows
 from hasteward_sql.mysql.facts.program_rewrite import statements
+from hasteward_sql.mysql.facts.row_digest import six_digits, values_in
 from hasteward_sql.mysql.facts.scanner import (
     NAME,
     Scanner,
@@ -28,7 +29,7 @@ from hasteward_sql.mysql.facts.scanner import (
 )
 from hasteward_sql.mysql.restore.counters.number_feeds import feeds_of_programs
 from hasteward_sql.mysql.restore.rows.definition import TRANSACTIONAL, DumpedTable, read_definition
-from hasteward_sql.mysql.restore.rows.values import as_lines
+from hasteward_sql.mysql.restore.rows.values import NUMBER_PREFIX, STORED_BYTES, as_lines
 
 #: the pieces of a larger block no longer fit into the processor's cache
 _BLOCK_BYTES = 64 * 1024
@@ -54,6 +55,9 @@ class _RowConverter:
         self._width = len(names)
         self._positions = [names.index(name) for name in table.stored if name in names]
         self._row_end = names.index(table.row_end) if table.row_end in names else None
+        rounded = [column.name for column in table.stored.values() if column.is_rounded]
+        self._rounded = [position for position, name in enumerate(names) if name in rounded]
+        self._ambiguous = [position for position, name in enumerate(names) if name in table.ambiguous]
         self._held = bytearray()
 
     def add(self, piece: bytes) -> None:
@@ -71,19 +75,35 @@ class _RowConverter:
         """
         # A line break is always between rows, because those in values are escaped.
         end = self._held.rfind(b"\n") + 1
-        lines = as_lines(bytes(self._held[:end]))
+        rows = bytes(self._held[:end])
+        lines = as_lines(rows)
         del self._held[:end]
         if lines.count(SEPARATOR) != lines.count(b"\n") * (self._width - 1):
             self.fits = False
-        if self.fits and self._positions != list(range(self._width)):
+        if self.fits and self._ambiguous:
+            lines = b"".join(self._with_forms(lines, rows))
+        if self.fits and (self._rounded or self._positions != list(range(self._width))):
             lines = b"".join(self._stored_values(lines))
         if self.fits and lines:
             self._take_rows((self.table.name,), lines)
 
+    def _with_forms(self, lines: bytes, rows: bytes) -> Iterator[bytes]:
+        """Yield the `lines` of `rows` with a mark on each text that the dump has not written as a string."""
+        for line, literals in zip(lines.split(b"\n")[:-1], values_in(rows), strict=True):
+            values = line.split(SEPARATOR)
+            for position in self._ambiguous:
+                if literals[position].startswith(b"_binary"):
+                    values[position] = STORED_BYTES + values[position]
+                elif literals[position].isdigit():
+                    values[position] = NUMBER_PREFIX + values[position]
+            yield SEPARATOR.join(values) + b"\n"
+
     def _stored_values(self, lines: bytes) -> Iterator[bytes]:
-        """Yield the lines without generated columns, and without the history rows of a versioned table."""
+        """Yield the lines with rounded values, without generated columns, and without history rows."""
         for line in lines.split(b"\n")[:-1]:
             values = line.split(SEPARATOR)
+            for position in self._rounded:
+                values[position] = six_digits(values[position])
             if self._row_end is None or values[self._row_end] in _CURRENT:
                 yield SEPARATOR.join([values[position] for position in self._positions]) + b"\n"
 
@@ -97,16 +117,20 @@ class TableReader:
         take_rows: TakeRows,
         wants_rows: Callable[[TableName], bool],
         fold_name: Callable[[str], str],
+        *,
+        rounds_floats: bool = False,
     ) -> None:
         """Prepare to pass the rows of `schema` to `take_rows`, for the tables that `wants_rows` accepts.
 
-        `fold_name` puts a name in lower case if the server of the newer dump ignores case.
+        `fold_name` puts a name in lower case if the server of the newer dump ignores case. `rounds_floats`
+        is for a comparison in which one side is an old backup, which has only six digits of a FLOAT.
         """
         self.tables: dict[str, DumpedTable] = {}
         self._schema = schema
         self._take_rows = take_rows
         self._wants_rows = wants_rows
         self._fold_name = fold_name
+        self._rounds_floats = rounds_floats
         self._section = ""
         self._scanner = Scanner()
         self._programs = bytearray()
@@ -202,6 +226,9 @@ class TableReader:
         """Record a table from its CREATE TABLE, with its parents' names in the same case as `tables` has."""
         table = read_definition(self._schema, name, create)
         table.references = [replace(key, parent=self._fold_name(key.parent)) for key in table.references]
+        if self._rounds_floats:
+            for column in table.all_columns.floats & table.stored.keys():
+                table.stored[column] = replace(table.stored[column], is_rounded=True)
         self.tables[name] = table
 
     def _end_rows(self) -> None:
@@ -278,7 +305,7 @@ def _stored_names(table: DumpedTable, names: Sequence[str]) -> tuple[str, ...]:
 
 
 def _exact_keys(table: DumpedTable) -> list[tuple[str, ...]]:
-    """Return the unique keys without FLOAT columns, whose rounded values find no row or the wrong one."""
+    """Return the unique keys without rounded columns, whose values find no row or the wrong one."""
     rounded = {column.name for column in table.stored.values() if column.is_rounded}
     return [key for key in table.unique_keys if rounded.isdisjoint(key)]
 
@@ -294,7 +321,7 @@ def _why_unwritable(table: DumpedTable) -> TableNote | None:
     if table.unique_keys and not _exact_keys(table):
         return TableNote(
             "rows.rounded_key",
-            "its key has a FLOAT column, which a dump rounds to six digits"
+            "its key has a FLOAT column, of which the snapshot has only six digits"
             "; get a copy with `restore --table --as`, and merge by hand",
         )
     return None

@@ -1,7 +1,8 @@
 r"""Turns the rows of INSERT statements into tab-separated lines, and their values back into literals. Pure.
 
 In a line, a value has no quotes, and only these escapes: ``\s`` for a backslash, ``\q`` for a quote, and
-``\0``, ``\n``, ``\r``, ``\t`` and ``\Z`` as in SQL.
+``\0``, ``\n``, ``\r``, ``\t`` and ``\Z`` as in SQL. A text that begins with ``\b`` is not in UTF-8, but in
+its column's own character set.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ import re
 from collections.abc import Callable
 
 from hasteward_sql.comparison.tables import NULL
-from hasteward_sql.mysql.facts.row_digest import NEGATIVE_ZERO, plain_quotes
+from hasteward_sql.mysql.facts.row_digest import plain_quotes
 
 #: the backslash comes first, so that it is escaped first and unescaped last
 _ESCAPES = (
@@ -34,6 +35,15 @@ _UNPRINTABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\udc80-
 #: Hexadecimal doubles the length of a value, which may then exceed max_allowed_packet.
 _LONGEST_HEXADECIMAL = 64 * 1024
 
+#: marks the bytes of a text that Unicode cannot hold
+STORED_BYTES = rb"\b"
+#: Precedes the number of an ENUM or SET value, which a server then takes for no member's name.
+NUMBER_PREFIX = b"0000"
+#: the invalid value of an ENUM that also has the member ''
+INVALID_ENUM = NUMBER_PREFIX + b"0"
+#: MySQL's dump program prints a negative zero so, but a server reads it as zero.
+_NEGATIVE_ZERO = re.compile(rb"-(?<=[(,]-)0(?=[,)])")
+
 #: writes a value of a line as SQL
 WriteLiteral = Callable[[bytes], bytes]
 
@@ -50,7 +60,7 @@ def as_lines(rows: bytes) -> bytes:
     # The even pieces lie outside of the quotes. Joined, they can be rewritten all at once.
     syntax = b"'".join(pieces[::2])
     if b"-" in syntax:
-        syntax = re.sub(NEGATIVE_ZERO, b"", syntax)
+        syntax = _NEGATIVE_ZERO.sub(b"-0e0", syntax)
     if b"_" in syntax:
         syntax = syntax.replace(b"_binary", b"")
     syntax = syntax.replace(b"),", b");").replace(b"NULL", NULL).translate(_SEPARATORS, b"() \n")
@@ -95,6 +105,8 @@ def string_literal(value: bytes) -> bytes:
         return b"'%b'" % value
     if value == NULL:
         return b"NULL"
+    if value.startswith(STORED_BYTES):
+        return _encoded(_unescaped(value.removeprefix(STORED_BYTES)))
     content = _unescaped(value)
     return _readable(content) or b"CONVERT(%b USING utf8mb4)" % _encoded(content)
 

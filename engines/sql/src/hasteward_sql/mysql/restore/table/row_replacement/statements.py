@@ -220,8 +220,16 @@ def _constraint_checks_sql(server: Server) -> list[str]:
 
 
 def _copy_sql(table: ReplacedTable, source: TableName, target: TableName) -> str:
-    names = ", ".join(identifier(name) for name, shape in table.columns.items() if not shape.is_generated)
-    return f"INSERT INTO {qualified(*target)} ({names}) SELECT {names} FROM {qualified(*source)}"
+    names, values = [], []
+    for name, shape in table.columns.items():
+        if not shape.is_generated:
+            names.append(identifier(name))
+            # A SET would be copied as text, which does not show the member ''.
+            values.append(
+                f"{identifier(name)} | 0" if shape.sql_type.startswith("set(") else identifier(name)
+            )
+    select = f"SELECT {', '.join(values)} FROM {qualified(*source)}"
+    return f"INSERT INTO {qualified(*target)} ({', '.join(names)}) {select}"
 
 
 def _require_pending_sql(old: str) -> list[str]:
