@@ -280,3 +280,17 @@ def test_a_server_in_a_pod_is_recovered_in_a_pod_or_with_the_programs_of_this_ma
         run(*asked, "--programs", "/usr/sbin")
 
         assert pod.sql("SELECT n FROM ledger.l; SELECT n FROM copy.l").split() == ["1", "1"]
+
+
+def test_floats_come_back_bit_for_bit_and_logged_rows_without_a_key_find_them() -> None:
+    with logged_site("--binlog-format=ROW") as site:
+        site.sql(
+            "USE a; CREATE TABLE places (n INT, x FLOAT) SELECT seq n, 180 * SIN(seq) x FROM seq_1_to_2000"
+        )
+        site.said("backup")
+        site.sql("UPDATE a.places SET x = x / 3 WHERE n = 1; DELETE FROM a.places WHERE n = 2")
+
+        site.said("restore", "--at", moment(), "--database", "a", "--as", "c", "--yes")
+
+        same = "SELECT COUNT(*) FROM a.places live JOIN c.places copy USING (n) WHERE live.x = copy.x"
+        assert (site.sql(same), site.sql("SELECT COUNT(*) FROM c.places")) == ("1999", "1999")

@@ -12,7 +12,16 @@ from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from itertools import chain
 
-from hasteward import EngineContext, HastewardError, Progress, Refused, RunFailed, Untried, download, upload
+from hasteward import (
+    EngineContext,
+    HastewardError,
+    Progress,
+    Refused,
+    RunFailed,
+    Untried,
+    download,
+    upload,
+)
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.facts.quoting import account, encoded, text_literal
 from hasteward_sql.mysql.recovery.account_statements import finish_attempts, prepare_attempts
@@ -222,6 +231,11 @@ def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> list[
             context, scratch.place, argv, watch, what="the replay", algorithm=scratch.algorithm
         ).said
     except HastewardError as error:  # its message may quote a statement
+        if isinstance(error.__cause__, HastewardError) and error.__cause__.code == "stream.stalled":
+            raise Untried(
+                "the replay has stalled: the scratch server waits for space or a lock, or does not answer",
+                hint="check the disk quota; if the server is only slow, raise --stall-timeout",
+            ) from None
         raise Untried(
             f"the replay was interrupted ({error.code})", hint="run the same command again"
         ) from None
