@@ -157,3 +157,12 @@ def test_the_next_backups_are_compared_with_those_that_know_a_queue_and_a_move(h
     assert (unchanged["exitCode"], unchanged["data"]["gaps"]) == (0, [])
     (gap,) = emptied["data"]["gaps"]
     assert (emptied["exitCode"], gap["lastWithout"]) == (5, unchanged["data"]["snapshot"])
+
+
+@pytest.mark.parametrize("history", ["4a3ececa/float-and-myisam"])
+def test_a_restore_of_rounded_floats_says_so(host: UpgradedHost) -> None:
+    with host.server(server_id=99):
+        restored = host.answer("restore", "-c", "shop", "--yes")
+
+    said = {entry["code"]: entry["message"] for entry in (*restored["warnings"], *restored["errors"])}
+    assert "readings.value" in said["restore.rounded"]
