@@ -662,6 +662,20 @@ def test_a_recovered_snapshot_inherits_the_unread_tables_that_the_logs_do_not_em
     assert [gap.subject for gap in recovered.gaps] == gaps
 
 
+def test_a_recovery_from_a_torn_backup_is_torn_too() -> None:
+    class Unlocked(LoggingToyEngine):
+        events = (Gap("dump.torn", "audit changed", "no lock", torn=("box.audit",)),)
+
+    site = LoggedToy()
+    site.world.engine = load_engine(Unlocked())
+    site.back_up()
+    site.logs.write()
+    site.save()
+    site.logs.replace()
+
+    assert telling(site).recover().restore.torn.parts == ("box.audit",)
+
+
 def test_an_unknown_id_leads_to_no_other_logs_if_there_was_no_break() -> None:
     request = RestoreParameters(options=RestoreOptions(), command="hasteward restore")
     with pytest.raises(Refused) as refusal:

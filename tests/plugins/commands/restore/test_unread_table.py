@@ -266,8 +266,10 @@ def test_a_stale_replica_gives_status_5_unless_that_member_was_asked_for(box: Bo
     assert [box("backup").code, box("backup", "-i", "2").code] == [5, 0]
 
 
-def test_a_restore_without_the_torn_data_exits_with_0(box: Box) -> None:
+def test_a_restore_without_the_torn_data_exits_with_0(box: Box, tmp_path: Path) -> None:
     box.cli.toy.events = (Gap("dump.torn", "posts changed", "no lock", torn=("blog.posts",)),)
     box.backup()
 
     assert box("restore", "--database", "box", "--yes").code == 0
+    assert box("restore", "--yes").code == 5
+    assert "has a gap: posts changed" in box("export", "-o", str(tmp_path / "dump")).err
