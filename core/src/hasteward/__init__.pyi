@@ -123,6 +123,7 @@ from .domain.snapshots.manifest import Section as Section
 from .domain.snapshots.manifest import Manifest as Manifest
 from .domain.snapshots.branch import BranchPosition as BranchPosition
 from .domain.snapshots.identity import Identity as Identity
+from .ports.context import TreeNode as TreeNode
 from .ports.context import TreeSink as TreeSink
 from .ports.context import NativeOutcome as NativeOutcome
 
@@ -144,7 +145,6 @@ from .ports.context import ExportOptions as ExportOptions
 from .domain.backups.contents import Contents as Contents
 from .domain.recovery.survival import LiveData as LiveData
 from .domain.backups.contents import Item as Item
-from .ports.tree import TreeNode as TreeNode
 
 # Undoing a restore
 from .ports.context import PutBack as PutBack

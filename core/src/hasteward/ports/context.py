@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import IntEnum
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
@@ -24,7 +24,6 @@ from hasteward.ports.host import Host, HostRef, NoHost, Place
 from hasteward.ports.kubernetes import Kubernetes
 
 if TYPE_CHECKING:
-    from hasteward.ports.tree import TreeNode
     from hasteward.streams.resident import ShellReply, ShortCommand
 
 
@@ -198,6 +197,15 @@ class DumpSink(Protocol):
 
     def write(self, data: bytes | memoryview) -> None:
         """Append bytes."""
+
+
+class TreeNode(NamedTuple):
+    """A ``directory``, ``file``, ``link`` or ``special`` file in a tree. Only a file has a `size`."""
+
+    path: str
+    kind: str
+    size: int | None
+    modified: datetime | None
 
 
 class TreeSink(Protocol):

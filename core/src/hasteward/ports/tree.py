@@ -10,23 +10,14 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
-from typing import NamedTuple, Protocol, runtime_checkable
+from typing import Protocol, runtime_checkable
 
 from hasteward.domain.snapshots.listing import SnapshotTags
-from hasteward.ports.context import RestoreSource
+from hasteward.ports.context import RestoreSource, TreeNode
 from hasteward.ports.repository import Saved
 
 #: the error code if restic cannot read the earlier snapshot from which it takes the unchanged files
 DAMAGED_PARENT = "backup.parent"
-
-
-class TreeNode(NamedTuple):
-    """A ``directory``, ``file``, ``link`` or ``special`` file in a tree. Only a file has a `size`."""
-
-    path: str
-    kind: str
-    size: int | None
-    modified: datetime | None
 
 
 @runtime_checkable

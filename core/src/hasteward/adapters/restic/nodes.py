@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from hasteward.adapters.restic.process import Launcher
 from hasteward.adapters.restic.read import output_of
-from hasteward.ports.tree import TreeNode
+from hasteward.ports.context import TreeNode
 
 _KINDS = {"dir": "directory", "file": "file", "symlink": "link"}
 #: what ``restic ls`` prints for a byte that is not UTF-8

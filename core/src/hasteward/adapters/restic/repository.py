@@ -31,8 +31,9 @@ from hasteward.domain.errors import HastewardError, InvalidInput, RepositoryLock
 from hasteward.domain.restic_options import ResticOptions
 from hasteward.domain.snapshots.listing import METADATA_TYPES, Snapshot, SnapshotTags
 from hasteward.domain.suggestion import Hint, Suggestion
+from hasteward.ports.context import TreeNode
 from hasteward.ports.repository import LockPurpose, Repository, RepositoryInfo, Saved, SaveStream
-from hasteward.ports.tree import TreeNode, Walk
+from hasteward.ports.tree import Walk
 
 if TYPE_CHECKING:
     from hasteward.adapters.restic.read_lock import SharedLock

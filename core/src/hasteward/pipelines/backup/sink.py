@@ -29,10 +29,10 @@ from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import some_of
 from hasteward.pipelines.backup.gaps import BackupComparison, Baseline
 from hasteward.pipelines.snapshots.manifests import encode_within_limit, without_configuration
-from hasteward.ports.context import DumpProof, EngineContext
+from hasteward.ports.context import DumpProof, EngineContext, TreeNode
 from hasteward.ports.optional import provides
 from hasteward.ports.repository import LockingStream, Repository, Saved, SaveStream
-from hasteward.ports.tree import DAMAGED_PARENT, TreeNode, TreeRepository, Walk
+from hasteward.ports.tree import DAMAGED_PARENT, TreeRepository, Walk
 
 _PROGRESS_SECONDS = 0.2
 #: The maximum length of the tag `databases`. It is limited because every listing has to read the tag.

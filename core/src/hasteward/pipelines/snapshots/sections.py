@@ -11,9 +11,9 @@ from hasteward.domain.errors import InvalidInput, Unproven
 from hasteward.domain.snapshots.listing import Snapshot
 from hasteward.domain.snapshots.manifest import Manifest, Section
 from hasteward.domain.suggestion import Hint, Suggestion
-from hasteward.ports.context import EngineContext, SectionBytes
+from hasteward.ports.context import EngineContext, SectionBytes, TreeNode
 from hasteward.ports.repository import Repository
-from hasteward.ports.tree import TreeNode, TreeRepository
+from hasteward.ports.tree import TreeRepository
 from hasteward.streams.proof import Algorithm, new_digest
 
 
