@@ -141,6 +141,29 @@ def test_two_schemas_that_are_written_in_one_transaction_agree(site: Site) -> No
     assert (site.server.sql(ROWS), manifest.catalog["one_moment"], site.warnings) == ("1\n1\n", True, [])
 
 
+def test_values_that_the_dump_program_would_change_load_exactly(site: Site) -> None:
+    pairs = bytes(byte for first in range(256) for second in b"'\\\tt\n\0\r" for byte in (first, second))
+    site.server.sql(
+        "SET sql_mode = ''; CREATE TABLE b.`x\n.\ny` (f FLOAT PRIMARY KEY, z FLOAT ZEROFILL, m FLOAT(10, 2),"
+        " raw LONGBLOB, bits BIT(10), place POINT, word TEXT, old VARCHAR(9) CHARSET cp1251,"
+        " e ENUM('a', ''), s SET('a', ''), twice DOUBLE AS (z * 2)) ENGINE=MyISAM;"
+        "INSERT INTO b.`x\n.\ny` (f, z, m, raw, bits, place, word, old, e, s) VALUES"
+        f" (-1e-60, 1234567, 1234567.89, REPEAT(X'{pairs.hex()}', 300), 5, POINT(1, 2), 'NULL', X'98E0', 0, 2),"
+        " (3.4028234663852886e38, 1e-45, 0, '', 0, NULL, NULL, X'E0', 2, 3),"
+        " (12345.67, NULL, NULL, NULL, NULL, NULL, '', NULL, NULL, NULL)"
+    )
+    stored = (
+        "SELECT f * 1e0, ATAN2(f, -1), z * 1e0, m * 1e0, MD5(raw), bits + 0, HEX(place), HEX(word), HEX(old),"
+        " e + 0, s + 0, twice FROM b.`x\n.\ny` ORDER BY f"
+    )
+    before = site.server.sql(stored)
+    site.backup()
+
+    site.replay()
+
+    assert (site.server.sql(stored), site.warnings) == (before, [])
+
+
 def test_the_log_replays_from_the_position_that_a_user_without_further_rights_records(site: Site) -> None:
     site.only_mariadb("binary log in these tests")
     server, flushes = site.server, "SHOW GLOBAL STATUS LIKE 'Com_flush'"
