@@ -148,7 +148,8 @@ def test_values_that_the_dump_program_would_change_load_exactly(site: Site) -> N
         " raw LONGBLOB, bits BIT(10), place POINT, word TEXT, old VARCHAR(9) CHARSET cp1251,"
         " e ENUM('a', ''), s SET('a', ''), twice DOUBLE AS (z * 2)) ENGINE=MyISAM;"
         "INSERT INTO b.`x\n.\ny` (f, z, m, raw, bits, place, word, old, e, s) VALUES"
-        f" (-1e-60, 1234567, 1234567.89, REPEAT(X'{pairs.hex()}', 300), 5, POINT(1, 2), 'NULL', X'98E0', 0, 2),"
+        f" (-1e-60, 1234567, 1234567.89, REPEAT(X'{pairs.hex()}', 300), 5, POINT(1, 2), 'NULL',"
+        " X'98E0', 0, 2),"
         " (3.4028234663852886e38, 1e-45, 0, '', 0, NULL, NULL, X'E0', 2, 3),"
         " (12345.67, NULL, NULL, NULL, NULL, NULL, '', NULL, NULL, NULL)"
     )
@@ -159,7 +160,8 @@ def test_values_that_the_dump_program_would_change_load_exactly(site: Site) -> N
     before = site.server.sql(stored)
     site.backup()
 
-    site.replay()
+    site.wipe()
+    site.steward.restore()
 
     assert (site.server.sql(stored), site.warnings) == (before, [])
 

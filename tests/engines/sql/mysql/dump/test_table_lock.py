@@ -76,7 +76,7 @@ def as_keeper(steward: Any, server: Any, change: str) -> None:
 
 def lock_checks(steward: Any) -> list[tuple[CheckStatus, str]]:
     checks = standalone_kit.engine().hooks.checks(context=steward.context(), cluster=standalone_kit.CLUSTER)
-    return [(check.verdict, str(check.remedy)) for check in checks if check.name == "table lock"]
+    return [(check.verdict, str(check.remedy)) for check in checks if check.id == "table lock"]
 
 
 def test_tables_of_all_engines_agree_under_a_busy_writer(old: Any, steward: Any) -> None:
