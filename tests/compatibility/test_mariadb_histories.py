@@ -142,6 +142,9 @@ def test_a_new_server_gets_the_rows_that_the_release_restores(host: UpgradedHost
         if corrected := CORRECTED.get((history, " ".join(options))):
             order_ids = outcome["rows"].get("orders", "").partition("\t")[0]
             assert (outcome["errors"], order_ids) == corrected
+        elif "floats" in restore["outcome"]["rows"]:
+            # The release has restored its rounded values with status 0.
+            assert outcome == restore["outcome"] | {"status": 5, "errors": ["restore.values_rounded"]}
         else:
             assert outcome == restore["outcome"], options
 
@@ -157,12 +160,3 @@ def test_the_next_backups_are_compared_with_those_that_know_a_queue_and_a_move(h
     assert (unchanged["exitCode"], unchanged["data"]["gaps"]) == (0, [])
     (gap,) = emptied["data"]["gaps"]
     assert (emptied["exitCode"], gap["lastWithout"]) == (5, unchanged["data"]["snapshot"])
-
-
-@pytest.mark.parametrize("history", ["4a3ececa/float-and-myisam"])
-def test_a_restore_of_rounded_floats_says_so(host: UpgradedHost) -> None:
-    with host.server(server_id=99):
-        restored = host.answer("restore", "-c", "shop", "--yes")
-
-    said = {entry["code"]: entry["message"] for entry in (*restored["warnings"], *restored["errors"])}
-    assert "readings.value" in said["restore.rounded"]
