@@ -161,9 +161,9 @@ def test_another_tar_is_a_gap_only_if_it_drops_attributes(streamed: Any, site: P
     assert (gaps(streamed), streamed.reporter.warnings()) == ({}, [])
     os.setxattr(site / "mail", "user.origin", b"x")
 
-    assert list(gaps(streamed)) == [("files.plain_tar", str(site))]
+    assert list(gaps(streamed)) == [("files.attributes", str(site))]
     streamed.via = standalone_kit.HostRef((*without_python.prefix, *other_tar.prefix))
-    assert list(gaps(streamed)) == [("files.plain_tar", str(site))], "the host looks into the volume"
+    assert list(gaps(streamed)) == [("files.attributes", str(site))], "the host looks into the volume"
     assert gaps(streamed, exclude_path=("mail",)) == {}
 
 

@@ -63,7 +63,7 @@ def check_attributes(context: EngineContext, where: Place, folder: str, exclude:
     elif names := [printable_name(f"{folder}/{path}") for path in sorted(paths) if not exclude.matches(path)]:
         hint = "install GNU tar there (apk add tar), or back the directory up from its host"
         text = f"{lacks}, which these have: {some_of(names)}"
-        context.reporter.emit(Gap("files.plain_tar", text, subject=folder, hint=hint))
+        context.reporter.emit(Gap("files.attributes", text, subject=folder, hint=hint))
 
 
 class VolumeState(TypedDict):
