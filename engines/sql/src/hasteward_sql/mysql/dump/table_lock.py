@@ -144,7 +144,8 @@ class TableLock:
             Part(PUSH),
             *self._parts,
             stage("DO 0;"),
-            Part(f"{PUSH} DO SLEEP({seconds});"),
+            Part(PUSH),
+            Part(f"DO SLEEP({seconds});"),
         ]
         try:
             session = TableSession(self._context, self._server, "the dump of the locked tables")

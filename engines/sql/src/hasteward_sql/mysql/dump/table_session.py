@@ -97,7 +97,8 @@ class TableSession:
         options = [*server.asking(SessionPurpose.DUMPING | SessionPurpose.ASKING), *_OPTIONS]
         client = server.words(server.client, options, password_file="/dev/fd/7")  # noqa: S106 - a path
         argv = ["sh", "-c", shell, "sh", *client]
-        script = "".join(f"{part.sql}\nSELECT '{self._marker}';\n" for part in parts)
+        # Each part is sent at once. That saves round trips, and an error keeps its marker from being printed.
+        script = "DELIMITER //\n" + "".join(f"{part.sql} SELECT '{self._marker}'//\n" for part in parts)
         feed = f"{as_line(server.feed)}\n{as_line(script)}"
         if search and (proof := search.download(argv, self._receive, what=self._what, feed=feed)):
             return proof
