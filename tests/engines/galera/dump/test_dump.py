@@ -23,7 +23,7 @@ class Site:
     """Three members with a shop. `during` is called with a member while it is dumped, and may fail that."""
 
     def __init__(self, truth: World, during: Callable[[Server], bytes] = lambda _: b"") -> None:
-        database = Database()
+        database = self.database = Database()
 
         def programs(pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result | None:
             if argv[0] == "mariadb-dump" and (said := during(truth.servers[pod.name])):
@@ -141,3 +141,16 @@ def test_no_other_member_is_dumped_if_the_first_one_has_crashed_on_a_table() -> 
 
     assert caught.value.blamed().hint.endswith("--exclude-table-data shop.item")
     assert site.world.proven() == []
+
+
+@pytest.mark.parametrize(("timeouts", "gaps"), [(0, []), (1, [("dump.stale", "lag")])])
+def test_a_member_first_applies_the_commits_of_the_others(timeouts: int, gaps: list[tuple[str, str]]) -> None:
+    site = Site(World())
+    site.database.sync_timeouts = timeouts
+
+    result = site.backup()
+
+    commands = [" ".join(argv) for argv in site.database.argvs]
+    first = next(command for command in commands if "wsrep_sync_wait" in command or "-dump --" in command)
+    assert "wsrep_sync_wait" in first
+    assert [(gap.code, gap.subject) for gap in result.gaps] == gaps

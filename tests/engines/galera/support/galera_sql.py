@@ -227,7 +227,8 @@ class Database:
                 lambda found: self._has_row(found) or ["0"],
             ),
             (r"UPDATE_TIME.*CREATE_TIME", lambda _: self._change_times()),
-            (r"^XA RECOVER|REFERENTIAL_CONSTRAINTS|^SET |INTO @applied", lambda _: []),
+            (r"^XA RECOVER|REFERENTIAL_CONSTRAINTS|^SET ", lambda _: []),
+            (r"INTO @applied", lambda _: self._wait_for_queue()),
             (r"^SHOW PROCESSLIST", lambda _: ["7\troot\tlocalhost\tshop\tQuery\t0\tx\tSHOW PROCESSLIST"]),
             (r"FROM mysql\.user", lambda _: [_hex(name, "%", "N") for name in self.accounts]),
             (r"^SELECT '(hasteward \w+)'", lambda found: [found[1]]),
@@ -304,10 +305,14 @@ class Database:
         marks = self._schema(found[1]).own[found[2]]
         return [f"{part.encode().hex()}\t{body.hex()}" for part, body in marks.items()]
 
-    def _checksums(self, pod: PodRef, tables: str) -> list[str]:
+    def _wait_for_queue(self) -> list[str]:
         if self.sync_timeouts:
             self.sync_timeouts -= 1
             raise SqlError("ERROR 1205 (HY000) at line 1: Lock wait timeout exceeded")
+        return []
+
+    def _checksums(self, pod: PodRef, tables: str) -> list[str]:
+        self._wait_for_queue()
         lines = []
         for schema, table in re.findall(_TWO, tables):
             body = self._schema(schema).tables[table] + ("!" if pod.name in self.apart else "")
