@@ -73,7 +73,7 @@ def test_bad_keys_are_named_then_skipped_and_undo_brings_them_back(site: Site) -
     skipped = site.hasteward(*RESTORE, "--force", status=5)["data"]["skipped"]
     assert [bad["name"] for bad in skipped] == ["large.f", "m.by_f", "p.PRIMARY", "z.z_f"]
     assert agreed(site, COUNTS) == saved_counts
-    assert "CHECK (`f` > 7654320)" in agreed(site, CONTENT)
+    assert "CHECK (`f` + 0e0 > 76543)" in agreed(site, CONTENT)
 
     site.hasteward("undo", "--yes")
     assert agreed(site, CONTENT) == before
