@@ -114,10 +114,8 @@ def _retention_sources(inputs: Inputs) -> ByHand | None:
 
     settings = inputs.settings
     unset = [name for name in _KEEP_NAMES if settings.resolved(name).origin in _UNSET]
-    # These are passed separately, because a PVC's Job of an earlier release would fail on their rules.
-    newer = {"keep_after_loss", "keep_logs"}
-    rules = tuple(name.removeprefix("keep_") for name in unset if name not in newer)
-    if not rules:
+    # Whoever gives every count has chosen the retention, and need not also name these two periods.
+    if set(unset) <= {"keep_after_loss", "keep_logs"}:
         return None
     plugins = inputs.execution.plugins
     jobs = prune_jobs(settings)
@@ -127,12 +125,10 @@ def _retention_sources(inputs: Inputs) -> ByHand | None:
     configured = tuple(chain.from_iterable(plugins.collect("configured_retention", inputs=inputs)))
     search = Search(inputs.access, settings.text("namespace"), inputs.engine_options())
     return ByHand(
-        rules=rules,
+        rules=tuple(name.removeprefix("keep_") for name in unset),
         jobs=configured,
         search=search,
         seconds=min(_POLICY_SECONDS, settings.seconds("stall_timeout")),
-        after_loss_given="keep_after_loss" not in unset,
-        logs_given="keep_logs" not in unset,
     )
 
 

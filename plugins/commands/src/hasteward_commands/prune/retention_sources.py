@@ -37,16 +37,13 @@ class ByHand:
     """Where a manual prune finds values for the ``--keep`` options that were not given.
 
     `rules` are the fields of `Policy` that were not given, and `jobs` the answers to the hook
-    `configured_retention`. Kubernetes has `seconds` to answer. `after_loss` and `logs` are never among the
-    `rules`, because a PVC's Job of an earlier release would fail on these names.
+    `configured_retention`. Kubernetes has `seconds` to answer.
     """
 
     rules: tuple[str, ...]
     jobs: tuple[ConfiguredRetention, ...]
     search: Search
     seconds: float
-    after_loss_given: bool = False
-    logs_given: bool = False
 
     def retentions(self, run: Execution, given: Policy, backups: Sequence[Snapshot]) -> Retentions:
         """Return the policy for each cluster of `backups`: `given`, raised to what is configured for it.
@@ -58,12 +55,7 @@ class ByHand:
         if missing and self._has_policy(run, backups):
             run.plugins.require(missing[0], "keeping what the BackupPolicy of these backups keeps")
         policies = dict.fromkeys(map(key_of, backups), given)
-        rules = list(self.rules)
-        if not self.after_loss_given:
-            rules.append("after_loss")
-        if not self.logs_given:
-            rules.append("logs")
-        return widened_by(policies, self.configured(run, backups), rules, run.begun)
+        return widened_by(policies, self.configured(run, backups), self.rules, run.begun)
 
     def configured(self, run: Execution, backups: Sequence[Snapshot]) -> Iterator[ConfiguredRetention]:
         """Yield the retentions of the jobs, and those that plugins know for the clusters of `backups`.

@@ -90,8 +90,7 @@ class VerifyEachSeries:
     def _targets(self, run: Execution) -> list[_SeriesTarget]:
         """Return the snapshot to test for each series: its newest backup that is not known to be damaged."""
         if is_out_of_reach(self.request.repository):
-            # The repository is on a PVC, and cannot be listed here. Let the Job that mounts it choose the
-            # snapshot: it may run an older release that knows no other way.
+            # The repository is on a PVC, and cannot be listed here. The Job that mounts it chooses.
             return [_SeriesTarget(tag, LATEST) for tag in self.scheduled]
         targets = []
         for series in self._series(run):
