@@ -20,41 +20,41 @@ _MAX_CREDIT = 14
 _NO_TURNOVER = Turnover(frozenset(), rows=0, since=0)
 
 
-class Keys(NamedTuple):
+class KeySample(NamedTuple):
     """The smallest `checksums` among the keys of a table's `rows`."""
 
     checksums: frozenset[str]
     rows: int
 
-    def covered_by(self, other: Keys) -> set[str]:
+    def covered_by(self, other: KeySample) -> set[str]:
         """Return the checksums that the `other` sample would have too, if its table had these keys."""
         if len(other.checksums) >= other.rows:
             return set(self.checksums)
         largest = max(other.checksums)
         return {checksum for checksum in self.checksums if checksum <= largest}
 
-    def gone_from(self, other: Keys) -> set[str]:
+    def gone_from(self, other: KeySample) -> set[str]:
         """Return the checksums of the keys that the `other` table surely lacks."""
         return self.covered_by(other) - other.checksums
 
-    def are_mostly_gone_from(self, other: Keys) -> bool:
+    def are_mostly_gone_from(self, other: KeySample) -> bool:
         """Return whether the `other` table lacks at least half of these keys, as far as samples can tell."""
         gone = len(self.gone_from(other))
         # One key of a full sample may have been deleted by chance.
         is_enough = gone > 1 or 0 < len(self.checksums) <= 2 * gone
         return is_enough and 2 * gone >= len(self.covered_by(other))
 
-    def are_replaced_by(self, later: Keys) -> bool:
+    def are_replaced_by(self, later: KeySample) -> bool:
         """Return whether at least half of these keys have gone, and half of the `later` keys are new."""
         return self.are_mostly_gone_from(later) and later.are_mostly_gone_from(self)
 
 
-def keys_of(table: BackupPart, sizes: Sizes) -> Keys | None:
+def keys_of(table: BackupPart, sizes: Sizes) -> KeySample | None:
     """Return the sample of a table's keys, or None if they are unknown."""
     rows = sizes.row_count(table)
     if rows is None or (rows and table not in sizes.keys):
         return None
-    return Keys(sizes.keys.get(table, frozenset()), rows)
+    return KeySample(sizes.keys.get(table, frozenset()), rows)
 
 
 def is_queue(table: BackupPart, size: int, known: History, now: int) -> bool:
@@ -90,7 +90,7 @@ def next_turnovers(
             continue
         if _is_first_job(table, before, after) and not (loss and loss.was_alerted):
             turnover = turnover._replace(credit=max(turnover.credit, 1), since=now)
-        has_lost_keys = _has_lost_keys(Keys(turnover.keys, turnover.rows), keys_of(table, after))
+        has_lost_keys = _has_lost_keys(KeySample(turnover.keys, turnover.rows), keys_of(table, after))
         memory = MEMORY_SECONDS if turnover.credit else RECENT_SECONDS
         if (turnover.credit or turnover.purged or has_lost_keys) and now - turnover.since <= memory:
             turnovers[table] = turnover
@@ -106,7 +106,7 @@ def _followed(table: BackupPart, before: Sizes, after: Sizes, known: History, no
         turnover = turnover._replace(keys=old.checksums, rows=old.rows, since=now)
     if not after.size(table):
         return turnover
-    if new and _are_replaced(Keys(turnover.keys, turnover.rows), old, new):
+    if new and _are_replaced(KeySample(turnover.keys, turnover.rows), old, new):
         credit = min(turnover.credit + _CREDIT, _MAX_CREDIT)
         purged = _purged_bytes(table, before, after, known, since=turnover.since)
         return Turnover(new.checksums, new.rows, now, credit, purged)
@@ -116,7 +116,7 @@ def _followed(table: BackupPart, before: Sizes, after: Sizes, known: History, no
     return turnover._replace(credit=max(turnover.credit - 1, 0))
 
 
-def _are_replaced(followed: Keys, old: Keys | None, new: Keys) -> bool:
+def _are_replaced(followed: KeySample, old: KeySample | None, new: KeySample) -> bool:
     """Return whether the `new` keys have replaced the `followed` ones, or the `old` of the last backup."""
     if old and not old.rows:
         # The table was empty in between, so even samples of very different tables can be compared.
@@ -124,7 +124,7 @@ def _are_replaced(followed: Keys, old: Keys | None, new: Keys) -> bool:
     return followed.are_replaced_by(new) or (old is not None and old.are_replaced_by(new))
 
 
-def _has_lost_keys(old: Keys | None, new: Keys | None) -> bool:
+def _has_lost_keys(old: KeySample | None, new: KeySample | None) -> bool:
     return old is not None and new is not None and bool(old.gone_from(new))
 
 

@@ -18,7 +18,7 @@ from hasteward.domain.events import Event, PhaseStarted, Progress, StepDone, War
 from hasteward.domain.run import RunInfo, RunOutcome
 from hasteward_commands.backup.after_hook import run_pending_hooks
 from hasteward_hosts.jobs.results import (
-    Deadline,
+    Cutoff,
     Job,
     JobData,
     JobsData,
@@ -307,7 +307,7 @@ class _JobRunner:
         remembered = job.key and not self._run.dry_run
         return JobHistory(job.key).running(job.task, self._run.begun) if remembered else nullcontext()
 
-    def _run_in_parallel(self, indexes: Sequence[int], limit: int, deadline: Deadline | None) -> None:
+    def _run_in_parallel(self, indexes: Sequence[int], limit: int, deadline: Cutoff | None) -> None:
         """Run these jobs through the scheduler, at most `limit` at a time, and wait for them.
 
         Each job that ends submits the next. An interrupt stops them, and their cleanup is waited for.
@@ -360,7 +360,7 @@ class _JobRunner:
         outer = self._run
         return job.start(outer.world, reporter, asked_by=outer.asked_by, dry_run=outer.dry_run)
 
-    def _run_in_child(self, job: Job, reporter: _JobReporter, deadline: Deadline | None) -> Envelope:
+    def _run_in_child(self, job: Job, reporter: _JobReporter, deadline: Cutoff | None) -> Envelope:
         """Run the job in a child process, or in this process if that is not possible, and return its answer.
 
         A child that times out or dies gives a failed answer.

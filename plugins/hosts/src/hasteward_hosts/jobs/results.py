@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class Deadline:
+class Cutoff:
     """The `time` at which a restore test is stopped, and the `reason`."""
 
     time: datetime
@@ -64,7 +64,7 @@ class Limits:
     schedule: Schedule | None = None
     backups: tuple[Schedule, ...] = ()
 
-    def deadline(self, start: datetime) -> Deadline | None:
+    def deadline(self, start: datetime) -> Cutoff | None:
         """Return when a job that begins at `start` is stopped, for all of its clusters; None if never."""
         if self.schedule is None:
             return None
@@ -72,9 +72,9 @@ class Limits:
         backup = min((schedule.next(start) for schedule in self.backups), default=own)
         if backup < own:
             hint = "they share pre_hook or post_hook: give those to only one job, or leave the test more time"
-            return Deadline(backup, "a backup is due", hint)
+            return Cutoff(backup, "a backup is due", hint)
         hint = "its log shows where it waited; if it only needs longer, give it a schedule with longer pauses"
-        return Deadline(own, "it is due again", hint)
+        return Cutoff(own, "it is due again", hint)
 
 
 @dataclass(frozen=True, slots=True)
