@@ -30,6 +30,8 @@ OF_CORE = {
 }
 #: the operator opens this gap without a backup
 OF_OPERATOR = {"backup.vanished"}
+#: only backups of earlier releases have this gap
+STORED = {"dump.no_transactions"}
 
 
 def first_arguments(source: str) -> Iterator[tuple[str, ast.expr]]:
@@ -63,4 +65,4 @@ def test_each_warning_of_a_backup_is_in_the_table_of_its_kind() -> None:
     found, listed = set(emitted()), set(documented())
 
     assert found - listed == set()
-    assert {code for code, table in listed - found if table == "Gaps"} == OF_CORE | OF_OPERATOR
+    assert {code for code, table in listed - found if table == "Gaps"} == OF_CORE | OF_OPERATOR | STORED
