@@ -246,6 +246,7 @@ def test_a_login_needs_only_its_own_database_and_no_excluded_rows(app: Postgres,
 def test_the_backup_of_a_standby_is_verified_without_its_unlogged_rows(app: Postgres, keep: Any) -> None:
     app.psql("CREATE UNLOGGED TABLE cache (id serial); INSERT INTO cache DEFAULT VALUES", "app")
     app.psql(f"CREATE ROLE reader LOGIN BYPASSRLS PASSWORD {literal(PASSWORD)} IN ROLE pg_read_all_data, app")
+    app.psql("ALTER DATABASE app SET default_transaction_isolation = serializable")  # a standby rejects it
     seed = app.folder / "seed"
     app.program("pg_basebackup", "-U", "postgres", "-D", str(seed), "--checkpoint=fast", "--no-sync")
     (seed / "standby.signal").touch()

@@ -65,6 +65,7 @@ SETTINGS: Final = (
     "TimeZone=UTC",
     "DateStyle=ISO",
     "IntervalStyle=postgres",
+    "default_transaction_isolation=read committed",  # a standby rejects each statement under serializable
     *LOAD_SETTINGS,
 )
 #: for superusers: disables event triggers, which may belong to others or block a restore
@@ -215,7 +216,8 @@ def environment(
             return [*argv, "PGTZ=UTC", "PGOPTIONS="]
         if not login.superuser:
             options = tuple(option for option in options if not option.startswith(_SUPERUSER_SETTINGS))
-    return [*argv, "PGOPTIONS=" + " ".join(f"-c {setting}" for setting in (*settings, *options))]
+    escaped = (setting.replace(" ", r"\ ") for setting in (*settings, *options))
+    return [*argv, "PGOPTIONS=" + " ".join(f"-c {setting}" for setting in escaped)]
 
 
 def psql(
