@@ -837,6 +837,22 @@ def test_a_database_that_the_login_no_longer_sees_is_a_gap_and_a_dropped_one_is_
     assert app.reporter.warnings().count("backup.dropped") == 1
 
 
+def test_a_login_that_lists_more_than_it_reads_saves_the_rest(server: Mongo, keeper: Steward) -> None:
+    app = application(server, keeper)
+    server.client.secret.rows.insert_one({})
+    server.client.apps.command("grantRolesToUser", "app", roles=[{"role": "clusterMonitor", "db": "admin"}])
+
+    assert app.gaps(databases=("shop",)) == {}
+    assert ("dump.excluded", "secret") in app.gaps()
+
+    server.client.apps.command("grantRolesToUser", "app", roles=[{"role": "readAnyDatabase", "db": "admin"}])
+    saved = server.content()
+    assert app.gaps() == {}
+    server.wipe()
+    keeper.restore()
+    assert server.content() == saved
+
+
 def test_a_member_whose_oplog_has_ended_hours_ago_is_stale(keeper: Steward) -> None:
     behind = datetime.now(UTC) - keeper.context().clock.now()
     keeper.runs += int(behind.total_seconds() / 60) + 10

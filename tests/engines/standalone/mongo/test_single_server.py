@@ -15,7 +15,7 @@ import pytest
 from bson.codec_options import CodecOptions
 from bson.raw_bson import RawBSONDocument
 
-from hasteward import HostRef, RunFailed
+from hasteward import HostRef, Refused, RunFailed
 from hasteward_standalone.mongo.collect.archive import ArchiveReader, ArchiveWriter, Piece, Prelude
 
 from tests.engines.standalone.support.mongo_kit import (
@@ -27,7 +27,7 @@ from tests.engines.standalone.support.mongo_kit import (
     needs_mongo,
     save_as_0_1_0,
 )
-from tests.engines.standalone.support.standalone_kit import Steward, Watched, local
+from tests.engines.standalone.support.standalone_kit import Death, Steward, Watched, local
 
 pytestmark = [needs_mongo, pytest.mark.servers, pytest.mark.timeout(600)]
 
@@ -38,7 +38,8 @@ QUERY_PLAN_KILLED = 175
 
 @pytest.fixture(scope="module")
 def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mongo]:
-    options = ("--setParameter=enableTestCommands=1", "--setParameter=ttlMonitorEnabled=false")
+    options = ["--setParameter=enableTestCommands=1", "--setParameter=ttlMonitorEnabled=false"]
+    options += ["--setParameter=disableLogicalSessionCacheRefresh=true"]  # it commits writes
     with mongod(tmp_path_factory.mktemp("mongo"), *options) as port, connected(port) as client:
         yield Mongo(port, client)
 
@@ -110,6 +111,38 @@ def test_writes_to_what_is_not_saved_do_not_count(
     before_reads(keeper, lambda _: server.client.blog.posts.insert_one({}))
 
     assert keeper.backup(**selection).gaps == ()
+
+
+def test_a_large_server_is_read_once_unless_it_has_committed_a_write(
+    server: Mongo, keeper: Steward, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("hasteward_standalone.mongo.dump.LARGE_BYTES", 1)
+    keeper.backup()
+    reads = before_reads(keeper, lambda read: read > 1 and server.client.shop.orders.insert_one({}))
+
+    assert (keeper.backup().gaps, reads) == ((), [1])
+    assert [gap.code for gap in keeper.backup().gaps] == ["dump.torn"]
+
+
+def test_an_undo_does_not_claim_to_bring_back_a_time_series_that_a_killed_restore_has_dropped(
+    server: Mongo, keeper: Steward
+) -> None:
+    saved, host = with_visits(server), keeper.host
+    keeper.backup()
+
+    def die(_: Sequence[str]) -> None:
+        if "shop.visits" not in server.names():
+            raise Death
+
+    keeper.host = Watched(host, die)
+    with pytest.raises(Death):
+        keeper.restore(force=True)
+    keeper.host = host
+
+    with pytest.raises(Refused, match=r"has dropped the time series shop\.visits"):
+        keeper.undo()
+    keeper.restore(force=True)
+    assert server.content() == saved
 
 
 def test_a_dump_that_a_drop_has_ended_begins_again(server: Mongo, keeper: Steward) -> None:

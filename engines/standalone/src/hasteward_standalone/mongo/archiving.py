@@ -47,7 +47,8 @@ from hasteward_standalone.mongo.collect.selection import Selector, matches
 class Archiver:
     """Dumps the `selection` of the server that has this `listing`; with the oplog if that lists it.
 
-    Excluded and `unread` collections are not read.
+    Excluded and `unread` collections are not read. With `counts_commits`, the server is asked whether it
+    was written to during the dump.
     """
 
     context: EngineContext
@@ -55,6 +56,7 @@ class Archiver:
     listing: Prelude
     selection: Selection
     unread: frozenset[CollectionName] = frozenset()
+    counts_commits: bool = False
 
     def can_skip(self) -> bool:
         """Return whether a dump can leave collections unread. With an oplog, that takes mongoexport."""
@@ -62,7 +64,7 @@ class Archiver:
 
     def reads_only_selection(self) -> bool:
         """Return whether what the selection leaves out is not even read."""
-        return self._skips_excluded() or bool(self._database_option())
+        return self._skips_excluded() or bool(self.client.readable or self._database_option())
 
     def _skips_excluded(self) -> bool:
         return bool(self.selection.exclude_table_data) and self.can_skip()
@@ -87,7 +89,7 @@ class Archiver:
     def read(self, take: Callable[[Piece], None]) -> None:
         """Run mongodump, and pass each piece to `take`. These may include what is not selected."""
         has_oplog = self.listing.has_oplog
-        if self.unread or self._skips_excluded():
+        if self.unread or self.client.readable or self._skips_excluded():
             dump_without(self.context, self.client, take, skips=self._leaves_out, with_oplog=has_oplog)
         else:
             oplog = ["--oplog"] if has_oplog else []

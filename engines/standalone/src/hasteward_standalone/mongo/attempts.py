@@ -48,7 +48,7 @@ NO_OPLOG = Cause(
 )
 OPLOG_DENIED = Cause(
     "no oplog",
-    "this login cannot read the oplog",
+    "this login cannot dump with the oplog",
     "grant the role backup; a single server must also become a replica set of one member",
 )
 OPLOG_SPOILT = Cause(
@@ -118,7 +118,8 @@ class _Attempt(NamedTuple):
 def _write_one_moment(archiver: Archiver, sink: DumpSink) -> _Attempt:
     """Write the archive, and once more if that is not of one moment.
 
-    Without an oplog, both attempts are compared with a read between them, which is not stored.
+    Without an oplog, both attempts are compared with a read between them, which is not stored. That read is
+    spared if the server has committed nothing meanwhile.
     """
 
     @cache
@@ -134,9 +135,11 @@ def _write_one_moment(archiver: Archiver, sink: DumpSink) -> _Attempt:
             torn = sorted(filter(archiver.saves, series.names))
         else:
             stored = Fingerprints(archiver.saves)
+            commits = archiver.client.commits(archiver.context) if archiver.counts_commits else None
             proof = archiver.write(sink, stored.note)
             proof = replace(proof, catalog=proof.catalog | {READ_TWICE: True})
-            torn = stored.differences(other_read())
+            was_idle = commits is not None and commits == archiver.client.commits(archiver.context)
+            torn = [] if was_idle else stored.differences(other_read())
         return _Attempt(proof, tuple(map(str, torn)))
 
     try:

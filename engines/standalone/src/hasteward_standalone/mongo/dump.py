@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from dataclasses import replace
+from typing import NamedTuple
 
 from hasteward import (
     ClusterRef,
@@ -22,7 +24,7 @@ from hasteward import (
     end_orphans,
     some_of,
 )
-from hasteward_sql import or_without_database
+from hasteward_sql import MIB, or_without_database
 from hasteward_standalone.mongo.archiving import Archiver
 from hasteward_standalone.mongo.attempts import NEW_SERIES, NO_OPLOG, OPLOG_DENIED, Cause, write_readable
 from hasteward_standalone.mongo.collect.archive import (
@@ -33,6 +35,7 @@ from hasteward_standalone.mongo.collect.archive import (
 )
 from hasteward_standalone.mongo.collect.client import Client
 from hasteward_standalone.mongo.collect.journal import (
+    JOURNAL,
     Phase,
     ServerState,
     databases_of,
@@ -49,7 +52,10 @@ from hasteward_standalone.mongo.collect.selection import matches
 _NO_REPLICA_SET = re.compile(r"oplog.*no documents|--oplog.*mongos")
 _NO_RIGHT = re.compile(r"oplog.*not authorized")
 _DENIED = re.compile(r"Unauthorized|not authorized|not allowed")
-_READ_TWICE = "the data is read twice, to notice writes during the dump"
+_READ_TWICE = "the data may be read twice, to notice writes during the dump"
+_NOT_OF_USERS = {"admin", JOURNAL.database}
+#: From this size on, asking the server twice for its commits takes less time than a second read.
+LARGE_BYTES = 512 * MIB
 #: a database that no server has
 _NO_DATABASE = "hasteward_none"
 
@@ -62,10 +68,10 @@ def dump(
     A replica set is saved as it is at the end of the dump. Without an oplog, data that keeps changing is a
     gap. The backup is refused if a restore runs meanwhile.
     """
-    listing, cause = _listing(context, client)
+    client, listing, cause, denied = _survey(context, client)
     state = read_state(context, client, listing)
     selection = options.selection
-    databases = _selected_databases(context, listing, selection)
+    databases = _selected_databases(context, listing, selection, denied)
     _require_settled(context, client, state, selection)
     require_no_foreign_restore(state.foreign_swaps, databases)
     if not databases:
@@ -92,8 +98,10 @@ def dump(
         options.flag_incomplete(incomplete)
     if state.maybe_damaged and archiver.can_skip():  # Kept collections are never stored anyway.
         archiver = replace(archiver, unread=frozenset(state.maybe_damaged))
+    if cause is NO_OPLOG and (previous := options.previous()):
+        archiver = replace(archiver, counts_commits=previous.manifest.size >= LARGE_BYTES)
     proof = write_readable(archiver, sink, cause)
-    if gone := sorted(set(selection.databases) - proof.catalog["databases"].keys()):
+    if gone := sorted(set(selection.databases) - set(denied) - proof.catalog["databases"].keys()):
         raise RunFailed(f"database {', '.join(gone)} was dropped before it was dumped", code="dump.failed")
     if _restore_fingerprint(read_state(context, client)) != _restore_fingerprint(state):
         raise Refused(
@@ -101,18 +109,21 @@ def dump(
             hint="wait until it has ended, and run the same command again",
             code="lock.held",
         )
-    _report_hidden_databases(context, client, options, proof)
+    _report_unread_databases(context, client, options, proof, denied)
     return proof
 
 
-def _report_hidden_databases(
-    context: EngineContext, client: Client, options: DumpOptions, proof: DumpProof
+def _report_unread_databases(
+    context: EngineContext, client: Client, options: DumpOptions, proof: DumpProof, denied: Collection[str]
 ) -> None:
-    """Report a gap for each database of the last backup to which this login has lost access."""
+    """Report a gap for each database that is `denied` to this login, or hidden since the last backup.
+
+    Users, roles and our journal are no gap: few logins without the role ``backup`` can read them.
+    """
     expected = options.expected() if client.user or client.auth_database else ()
-    for name in sorted({*expected} - proof.catalog["databases"].keys()):
+    for name in sorted({*expected, *({*denied} - _NOT_OF_USERS)} - proof.catalog["databases"].keys()):
         if options.selection.holds(name) and _is_hidden(context, client, name):
-            text = f"database {name} is not in the backup: this login may no longer read it"
+            text = f"database {name} is not in the backup: this login may not read all of it"
             hint = or_without_database(f"grant the role backup, or the role read on {name}", name)
             context.reporter.emit(Gap("dump.excluded", text, name, missing=True, database=name, hint=hint))
 
@@ -130,6 +141,8 @@ def _warn_of_restrictions(
     hidden = ""
     if not (sees_all or selection.databases) and _is_hidden(context, client, _NO_DATABASE):
         hidden = f"it sees only {some_of(databases_of(listing))}, and any other database is not saved"
+    elif client.readable and "admin" not in client.readable and selection.holds("admin"):
+        hidden = "the database admin, with the users and roles, is not saved"
     if cause is OPLOG_DENIED:
         effects = "; ".join(filter(None, (hidden, _READ_TWICE, "a lagging member is not noticed")))
         context.reporter.emit(Warned("dump.oplog", f"{user} lacks the role backup: {effects}"))
@@ -139,9 +152,9 @@ def _warn_of_restrictions(
 
 
 def _is_hidden(context: EngineContext, client: Client, database: str) -> bool:
-    """Return whether an unlisted database is hidden from this login, as opposed to dropped.
+    """Return whether a database is hidden from this login, as opposed to readable or dropped.
 
-    A server lists only what the login may read. Asked by name, it denies access to a hidden database.
+    A server may list only what the login can read. Asked by name, it denies access to a hidden database.
     """
     try:
         client.listing(context, f"--db={database}")
@@ -166,14 +179,16 @@ def _require_settled(
                 raise unfinished_run_error(record, client)
 
 
-def _selected_databases(context: EngineContext, listing: Prelude, selection: Selection) -> list[str]:
+def _selected_databases(
+    context: EngineContext, listing: Prelude, selection: Selection, denied: Collection[str]
+) -> list[str]:
     """Return the selected databases, and warn of exclusions that match nothing.
 
     Raise InvalidInput if a named database is missing, or if every database is excluded.
     """
     names = databases_of(listing)
     chosen = list(filter(selection.holds, names))
-    unknown = sorted(set(selection.databases) - set(names))
+    unknown = sorted(set(selection.databases) - set(names) - set(denied if chosen else ()))
     if unknown or (names and not chosen):
         raise InvalidInput(
             f"this login sees no database {', '.join(unknown)}" if unknown else "every database is excluded",
@@ -185,7 +200,7 @@ def _selected_databases(context: EngineContext, listing: Prelude, selection: Sel
         for collection in listing.collections
         if collection.name.database in chosen and collection.kind is not CollectionKind.VIEW
     ]
-    known = {collection.name.database for collection in listing.collections}
+    known = {collection.name.database for collection in listing.collections} | {*denied}
     unmatched = [f"--exclude-database {name}" for name in selection.exclude_databases if name not in known]
     for pattern in selection.exclude_table_data:
         if not any(matches(name, pattern) for name in with_documents):
@@ -202,6 +217,30 @@ def _restore_fingerprint(state: ServerState) -> tuple[int, set[CollectionName]]:
     logins cannot read the journal.
     """
     return len(state.journal), set(filter(is_ours, state.listing.names))
+
+
+class _Survey(NamedTuple):
+    """What a `client` can dump, what can tear that dump, and the listed databases that it is `denied`."""
+
+    client: Client
+    listing: Prelude
+    cause: Cause
+    denied: frozenset[str] = frozenset()
+
+
+def _survey(context: EngineContext, client: Client) -> _Survey:
+    """List the server. If the login may list more than it may read, limit the client to the rest."""
+    try:
+        return _Survey(client, *_listing(context, client))
+    except RunFailed as error:
+        if not _DENIED.search(error.message):
+            raise
+        names = [name for name in client.database_names(context) if name not in {"config", "local"}]
+        readable = tuple(name for name in names if not _is_hidden(context, client, name))
+        if not readable:
+            raise
+    client = replace(client, readable=readable)
+    return _Survey(client, client.listing(context), OPLOG_DENIED, frozenset(names) - set(readable))
 
 
 def _listing(context: EngineContext, client: Client) -> tuple[Prelude, Cause]:

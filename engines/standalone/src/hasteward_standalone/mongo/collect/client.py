@@ -80,6 +80,12 @@ sh -c 'echo $$; exec mongodump -j 1 --archive --config=/dev/stdin "$@" 2>&1 >&3'
   printf %s "$said" | tail -n 5 >&2; exit 1
 }
 """
+#: Only its debug log shows the names that the server has listed for mongodump.
+_LIST_DATABASES = r"""mongodump -vvvv --archive --config=/dev/stdin "$@" 2>&1 >/dev/null |
+  sed -n '/found databases: /{s/.*found databases: //p;q;}'
+"""
+#: Unlike the counters of operations, it includes each batch of a long write, and the deletes of TTL indexes.
+_COMMITS = "wiredTiger.transaction.transactions committed"
 #: the most warnings that mongodump is expected to log before the prelude
 _MAX_WARNINGS = 20
 #: Arguments: seconds, a database that the login can read, the program, its options in quotes, those of the
@@ -140,7 +146,8 @@ class Client:
     """MongoDB's tools in `place`, and their login.
 
     Without a `user` or an `auth_database` they do not authenticate. `scratch` marks a server that no other
-    run can reach. `home` is a database that the login can read.
+    run can reach. `home` is a database that the login can read. `readable` names all of them if the login
+    may list others too, on which a dump of the whole server fails.
     """
 
     place: Place
@@ -151,12 +158,16 @@ class Client:
     auth_database: str = ""
     scratch: bool = False
     home: str = "admin"
+    readable: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return self.address.seen_from(self.place)
 
     def listing(self, context: EngineContext, *options: str) -> Prelude:
         """List the server's collections: start a dump with these options, and stop it after the prelude."""
+        if self.readable and not options:
+            parts = [self.listing(context, f"--db={name}") for name in self.readable]
+            return Prelude(parts[0].header, tuple(entry for part in parts for entry in part.collections))
 
         def stop(piece: Piece) -> None:
             assert isinstance(piece, Prelude)  # noqa: S101  it is the first; for the type checker
@@ -171,6 +182,29 @@ class Client:
                 if allowed_lines == _MAX_WARNINGS:
                     raise
         raise AssertionError  # the loop has no end
+
+    def database_names(self, context: EngineContext) -> list[str]:
+        """Return the databases that a login may list although it cannot dump them all; none if unknown."""
+        argv = [*self._shell_command(_LIST_DATABASES), *self._login_options()]
+        answer = capture(context, self.place, argv, feed=self._configuration(context))
+        names = answer.stdout.decode().removesuffix("\n").split(", ")
+        if all(name.startswith(("`", '"')) for name in names):  # newer tools quote them
+            names = [name[1:-1] for name in names]
+        return names if all(name and "\\" not in name for name in names) else []
+
+    def commits(self, context: EngineContext) -> int | None:
+        """Return how many writes a single server has committed; None if it is at work, or does not tell.
+
+        This takes two seconds. A commit is counted before others see it, so the last second must have none.
+        """
+        argv = [*self._shell_command('exec mongostat --config=/dev/stdin "$@"'), *self._login_options()]
+        argv += ["--json", "--rowcount=1", "-o", f"{_COMMITS}=all,{_COMMITS}.diff()=recent"]
+        answer = capture(context, self.place, argv, feed=self._configuration(context))
+        try:
+            (counts,) = json.loads(answer.stdout).values()
+            return None if int(counts["recent"]) else int(counts["all"])
+        except (KeyError, ValueError):
+            return None
 
     def dump(self, context: EngineContext, take: Callable[[Piece], None], *options: str) -> None:
         """Run mongodump and pass each piece to `take`. The archive is verified only when this returns."""

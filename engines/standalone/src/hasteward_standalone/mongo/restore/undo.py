@@ -16,8 +16,10 @@ from hasteward import (
     Suggestion,
     outdated,
 )
+from hasteward_standalone.mongo.collect.archive import BUCKETS, CollectionName
 from hasteward_standalone.mongo.collect.client import Client
 from hasteward_standalone.mongo.collect.journal import (
+    NEW,
     OLD,
     JournalRecord,
     Phase,
@@ -31,6 +33,7 @@ from hasteward_standalone.mongo.restore.kept_use import record_digests
 from hasteward_standalone.mongo.restore.session import exclusive, read_idle
 from hasteward_standalone.mongo.restore.swap import (
     bystanders,
+    free_name,
     kept_names,
     require_renamable,
     swap,
@@ -180,6 +183,22 @@ def _was_copied_back(state: ServerState, undone: JournalRecord) -> bool:
     return any(record.copies for record in later) and restores == reverted
 
 
+def _require_no_dropped_series(state: ServerState, record: JournalRecord) -> None:
+    """Raise Refused if an interrupted restore has dropped a time series, and has not yet replaced it.
+
+    A restore stages only the time series that are live, so a staged one without its live one proves that.
+    """
+    missing = sorted(set(map(CollectionName.of, record.in_place)) - state.time_series)
+    prefix = BUCKETS + NEW + record.job
+    if dropped := [name for name in missing if free_name(prefix, name, set()).owner in state.time_series]:
+        raise Refused(
+            f"run {record.run} has dropped the time series {', '.join(map(str, dropped))}, which no undo"
+            " brings back",
+            hint="run that restore again, with its --snapshot",
+            code="undo.nothing_kept",
+        )
+
+
 def _remove_leftovers(
     context: EngineContext,
     cluster: ClusterRef,
@@ -190,6 +209,7 @@ def _remove_leftovers(
     rights: MongoPrivileges,
 ) -> PutBack:
     """Show a plan, and drop what a run was loading when it was interrupted before its swap."""
+    _require_no_dropped_series(state, record)
     title = f"remove what an unfinished {'undo' if record.undoes else 'restore'} of {cluster} was loading"
     step = Step(
         f"drop what run {record.run} has loaded in {', '.join(record.databases)}", Reversal.FORWARD_ONLY
