@@ -113,6 +113,21 @@ def test_writes_to_what_is_not_saved_do_not_count(
     assert keeper.backup(**selection).gaps == ()
 
 
+def test_the_collection_of_a_running_aggregation_is_neither_torn_nor_lost(
+    server: Mongo, keeper: Steward
+) -> None:
+    host, temporary = keeper.host, server.client.shop["tmp.agg_out.d5ad3c39"]
+    before_reads(keeper, lambda _: temporary.insert_many({} for _ in range(100)))
+    server.client.shop.orders.insert_one({"text": "x" * 100_000})
+    assert keeper.backup().gaps == ()
+    keeper.host = host
+    temporary.drop()
+
+    later = keeper.backup()
+
+    assert not (later.gaps or later.losses)
+
+
 def test_a_large_server_is_read_once_unless_it_has_committed_a_write(
     server: Mongo, keeper: Steward, monkeypatch: pytest.MonkeyPatch
 ) -> None:

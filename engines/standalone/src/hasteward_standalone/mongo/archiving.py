@@ -79,7 +79,7 @@ class Archiver:
 
     def saves(self, name: CollectionName) -> bool:
         """Return whether this is a user's collection whose documents are saved."""
-        return is_live(name) and not self._leaves_out(name)
+        return is_live(name) and not (name.is_temporary or self._leaves_out(name))
 
     def _leaves_out(self, name: CollectionName) -> bool:
         selection = self.selection
@@ -187,7 +187,7 @@ class _CatalogBuilder:
         """
         databases: dict[str, Any] = {}
         for rank, (name, size) in enumerate(self._sizes.most_common()):
-            if is_live(name):
+            if is_live(name) and not name.is_temporary:
                 entry = databases.setdefault(name.database, {"bytes": 0, "sizes": {}, "documents": {}})
                 entry["bytes"] += size
                 if name not in self._views:

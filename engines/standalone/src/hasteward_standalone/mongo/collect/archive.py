@@ -55,6 +55,11 @@ class CollectionName(NamedTuple):
         return CollectionName(self.database, self.collection.removeprefix(BUCKETS))
 
     @property
+    def is_temporary(self) -> bool:
+        """Whether the server has made this collection for a running ``$out``, and will rename it."""
+        return self.owner.collection.startswith("tmp.agg_out.")
+
+    @property
     def buckets(self) -> CollectionName:
         """The collection in which the server stores the documents of a time series with this name."""
         return CollectionName(self.database, BUCKETS + self.collection)
