@@ -1,5 +1,5 @@
 # ruff: noqa: S608 - statements of the test
-"""At any moment of a busy application, a recovery gives that moment's data or names the table in doubt."""
+"""At any moment of a busy application, a recovery gives that moment's data, also in MyISAM."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ TRANSACTIONS = (
     "UPDATE invoices SET x = RAND() WHERE n % 7 = 0",
     "DELETE FROM invoices ORDER BY x LIMIT 1",
 )
-#: one line for each table; the MyISAM table is last
+#: one line for each table
 DIGESTS = ";".join(
     f"SELECT COUNT(*), SUM(CRC32(CONCAT(n, ' ', x))) FROM shop.{table}"
     for table in ("invoices", "postings", "visits")
@@ -57,14 +57,13 @@ class Writer:
         self._dice = sweeps.dice("writer")
 
     @contextlib.contextmanager
-    def running(self, *, visits: bool) -> Iterator[None]:
+    def running(self) -> Iterator[None]:
         stop = threading.Event()
 
         def write() -> None:
             while not stop.wait(0.02):
                 self._commit(self._dice.choice(TRANSACTIONS))
-                if visits:
-                    self._commit(VISIT)
+                self._commit(VISIT)
 
         with ThreadPoolExecutor() as pool:
             writing = pool.submit(write)
@@ -100,29 +99,19 @@ def require_working_application(site: LoggedSite) -> None:
 
 
 @pytest.mark.parametrize("flavour", ["mariadb", pytest.param("mysql", marks=needs_mysql)])
-def test_twenty_moments_are_exact_or_refused_by_name(flavour: str) -> None:
+def test_twenty_moments_are_exact(flavour: str) -> None:
     dice, is_mysql = sweeps.dice(flavour), flavour == "mysql"
     backup = ("backup", "--binlog-lock") if is_mysql else ("backup",)
     with logged_site("--binlog-format=ROW", mysql=is_mysql) as site:
         site.sql(SCHEMA.format(numbers=NUMBERS[flavour]))
         writer = Writer(site)
-        with writer.running(visits=True):
+        with writer.running():
             site.said(*backup)
-            doubtful = dice.sample(passing_seconds(10), 5)
-        with writer.running(visits=False):
+            seconds = dice.sample(passing_seconds(10), 5)
             site.said(*backup)
-        with writer.running(visits=True):
-            provable = dice.sample(passing_seconds(25), 15)
+            seconds += dice.sample(passing_seconds(25), 15)
 
-        for second in provable:
+        for second in seconds:
             site.said("restore", "--at", stamp(second), "--database", "shop", "--yes")
             assert site.sql(DIGESTS).splitlines() in writer.digests_at(second)
-            require_working_application(site)
-
-        for second in doubtful:
-            asked = ("--at", stamp(second), "--database", "shop")
-            assert "shop.visits" in site.refusal(*asked)
-            site.said("restore", *asked, "--yes", "--force")
-            transactional = [digests[:-1] for digests in writer.digests_at(second)]
-            assert site.sql(DIGESTS).splitlines()[:-1] in transactional
             require_working_application(site)
