@@ -286,7 +286,7 @@ class DumpProof:
     * ``folders``: the backed-up paths, in the same forms as ``databases``. Their sizes are compared too.
     * ``samples``: a sample for each top-level file or folder in `file_sizes`, by full path. Core
       recognises a log only by the form ``"SIZE@TIME |3fa1"``: the entry's largest file, and a hexadecimal
-      checksum of that file's path.
+      checksum of that file's path. A blank and a checksum of the file's first bytes may follow.
     * ``data_bytes``: the size by which the whole backup is compared, if some of its bytes are no data.
     * ``earlier_sizes``: if an earlier backup was measured in another way, maps its run to the sizes that it
       would have today, by path. ``""`` is the whole backup, and an entry with 0 bytes was no data.

@@ -70,7 +70,7 @@ def test_an_excused_loss_counts_towards_no_later_alert() -> None:
 def test_every_field_comes_back_from_a_manifest() -> None:
     sample = frozenset({"a", "b"})
     loss = lost(70, "key")._replace(sample=sample, age=2, was_alerted=True, steps=3, has_successor=True)
-    loss = loss._replace(cut_file=7)
+    loss = loss._replace(cut_file=7, cut_head=8)
     values = {field.name: {CARTS: number} for number, field in enumerate(fields(History))} | {
         "peaks": {CARTS: peak(50)},
         "accepted": {ORDERS: AcceptedLoss(60, 1, 300)},

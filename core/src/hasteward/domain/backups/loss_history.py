@@ -82,7 +82,7 @@ class MissingPart(NamedTuple):
     stays set after that gap was accepted. `steps` counts the backups in which some of the same data has come
     back. `has_successor` says that the part may have been the first to go in a rotation. `cut_file` is
     the checksum of the path of a file or folder's largest file, `NOT_CUT` if all of it has gone, and None if
-    that is unknown.
+    that is unknown. `cut_head` is the checksum of how that file began, if that is known.
     """
 
     kind: DataKind
@@ -96,6 +96,7 @@ class MissingPart(NamedTuple):
     steps: int = 0
     has_successor: bool = False
     cut_file: int | None = None
+    cut_head: int | None = None
 
     @property
     def is_pending(self) -> bool:
@@ -203,8 +204,9 @@ def encode_history(history: History) -> dict[str, list[Any]]:
 
 def _encode_missing(part: BackupPart, loss: MissingPart) -> list[Any]:
     sample = " ".join(sorted(loss.sample))
-    state = (loss.age, loss.gap, loss.was_alerted, loss.steps, loss.has_successor, loss.cut_file)
-    return [*part, loss.kind, *loss.copy, loss.left, loss.since, sample, *state]
+    state = (loss.age, loss.gap, loss.was_alerted, loss.steps, loss.has_successor)
+    cut = (loss.cut_file, loss.cut_head)
+    return [*part, loss.kind, *loss.copy, loss.left, loss.since, sample, *state, *cut]
 
 
 def decode_history(lists: Mapping[str, list[Any]] | None) -> History | None:

@@ -381,12 +381,21 @@ class Comparison:
             return loss.steps <= 1
         if part in self.known.accepted or self.known.comes_and_goes(part, loss.copy.size):
             return False
+        if self._begins_anew(part, loss):
+            return False
         gained = self.after.size(part) - self.before.size(part)
         lost = loss.copy.size - loss.left
         is_assumed = loss.was_alerted or (bool(sample) and not self._has_other_data(part, loss))
         # A table gains bytes with each new column. A file that is far larger has been written anew.
         may_be_larger = loss.was_alerted and loss.kind in TABLE_KINDS
         return is_assumed and gained >= 0.8 * lost and (may_be_larger or gained <= 1.25 * loss.copy.size)
+
+    def _begins_anew(self, part: BackupPart, loss: MissingPart) -> bool:
+        """Return whether the file that was cut begins otherwise than it did, as a log does."""
+        file = self.after.largest_files.get(part)
+        if file is None or file.head is None or loss.cut_head is None:
+            return False
+        return file.path == loss.cut_file and file.head != loss.cut_head
 
     def _has_other_data(self, part: BackupPart, loss: MissingPart) -> bool:
         """Return whether the sample of a part has changed, and to another than that of the lost data."""
@@ -432,6 +441,7 @@ class Comparison:
                 age=RECENT_BACKUPS if loss.is_succeeded or self.is_expected(part) else 0,
                 has_successor=loss.is_in_rotation,
                 cut_file=self._cut_file(part),
+                cut_head=file.head if (file := self.before.largest_files.get(part)) else None,
             )
         return result
 

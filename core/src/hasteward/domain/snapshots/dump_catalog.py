@@ -18,7 +18,7 @@ from hasteward.domain.snapshots.lost_data import DataKind
 #: the keys under which a database's entry has the measurements of its members
 _MEMBER_KEYS = {"rows": DataKind.TABLE, "documents": DataKind.COLLECTION}
 
-_LARGEST_FILE = re.compile(r"(\d+)@\S*(?: \|([0-9a-f]+))?")
+_LARGEST_FILE = re.compile(r"(\d+)@\S*(?: \|([0-9a-f]+)(?: ([0-9a-f]+))?)?")
 
 #: numbers that a database's entry may have: ``sizes`` (bytes on disk, by table) or ``counts`` (by kind)
 Statistic = Literal["sizes", "counts"]
@@ -39,10 +39,14 @@ class Measurement(NamedTuple):
 
 
 class LargestFile(NamedTuple):
-    """The `size` of the largest file in a top-level entry, and a checksum of its `path` (since 0.2.4)."""
+    """The `size` of the largest file in a top-level entry, and checksums of its `path` and its `head`.
+
+    Releases before 0.2.4 recorded neither, and only a few large files have a `head`.
+    """
 
     size: int
     path: int | None
+    head: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,7 +199,8 @@ class DumpCatalog:
         match = _LARGEST_FILE.fullmatch(self._sample_text(path))
         if match is None:
             return None
-        return LargestFile(int(match[1]), int(match[2], 16) if match[2] else None)
+        size, *checksums = match.groups()
+        return LargestFile(int(size), *(int(checksum, 16) if checksum else None for checksum in checksums))
 
     def _sample_text(self, path: str) -> str:
         return str(self.stored.get("samples", {}).get(path, ""))

@@ -351,3 +351,19 @@ def test_a_top_level_folder_that_loses_its_files_pins_the_last_backup(either: An
     assert pinned.snapshot.id == good.snapshot
     assert pinned.pins[0].reason.startswith(f"{site}/up loads has ")
     assert "more" not in pinned.pins[0].reason
+
+
+@pytest.mark.parametrize("is_restored", [False, True], ids=["log", "restored"])
+def test_a_file_that_is_back_at_once_is_a_log_only_if_it_begins_anew(
+    either: Any, site: Path, is_restored: bool
+) -> None:
+    for text in ("monday\n" * 9000, ""):
+        write(site, {"app.log": text, "settings": "x"})
+        found = gaps(either)
+    assert {code for code, _ in found} == {"backup.shrunk"}
+    write(site, {"app.log": ("monday\n" if is_restored else "friday\n") * 9000 + "and more"})
+    assert gaps(either) == {}
+
+    write(site, {"app.log": ""})
+
+    assert bool(gaps(either)) is is_restored

@@ -140,6 +140,7 @@ class Comparison:
             volumes[name] = list(own)
             states |= own
             if usage:
+                usage.read_heads(self._context, self._where, directory.databases)
                 links += [f"{name}/{link}" for link in usage.links]
                 samples |= usage.samples
         exclusions = {name: directory.exclude for name, directory in self._directories.items()}
