@@ -60,6 +60,8 @@ class Server(ToyEngine):
     files: dict[str, int] | None = None
     #: the size and the path's checksum of the largest file of some folders; other entries are plain files
     largest: dict[str, tuple[int, int]]
+    #: the checksum of the first bytes of some of those files
+    heads: dict[str, int]
     #: when some of the files were written
     written: dict[str, int]
     #: 0.2.0 did not record the sizes of files, and 0.2.1 not those of tables
@@ -106,7 +108,8 @@ class Server(ToyEngine):
 
     def _file_sample(self, name: str) -> str:
         size, path = self.largest.get(name, ((self.files or {}).get(name), 0))
-        return f"{size}@{self.written[name]} |{path:x}"
+        head = f" {self.heads[name]:x}" if name in self.heads else ""
+        return f"{size}@{self.written[name]} |{path:x}{head}"
 
     def _rows_bytes(self, database: str) -> int:
         return sum(self._table_bytes(name, ids) for name, ids in self.tables.get(database, {}).items())
@@ -153,6 +156,7 @@ class Site:
         self.server.written = {}
         self.server.columns = {}
         self.server.largest = {}
+        self.server.heads = {}
         self.world = ToyWorld(engine=self.server)
         self.store = self.world.repository
 

@@ -150,6 +150,20 @@ def test_a_folder_counts_as_a_log_only_by_the_file_that_was_cut(
     assert bool(site.night().gaps) is alerts
 
 
+@pytest.mark.parametrize(
+    ("heads", "alerts"),
+    [pytest.param((1, 2, 3, 4, 5, 6), 1, id="log"), pytest.param((1,) * 6, 3, id="restored")],
+)
+def test_a_file_that_is_cut_at_every_second_backup_is_told_by_its_head(
+    site: Site, files: dict[str, int], heads: tuple[int, ...], alerts: int
+) -> None:
+    found = set()
+    for day, site.server.heads["/logs/app.log"] in enumerate(heads):
+        files["/logs/app.log"], site.server.written["/logs/app.log"] = 10 if day % 2 else 80_000, day
+        found |= {gap.id for gap in site.night().gaps}
+    assert len(found) == alerts
+
+
 def test_a_rotation_is_forgotten_after_months(site: Site, files: dict[str, int]) -> None:
     site.server.written["/logs/app.log"] = 1
     for files["/logs/app.log"] in (80_000, 80_000, 10_000, 30_000, 70_000):

@@ -188,6 +188,17 @@ def test_closing_a_database_is_no_loss_but_emptying_it_is(either: Any, site: Pat
     assert ({code for code, _ in either.gaps()}, len(pins(either))) == ({"backup.shrunk"}, 1)
 
 
+def test_deleted_rows_are_a_loss_although_the_file_keeps_its_size(either: Any, site: Path) -> None:
+    fill_wal(site / "app.db").close()
+    size = (site / "app.db").stat().st_size
+    either.backup()
+    with closing(sqlite3.connect(site / "app.db", isolation_level=None)) as connection:
+        connection.execute("DELETE FROM t")
+    assert (site / "app.db").stat().st_size == size
+
+    assert ({code for code, _ in either.gaps()}, len(pins(either))) == ({"backup.shrunk"}, 1)
+
+
 def test_the_sizes_of_a_release_that_counted_sidecars_are_corrected() -> None:
     tar = io.BytesIO()
     with tarfile.open(fileobj=tar, mode="w") as archive:
@@ -200,9 +211,11 @@ def test_the_sizes_of_a_release_that_counted_sidecars_are_corrected() -> None:
     manifest = SimpleNamespace(catalog=catalog, sections=[section], file_sizes=sizes, size=24_000)
     released: Any = SimpleNamespace(manifest=manifest, read=lambda _: [(section, [tar.getvalue()])])
 
-    corrected = corrected_sizes(released, ["/d/a.db", "/d/data/nested.db"], {"/d/data": 1000})
+    corrected = corrected_sizes(released, ["/d/a.db", "/d/data/nested.db"], {"/d/data": 1000}, {})
+    with_free_pages = corrected_sizes(released, ["/d/a.db"], {}, {"/d/a.db": 200})
 
     assert corrected == {"": 15_000, "/d": 11_000, "/d/a.db": 1024, "/d/a.db-wal": 0, "/d/data": 1000}
+    assert with_free_pages == {"": 19_600, "/d": 15_800, "/d/a.db": 824, "/d/a.db-wal": 0}
 
 
 def test_a_database_with_a_line_break_in_its_name_is_copied(streamed: Any, site: Path) -> None:

@@ -41,6 +41,7 @@ for number, name in enumerate(sys.argv[2:]):
         pass
 """
 _HEADER = "SQLite format 3"
+_HEADER_BYTES = 100
 #: The user changes after the imports, because the owner may not be able to read this Python. With a path in
 #: place of the URI, it only tests whether the owner reaches that file, and the directory `copy`.
 _PYTHON = """import os, sqlite3, sys
@@ -122,6 +123,23 @@ else
 fi
 exec <"$d/copy" && rm -rf -- "$d" && cat
 """
+
+
+class Header:
+    """The header of a database, taken from the start of its bytes as they pass."""
+
+    def __init__(self) -> None:
+        self._bytes = b""
+
+    def write(self, data: bytes | memoryview) -> None:
+        """Take the next bytes of the database."""
+        self._bytes += data[: _HEADER_BYTES - len(self._bytes)]
+
+    @property
+    def free_bytes(self) -> int:
+        """The bytes of the unused pages. Deleted rows leave them behind, as the file does not shrink."""
+        page_size = int.from_bytes(self._bytes[16:18], "big")
+        return int.from_bytes(self._bytes[36:40], "big") * (65536 if page_size == 1 else page_size)
 
 
 def may_be_database(size: int) -> bool:

@@ -39,7 +39,7 @@ _GNU_HEADER = 3 * tarfile.BLOCKSIZE
 class MeasuredDirectory:
     """A saved directory, which is measured after it was read, and the volumes that are watched in it.
 
-    A SQLite database counts with the size of its consistent copy, and its sidecars do not count. SQLite
+    A SQLite database counts with the used pages of its consistent copy, and its sidecars do not count. SQLite
     removes them when the database is closed, and nothing is lost by that.
     """
 
@@ -49,8 +49,8 @@ class MeasuredDirectory:
     recorded: dict[str, VolumeState]
     #: the tar that has saved it, whose headers count too; None for a tree
     tar: Tar | None
-    #: the length of each consistent copy, by full path
-    copies: Mapping[str, int]
+    #: the bytes that hold data in each consistent copy, by full path
+    used: Mapping[str, int]
     #: whether its files could be listed
     is_measured: bool = True
     usage: Usage = field(init=False)
@@ -58,6 +58,8 @@ class MeasuredDirectory:
     in_tar: dict[str, int] = field(default_factory=dict)
     #: the full paths of its databases, including those that are known only by their sidecars
     databases: set[str] = field(default_factory=set)
+    #: the bytes of its database files that hold no data
+    unused: int = 0
     _like_sidecars: list[FileStatus] = field(default_factory=list)
 
     def __post_init__(self) -> None:
@@ -89,9 +91,10 @@ class MeasuredDirectory:
         return sum(size for path, size in self.in_tar.items() if f"{self.folder}/{path}" in sidecars)
 
     def _count(self, status: FileStatus) -> None:
-        size = (
-            self.copies.get(f"{self.folder}/{status.path}", status.size) if stat.S_ISREG(status.mode) else 0
-        )
+        size = 0
+        if stat.S_ISREG(status.mode):
+            size = self.used.get(f"{self.folder}/{status.path}", status.size)
+            self.unused += max(0, status.size - size)
         if self.tar:
             size += -size % tarfile.BLOCKSIZE + (_GNU_HEADER if self.tar.gnu else tarfile.BLOCKSIZE)
         self.usage.add(status.path, size, status.mtime)
@@ -153,12 +156,13 @@ class Comparison:
         databases = {name for directory in self._directories.values() for name in directory.databases}
         if databases and sizes:
             folders = sum(sizes[name] for name in self._directories)
-            catalog[DATA_BYTES] = folders + sum(proof.catalog[SQLITE].values())
+            used = {name: size for one in self._directories.values() for name, size in one.used.items()}
+            catalog[DATA_BYTES] = folders + sum(used.values())
             previous = self._previous()
             if previous and DATA_BYTES not in previous.manifest.catalog:
-                catalog["earlier_sizes"] = {
-                    previous.manifest.run: self._corrected(previous, databases, sizes)
-                }
+                free = {name: length - used[name] for name, length in proof.catalog[SQLITE].items()}
+                corrected = self._corrected(previous, databases, sizes, free)
+                catalog["earlier_sizes"] = {previous.manifest.run: corrected}
                 # This closes the gaps that earlier releases have opened for them.
                 may_shrink += map(printable_name, sidecars_of(databases))
         return replace(
@@ -166,11 +170,15 @@ class Comparison:
         )
 
     def _corrected(
-        self, previous: RestoreSource, databases: Collection[str], sizes: Mapping[str, int]
+        self,
+        previous: RestoreSource,
+        databases: Collection[str],
+        sizes: Mapping[str, int],
+        free: Mapping[str, int],
     ) -> dict[str, int]:
         """Return `corrected_sizes`. If the last backup cannot be read, its sizes count as they are."""
         try:
-            return corrected_sizes(previous, [*map(printable_name, databases)], sizes)
+            return corrected_sizes(previous, [*map(printable_name, databases)], sizes, free)
         except HastewardError as error:
             text = f"the SQLite databases could not be compared with the last backup: {error.message}"
             self._context.reporter.emit(Warned("files.not_compared", f"{text}; run `hasteward check`"))
@@ -183,14 +191,15 @@ class Comparison:
         for name, directory in self._directories.items():
             if not directory.is_measured:
                 return {}
-            sizes[name] = (
-                streamed[name] - directory.sidecars_in_tar if directory.tar else directory.usage.total
-            )
+            if directory.tar:
+                sizes[name] = max(0, streamed[name] - directory.sidecars_in_tar - directory.unused)
+            else:
+                sizes[name] = directory.usage.total
             sizes |= directory.usage.entries
         return sizes
 
     def measure(
-        self, parts: DirectoryParts, exclude: Patterns, *, tar: Tar | None, copies: Mapping[str, int]
+        self, parts: DirectoryParts, exclude: Patterns, *, tar: Tar | None, used: Mapping[str, int]
     ) -> MeasuredDirectory:
         """Return a directory for the caller to fill with its files.
 
@@ -206,7 +215,7 @@ class Comparison:
         recorded = recorded_volumes(self._last_backup_with(parts.folder), parts.folder)
         watched = {path: state for path, state in recorded.items() if is_watched(path)}
         mounts = list(filter(is_watched, parts.mounts))
-        directory = MeasuredDirectory(parts.folder, exclude, mounts, watched, tar, copies)
+        directory = MeasuredDirectory(parts.folder, exclude, mounts, watched, tar, used)
         self._directories[parts.folder] = directory
         return directory
 

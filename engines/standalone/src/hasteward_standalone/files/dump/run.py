@@ -443,6 +443,8 @@ class _BackupPass:
         self._changes = changes
         #: the length of each copy of a database
         self._copies: dict[str, int] = {}
+        #: the bytes of each copy that hold data
+        self._used: dict[str, int] = {}
         #: why each of the other databases has no copy
         self._copy_failures: dict[str, str] = {}
         self._outlines_after = {folder.name: Outline() for folder in folders}
@@ -573,21 +575,26 @@ class _BackupPass:
     def _measure(self, folder: _Folder, tar: Tar | None) -> MeasuredDirectory | None:
         if self._comparison is None:
             return None
-        return self._comparison.measure(folder.parts, folder.exclude, tar=tar, copies=self._copies)
+        return self._comparison.measure(folder.parts, folder.exclude, tar=tar, used=self._used)
 
     def _copy_to(self, file: Path, name: str, algorithm: Algorithm) -> int:
         """Write a consistent copy of the SQLite database `name` to the local `file`; return its length."""
+        header = sqlite.Header()
         try:
             file.parent.mkdir(parents=True, exist_ok=True)
             with file.open("wb") as opened:
+
+                def write(data: bytes | memoryview) -> None:
+                    opened.write(data)
+                    header.write(data)
+
                 argv = sqlite.copy_command(self._where, name)
-                write: Any = opened.write
-                return download(
-                    self._context, self._where, argv, write, what=name, algorithm=algorithm
-                ).length
+                proof = download(self._context, self._where, argv, write, what=name, algorithm=algorithm)
         except OSError as error:
             file.unlink(missing_ok=True)
             raise RunFailed(f"{error.strerror} (TMPDIR)", code="dump.failed") from error
+        self._used[name] = proof.length - header.free_bytes
+        return proof.length
 
     def as_stream(self, writer: SectionWriter, tar: Tar) -> DumpProof:
         """Write a tar of each directory, followed by consistent copies of its SQLite databases."""
@@ -607,8 +614,11 @@ class _BackupPass:
 
         def copy(name: str, place: Place, path: str) -> int:
             """Write a consistent copy of a SQLite database as the section `name`, and return its length."""
-            writer.stream(SQLITE, name, place, sqlite.copy_command(place, path), end_marker=b"")
-            return writer.sections[-1].length
+            header = sqlite.Header()
+            writer.stream(SQLITE, name, place, sqlite.copy_command(place, path), watch=header.write)
+            length = writer.sections[-1].length
+            self._used[name] = length - header.free_bytes
+            return length
 
         self._changes.begin()
         for folder in self._folders:

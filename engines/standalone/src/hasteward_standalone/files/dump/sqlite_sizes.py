@@ -1,6 +1,6 @@
-"""Corrects the sizes in a backup of 0.2.3 or earlier, which has counted the sidecars of SQLite as data.
+"""Corrects the sizes in a backup of 0.2.3 or earlier, which took SQLite's sidecars and free pages for data.
 
-Without that, the first backup after the upgrade would take every WAL for lost.
+Without that, the first backup after the upgrade would take them for lost.
 """
 
 from __future__ import annotations
@@ -19,12 +19,13 @@ DATA_BYTES = "data_bytes"
 
 
 def corrected_sizes(
-    previous: RestoreSource, databases: Collection[str], sizes: Mapping[str, int]
+    previous: RestoreSource, databases: Collection[str], sizes: Mapping[str, int], free: Mapping[str, int]
 ) -> dict[str, int]:
     """Return the sizes of the `previous` backup that would be measured otherwise today; "" is all of it.
 
-    `databases` and `sizes` are those of the new backup. A database that has gone keeps its sidecars, because
-    its data may have been in them. Raise HastewardError if the backup has to be listed, and cannot be.
+    `databases`, `sizes` and the bytes of each database's `free` pages are those of the new backup. Those
+    pages are taken to have been free before. A database that has gone keeps its sidecars, because its data
+    may have been in them. Raise HastewardError if the backup has to be listed, and cannot be.
     """
     manifest = previous.manifest
     copies: Mapping[str, int] = manifest.catalog.get(SQLITE) or {}
@@ -44,13 +45,17 @@ def corrected_sizes(
         for name, size in found.items():
             removed[_entry(folder, name)] += size
         copied: Counter[str] = Counter()
+        unused = {name: min(free.get(name, 0), copies.get(name, 0)) for name in own}
         for name in own:
-            copied[_entry(folder, name)] += copies.get(name, 0)
+            copied[_entry(folder, name)] += copies.get(name, 0) - unused[name]
+            removed[_entry(folder, name)] += unused[name]
         for entry in (removed | copied).keys() & before.keys():
             corrected[entry] = max(before[entry] - removed[entry], copied[entry])
-        if folder in before and found:
+        if folder in before and removed.total():
             corrected[folder] = max(0, before[folder] - removed.total())
-            corrected[""] = max(0, corrected.get("", manifest.size) - removed.total())
+            # The whole backup has each database twice: as a file, and as its copy.
+            whole = corrected.get("", manifest.size)
+            corrected[""] = max(0, whole - removed.total() - sum(unused.values()))
     return {name: size for name, size in corrected.items() if size != before.get(name)}
 
 
