@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -73,7 +74,7 @@ def loading(world: ToyWorld, act: Callable[[], None]) -> None:
     world.servers.on_run = lambda program: act() if program == "toyload" else None
 
 
-def fails(world: ToyWorld, error: HastewardError) -> None:
+def fails(world: ToyWorld, error: Exception) -> None:
     def fail() -> None:
         raise error
 
@@ -226,6 +227,36 @@ def test_a_restore_that_fails_without_a_fault_of_the_snapshot_is_no_verdict(
     assert caught.value.message.endswith(f"could not be tested, so it has no verdict: {error.message}")
     assert caught.value.hint.startswith(error.hint or "provide what is missing")
     assert newest(world).verdict is None
+
+
+@pytest.mark.parametrize(("number", "raised"), [(errno.ENOSPC, Untried), (errno.EBADF, OSError)])
+def test_a_full_temporary_folder_is_no_internal_error(
+    world: ToyWorld, number: int, raised: type[Exception]
+) -> None:
+    fails(world, OSError(number, "the cause"))
+
+    with pytest.raises(raised, match="the cause"):
+        verify(world)
+
+    assert newest(world).verdict is None
+
+
+def test_what_a_restore_leaves_in_the_scratch_server_is_no_warning(
+    world: ToyWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    drill = world.engine.hooks.drill
+    skipped = Warned("restore.left_out", "a view is left out")
+
+    def warning(**arguments: Any) -> object:
+        for event in (Warned("restore.left", "the next restore drops it"), skipped):
+            arguments["context"].reporter.emit(event)
+        return drill(**arguments)
+
+    monkeypatch.setattr(world.engine.hooks, "drill", warning)
+
+    verify(world)
+
+    assert [one for one in world.reporter.events if isinstance(one, Warned)] == [skipped]
 
 
 def test_a_drill_that_could_not_be_tried_leaves_the_earlier_verdict(world: ToyWorld) -> None:

@@ -771,6 +771,20 @@ def test_a_server_without_an_oplog_and_a_backup_of_an_earlier_version(tmp_path: 
     ]
 
 
+@pytest.mark.filterwarnings("error::pytest.PytestUnraisableExceptionWarning")
+def test_an_inventory_on_a_full_disk_is_closed_quietly(
+    server: Mongo, keeper: Steward, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    archive = keeper.repository.files[keeper.backup().snapshot]
+    monkeypatch.setattr(tempfile, "TemporaryFile", lambda: Path("/dev/full").open("w+b"))  # noqa: SIM115 - the inventory closes it
+    inventory = ArchiveInventory(Changes())
+    inventory.write(archive)
+
+    with pytest.raises(OSError, match="No space"):
+        inventory.things()
+    del inventory
+
+
 def test_an_archive_is_read_in_pieces_of_any_size_and_never_whole_if_it_is_cut(
     server: Mongo, keeper: Steward
 ) -> None:

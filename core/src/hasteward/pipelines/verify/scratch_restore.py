@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import re
 from collections import deque
 from collections.abc import Iterator, Sequence
@@ -11,8 +12,16 @@ from dataclasses import dataclass, replace
 from hasteward.domain.backups.inventory import differences
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Refused, Unproven, Untried
-from hasteward.domain.events import Event, PhaseStarted, Progress, StepDone
+from hasteward.domain.errors import (
+    DependencyError,
+    ExitCode,
+    HastewardError,
+    Refused,
+    RunFailed,
+    Unproven,
+    Untried,
+)
+from hasteward.domain.events import Event, PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
 from hasteward.domain.snapshots.listing import SnapshotEntry
@@ -53,7 +62,9 @@ class _ScratchReporter:
     reporter: Reporter
 
     def emit(self, event: Event) -> None:
-        """Pass the event on, unless it is a phase or step that mentions live data."""
+        """Pass the event on, unless it is about live data, or about leftovers, which go with the server."""
+        if isinstance(event, Warned) and event.code == "restore.left":
+            return
         mentions_live_data = isinstance(event, PhaseStarted | StepDone) and re.search(r"\blive\b", event.text)
         if not mentions_live_data:
             self.reporter.emit(event)
@@ -123,6 +134,14 @@ class RestoreTestRun:
             if not problems:
                 raise self._as_untried(error) from error.__cause__
             return self._differs(problems)
+        except OSError as error:  # An engine may keep a temporary file for the comparison.
+            if error.errno not in {errno.ENOSPC, errno.EDQUOT}:
+                raise
+            full = RunFailed(
+                f"cannot write a temporary file: {error.strerror}",
+                hint="set TMPDIR to a folder with more space",
+            )
+            raise self._as_untried(full) from error
 
     def _as_untried(self, error: HastewardError) -> HastewardError:
         """Wrap `error` in `Untried`, which says that the test could not run, not that the backup is bad.

@@ -66,7 +66,8 @@ class ArchiveInventory:
         self._definitions: dict[CollectionName, dict[str, DumpObject]] = {}
         self._numbers: dict[CollectionName, int] = {}
         self._rows = tempfile.TemporaryFile()  # noqa: SIM115  closed with this object
-        weakref.finalize(self, self._rows.close)
+        # Closing the raw file drops the buffer, which a full disk would not take.
+        weakref.finalize(self, self._rows.raw.close)
 
     def begin(self, kind: str, name: str) -> None:
         """Do nothing at the start of a section, because an archive has only one."""
