@@ -82,6 +82,7 @@ def test_values_that_the_log_lacks_put_their_table_in_doubt(log: str) -> None:
         "INSERT t SELECT AVG(a), CAST(a / b AS DECIMAL(9, 2)), RANK() OVER (ORDER BY a) FROM p",
         "INSERT INTO week (a) VALUES (WEEK(b, 3), YEARWEEK(b), b + INTERVAL 1 WEEK, 'WEEK(b)')",
         "INSERT INTO lead (a) VALUES (AES_ENCRYPT(a, 'key'), CONCAT('a/b', 'mysql.user'))",
+        "INSERT week (a) VALUES (1) | INSERT IGNORE lead (a) VALUES (1) | REPLACE week (a) VALUES (1)",
         "SET STATEMENT default_week_format = 3 FOR INSERT t VALUES (WEEK(a))",
         "UPDATE mysql.db JOIN mysql.user USING (user) SET a = 1",
         f"{TOKENS} | INSERT INTO t (a, u) VALUES (1, 'x') | INSERT t VALUES (1, 'x') | UPDATE t SET a = 2",

@@ -24,7 +24,7 @@ _AES_WITH_VECTOR = 3
 _HINT = re.compile(
     rb"(?:week|extract|concat|concat_ws|agg|crypt|round|truncate|format|cast|convert|json_object|json_array)\s*\("
 )
-_WORD = re.compile(r"(?:INTO\s+)?[\w$.@]+\s*\(|[\w$.@]+|[(),/]")
+_WORD = re.compile(r"(?:(?:INSERT|REPLACE|IGNORE|INTO)\s+)*[\w$.@]+\s*\(|[\w$.@]+|[(),/]")
 
 
 @dataclass(slots=True)

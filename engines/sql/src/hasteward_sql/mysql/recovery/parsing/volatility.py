@@ -39,7 +39,7 @@ _HINT = re.compile(
     rb"|value\s+for|limit|fetch|preceding|following|@@|:=|_schema|(?:sys|mysql)[`\"\s]*\." % _FUNCTIONS
 )
 _QUOTED = re.compile(rb'%b|"(?:[^"\\]|\\.)*"' % NAME)
-_NAMED_TABLE = re.compile(rb"(?i)\b(?:INTO|REFERENCES)\s+\w+")
+_NAMED_TABLE = re.compile(rb"(?i)\b(?:(?:INSERT|REPLACE|IGNORE|INTO|REFERENCES)\s+)+\w+")
 _ADDED = re.compile(rb"(?i)\s*ADD\b\s*(?:COLUMN\b\s*)?(?:IF\s+NOT\s+EXISTS\s*)?(%b)?" % ANY_NAME)
 _REDEFINED = re.compile(
     rb"(?i)\s*(?:ALTER|MODIFY|CHANGE)\b\s*(?:COLUMN\b\s*)?(?:IF\s+EXISTS\s*)?(%b)" % ANY_NAME
@@ -113,7 +113,7 @@ def _column_name(clause: re.Match[bytes]) -> str:
 def _first_expression(pattern: re.Pattern[bytes], words: bytes) -> str:
     """Return the first function or variable that matches, as messages show it (``UUID()``), or "".
 
-    Table names after INTO and REFERENCES are skipped, because with a column list they look like calls.
+    Table names after INSERT and REFERENCES are skipped, because with a column list they look like calls.
     """
     match = pattern.search(_NAMED_TABLE.sub(b"", words))
     if match is None:
