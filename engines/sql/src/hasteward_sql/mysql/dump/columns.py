@@ -81,9 +81,13 @@ class Column:
         elif self.charset in _LOSSY_CHARSETS and self.data_type not in _LISTS:
             stored = f"CONVERT({name} USING binary)"
             text = f"CONVERT({name} USING utf8mb4)"
-            survives = f"{stored} = CONVERT(CONVERT({text} USING {self.charset}) USING binary)"
+            if self.charset == "ascii":  # Its text is its bytes, which spares the server most conversions.
+                survives = f"{stored} = CONVERT({text} USING binary)"
+                value = stored
+            else:
+                survives = f"{stored} = CONVERT(CONVERT({text} USING {self.charset}) USING binary)"
+                value = f"IF({survives}, CONVERT({text} USING binary), {stored})"
             form = f"IF({survives}, 't', 'b')"
-            value = f"IF({survives}, CONVERT({text} USING binary), {stored})"
         return f"IF(ISNULL({name}), 'n', {form}), {value}"
 
     def _number(self, name: str, flavour: Flavour) -> str:
