@@ -47,7 +47,8 @@ def _unlocked_gap(dumps: Iterable[SavedSchema]) -> Gap | None:
         f" they had no lock: {'; '.join(dict.fromkeys(reasons.values()))}",
         subject="no transactions",
         hint=f"convert them to InnoDB, as with ALTER TABLE {qualified(*min(reasons))} ENGINE=InnoDB; or,"
-        " except in Galera, allow a longer lock with --table-lock-seconds and the privilege LOCK TABLES",
+        " except in Galera, allow a longer lock with --table-lock-seconds, the privilege LOCK TABLES and"
+        " space in TMPDIR",
         torn=tuple(names),
     )
 
