@@ -69,6 +69,24 @@ def test_a_few_rows_that_were_in_one_backup_raise_no_alert_but_pin_it(site: Site
     assert site.world.reporter.warnings() == ["backup.lost_table"]
 
 
+@pytest.mark.parametrize(
+    ("later", "is_pinned"),
+    [(batch(2, 200), True), (batch(2, 600), True), (batch(1, 30_000), False), (batch(1, 400)[100:], False)],
+    ids=["fewer rows", "more rows", "only grown", "partly replaced"],
+)
+def test_a_table_that_was_emptied_and_refilled_between_backups_pins_once(
+    site: Site, later: range, is_pinned: bool
+) -> None:
+    alerting_nights(site, [batch(1, 300)])
+    good = site.entries()[0].snapshot.id
+    following = [batch(night, 300) for night in (3, 4, 5)] if is_pinned else []
+
+    assert alerting_nights(site, [later, *following]) == []
+
+    kept = site.prune()
+    assert (good in kept, len(kept)) == (is_pinned, 1 + is_pinned)
+
+
 def test_a_table_without_known_keys_is_no_queue(site: Site) -> None:
     site.server.has_keys = False
     assert alerting_nights(site, [*(batch(night, 5) for night in range(5)), NONE]) == [5]

@@ -26,7 +26,7 @@ from hasteward.domain.backups.loss_history import (
     MissingPart,
     Peak,
 )
-from hasteward.domain.backups.queues import keys_of, next_turnovers
+from hasteward.domain.backups.queues import is_queue, keys_of, next_turnovers
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, Sizes
 from hasteward.domain.backups.successors import (
@@ -149,6 +149,23 @@ class Comparison:
         if old is None or new is None:
             return not self.after.size(part)
         return new.gone_from(old) == new.checksums
+
+    @property
+    def refilled_tables(self) -> list[BackupPart]:
+        """The tables that are no queues, and have lost all of their rows although they have not shrunk."""
+        tables = []
+        for table in sorted(self.before.keys.keys() - set(self._shrunk)):
+            size = self.before.size(table)
+            old = keys_of(table, self.before)
+            new = keys_of(table, self.after)
+            is_refilled = old and new and not old.checksums & new.checksums and old.are_replaced_by(new)
+            if (
+                is_refilled
+                and size > TRIVIAL_ROWS_BYTES
+                and not is_queue(table, size, self.known, self.new.time)
+            ):
+                tables.append(table)
+        return tables
 
     def _comes_and_goes(self, part: BackupPart) -> bool:
         """Return whether the part is known to lose as much as it has, or has just lost, and to grow back."""

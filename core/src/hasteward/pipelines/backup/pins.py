@@ -10,6 +10,7 @@ from hasteward.domain.backups.history import last_compared, was_compared
 from hasteward.domain.backups.loss_history import History
 from hasteward.domain.backups.losses import TABLE_KINDS, Comparison, SizeLoss, without_trivial
 from hasteward.domain.backups.size_check import NOISE_BYTES
+from hasteward.domain.backups.sizes import BackupPart
 from hasteward.domain.backups.successors import family_of
 from hasteward.domain.recovery.timeline import doubt_id
 from hasteward.domain.snapshots.gaps import SHRUNK, StoredGap, digest, truncate_text
@@ -54,6 +55,8 @@ def pins_for_losses(
             yield from _pins_for(comparison, entry, earlier, history, gaps)
         elif _may_hide_a_loss(comparison):
             yield Pin.on(backup, earlier.time, "files have gone, and its folders could not be compared")
+        if tables := comparison.refilled_tables:
+            yield Pin.on(backup, earlier.time, _reason_for_refilled(tables))
         # Go further back if this backup was never compared with its own predecessor, as it may have lost data
         # without pinning anything. An escrow has not carried the history on.
         if was_compared(entry) and not backup.tags.reason:
@@ -99,6 +102,11 @@ def _reason(losses: Sequence[SizeLoss]) -> str:
     if largest.after is None:  # The tables of a dropped database are no further losses.
         others = {part for part in others if part.owner != largest.part}
     return f"{reason} (and {len(others)} more)" if others else reason
+
+
+def _reason_for_refilled(tables: Sequence[BackupPart]) -> str:
+    names = some_of([f"{table.container}.{table.member}" for table in tables])
+    return truncate_text(f"all rows were replaced in {names}".replace("\n", " "), _MAX_REASON_BYTES)
 
 
 def _pinned_parts(losses: Sequence[SizeLoss], backup: Snapshot) -> list[PinnedPart]:
