@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 import yaml
+from command_lines import CATALOG
 
 from hasteward.cli.main import main
 
@@ -38,7 +39,11 @@ def of_all_releases(section: str) -> dict[str, list[str]]:
 FLAGS, KEYS = of_all_releases("flags"), of_all_releases("keys")
 
 
-@pytest.mark.parametrize("command", FLAGS)
+def test_restic_keeps_the_flags_that_it_does_not_pass_on() -> None:
+    assert {flag.removesuffix("=") for flag in FLAGS["restic"]} <= set(CATALOG["restic"].own_flags)
+
+
+@pytest.mark.parametrize("command", [command for command in FLAGS if command != "restic"])
 @pytest.mark.always
 def test_a_command_takes_its_flags(command: str, capsys: pytest.CaptureFixture[str]) -> None:
     """The parser rejects an unknown flag, or a value too many, before it acts on ``--help``."""

@@ -46,8 +46,15 @@ DATABASE = {
     "comment": None,
     "settings": [],
 }
-#: answers about object counts, owners, privileges, superuser-only objects, and sizes
-ANSWERS = ({}, [], {"rights": [], "defaults": []}, {"superuser": [], "extensions": [], "members": []}, {})
+#: answers about object counts, owners, privileges, superuser-only objects, sizes, and the locale of money
+ANSWERS = (
+    {},
+    [],
+    {"rights": [], "defaults": []},
+    {"superuser": [], "extensions": [], "members": []},
+    {},
+    None,
+)
 
 #: answers to queries that are sent separately
 ALONE = {

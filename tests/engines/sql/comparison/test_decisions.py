@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
 
 import pytest
 
-from hasteward import CompareOptions, InvalidInput, RowComparison, RowCounts, TableNote
+from hasteward import CompareOptions, InvalidInput, Manifest, RowComparison, RowCounts, TableNote
 from hasteward_sql.comparison.compare import Comparison
 from hasteward_sql.comparison.loading import StoredRows
 from hasteward_sql.comparison.scope import resolve
@@ -26,6 +26,8 @@ CUSTOMERS = table("customers", "id name")
 ORDERS = table("orders", "id customer state", customer="customers")
 ITEMS = table("items", "id order", order="orders")
 TICKETS = table("tickets", "id customer", sets_null=True, customer="customers")
+_TEXTS = {field.name: "" for field in fields(Manifest) if field.type == "str"}
+BACKUP = Manifest(**_TEXTS, size=0, sections=(), catalog={"exact_floats": True})
 
 
 class PlainDialect(MysqlDialect):
@@ -67,7 +69,7 @@ def compare(
 ) -> Outcome:
     """`counters` has the next id of a table in the snapshot, and now."""
     options = CompareOptions("shop", **asked)
-    dialect = PlainDialect("run", options)
+    dialect = PlainDialect("run", BACKUP, options)
     tables = {table.name: table for table in sides}
     live_tables = dict(tables)
     for table, (older_id, newer_id) in (counters or {}).items():
