@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
+import select
 import signal
 import subprocess
 import urllib.request
@@ -12,6 +14,8 @@ import pytest
 from local_servers import free_port
 from office import PASSWORD, Office, until
 from receivers import Mailbox
+
+from hasteward.adapters.descriptors import exit_descriptor
 
 pytestmark = pytest.mark.servers
 
@@ -72,6 +76,27 @@ def test_after_backup_runs_once_whichever_process_is_killed(victim: str, office:
     assert office.logged()[1:] == ([] if victim == "both" else ["closed"])
     assert office("run", "--due").returncode == 0
     assert office.logged()[1:] == ["closed"]
+
+
+@pytest.mark.long
+@pytest.mark.timeout(400)
+def test_a_child_whose_parent_has_died_ends_although_its_cleanup_hangs(office: Office) -> None:
+    before = office.hook("$PPID", "exec sleep 600")
+    after = office.hook("$$", "exec sleep 600")
+    stuck = office.directory("stuck", more=f"before_backup = {before}\nafter_backup = {after}")
+    office.configured(f"{stuck}[jobs.backup]\ntimeout = 600\n")
+    with office.start("run", "--quiet") as run:
+        until(office.logged, run)
+        child = exit_descriptor(int(office.logged()[0]))
+        run.kill()
+    until(lambda: office.logged()[1:])
+
+    ended, _, _ = select.select([child], [], [], 200)
+
+    os.close(child)
+    with contextlib.suppress(ProcessLookupError):
+        os.kill(int(office.logged()[1]), signal.SIGKILL)
+    assert ended
 
 
 def test_a_second_timer_does_nothing_during_the_pre_hook_of_the_first(office: Office) -> None:

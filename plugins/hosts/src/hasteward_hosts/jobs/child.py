@@ -159,10 +159,16 @@ def _stop(number: int, _frame: FrameType | None) -> None:
 
 
 def _stop_when_closed(link: Connection) -> None:
-    """Wait until the parent closes the link or dies, then interrupt the main thread with SIGTERM."""
+    """Wait until the parent closes the link or dies, then interrupt the main thread with SIGTERM.
+
+    A cleanup can hang on a frozen server, and a dead parent kills nobody. So the child then kills itself,
+    which lets restic and the guard of a scratch folder clean up.
+    """
     with contextlib.suppress(EOFError, OSError):
         link.recv_bytes()
     signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGTERM)
+    time.sleep(_GRACE_SECONDS)
+    os.kill(os.getpid(), signal.SIGKILL)
 
 
 def _main() -> None:
