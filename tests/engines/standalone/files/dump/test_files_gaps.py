@@ -324,11 +324,22 @@ def test_links_to_data_outside_are_gaps_and_ordinary_links_are_not(
 
     found = gaps(either)
 
-    outside = (f"{disk}/db", f"{disk}/uploads")
+    outside = (f"{disk}/db/app.db", f"{disk}/uploads")
     assert {key: gap.lost for key, gap in found.items()} == {("files.symlink", one): False for one in outside}
-    assert f"{site}/var/app.db" in found["files.symlink", outside[0]].text
+    gap = found["files.symlink", outside[0]]
+    assert gap.text == f"{disk}/db/app.db is not saved, though a link leads there: {site}/var/app.db"
+    assert f"add --path {disk}/db," in gap.hint
     assert gaps(either) == found
-    assert gaps(either, path=(str(site), *outside)) == {}
+    assert gaps(either, path=(str(site), f"{disk}/db", f"{disk}/uploads")) == {}
+
+    # Paths cannot be nested, so the folder of these files cannot just be added.
+    write(disk, {"a.key": "1", "b.key": "2"})
+    for name in ("a.key", "b.key"):
+        (disk / "db" / name).symlink_to(disk / name)
+    (gap,) = gaps(either, path=(f"{disk}/db",)).values()
+    assert gap.text.startswith(f"{disk}/a.key, {disk}/b.key are not saved")
+    assert f"replace --path {disk}/db with --path {disk}," in gap.hint
+    assert gaps(either, path=(str(disk),)) == {}
 
 
 def test_a_link_into_an_excluded_folder_is_a_gap(either: Any, site: Path) -> None:

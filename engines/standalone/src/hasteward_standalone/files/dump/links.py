@@ -105,7 +105,8 @@ def check_links(
         context.reporter.emit(
             Gap("files.symlink", text, subject=printable_name(link), missing=True, hint=hint)
         )
-    _report_outside_data(context, where, {link: outward[link] for link in outward if link not in hiding})
+    not_hiding = {link: outward[link] for link in outward if link not in hiding}
+    _report_outside_data(context, where, not_hiding, folders)
     others = sorted(digests[link] for link in links if link not in hiding)
     return {
         "ordinary": " ".join(others[:_RECORDED]),
@@ -114,8 +115,13 @@ def check_links(
     }
 
 
-def _report_outside_data(context: EngineContext, where: Place, outward: Mapping[str, _Target]) -> None:
-    """Report a gap for each folder outside the backup with data that some of the `outward` links lead to."""
+def _report_outside_data(
+    context: EngineContext, where: Place, outward: Mapping[str, _Target], saved: Collection[str]
+) -> None:
+    """Report the data outside the `saved` directories that some of the `outward` links lead to.
+
+    The files of one folder share a gap, because there may be thousands.
+    """
     targets = {
         link: target.path
         for link, target in sorted(outward.items())
@@ -129,12 +135,29 @@ def _report_outside_data(context: EngineContext, where: Place, outward: Mapping[
         is_generated = kinds[target] == "file" and "/etc/" in link and target.startswith("/var/lib/")
         if kinds[target] and not is_generated:
             folder = target if kinds[target] == "folder" else posixpath.dirname(target)
-            links_by_folder.setdefault(printable_name(folder), []).append(link)
+            links_by_folder.setdefault(folder, []).append(link)
     for folder, links in links_by_folder.items():
-        text = f"{folder} is not saved, though a link leads there: {some_of([*map(printable_name, links)])}"
-        hint = f"add --path {shlex.quote(folder)}; if it needs no backup here, accept the gap"
+        unsaved = {targets[link] for link in links}
+        names = [*map(printable_name, [folder] if folder in unsaved else sorted(unsaved))]
+        text = (
+            f"{some_of(names)} {'is' if len(names) == 1 else 'are'} not saved, though a link leads there:"
+            f" {some_of([*map(printable_name, links)])}"
+        )
+        subject = names[0] if len(names) == 1 else printable_name(folder)
+        hint = f"{_how_to_save(folder, saved)}; if it needs no backup here, accept the gap"
         # It is not `missing`, because that says that an earlier backup has the data.
-        context.reporter.emit(Gap("files.symlink", text, subject=folder, hint=hint))
+        context.reporter.emit(Gap("files.symlink", text, subject=subject, hint=hint))
+
+
+def _how_to_save(folder: str, saved: Collection[str]) -> str:
+    """Return how to save data in `folder`. A --path is a directory, but not / and not inside another."""
+    move = "move the data into a saved directory"
+    if folder == "/":
+        return move
+    option = f"--path {shlex.quote(printable_name(folder))}"
+    inner = [f"--path {shlex.quote(printable_name(path))}" for path in saved if path.startswith(f"{folder}/")]
+    change = f"replace {' '.join(inner)} with {option}" if inner else f"add {option}"
+    return f"{move}, or {change}, which saves that whole folder"
 
 
 def _belongs_to_system(link: str, target: str) -> bool:
