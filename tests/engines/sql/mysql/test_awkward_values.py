@@ -246,3 +246,15 @@ def test_a_backup_of_every_value_is_verified(shop: Shop) -> None:
     )
 
     assert "verified" in shop.hasteward("verify", *map(str, programs)).out
+
+
+def test_a_float_default_that_may_have_more_digits_is_named(shop: Shop) -> None:
+    shop.sql(
+        "CREATE TABLE rates (large FLOAT DEFAULT 1234567, fine FLOAT DEFAULT -0.1234567,"
+        " price FLOAT DEFAULT 19.99, fixed FLOAT(9, 2) DEFAULT 12345.67, plain FLOAT)"
+    )
+
+    warnings = shop.hasteward("backup", "--output=json").envelope["warnings"]
+
+    (message,) = (warning["message"] for warning in warnings if warning["code"] == "dump.rounded")
+    assert f"may have more: {DATABASE}.rates.fine, {DATABASE}.rates.large;" in message

@@ -8,13 +8,14 @@ of a character set that Unicode lacks, and prints two values of an ENUM or SET w
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from dataclasses import dataclass
 
 from hasteward import EngineContext
 from hasteward_sql.mysql.collect.catalog import not_system_schema
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
 from hasteward_sql.mysql.dump.table_session import Part, TableSession
+from hasteward_sql.mysql.facts.floats import IS_PLAIN_FLOAT, looks_rounded
 from hasteward_sql.mysql.facts.quoting import identifier, literal
 
 #: a schema, and a table in it
@@ -123,6 +124,20 @@ def inexact_tables(context: EngineContext, server: Server) -> set[TableName]:
         f" WHERE {not_system_schema('TABLE_SCHEMA')} AND {_IS_INEXACT}"
     )
     return {(str(schema), str(table)) for schema, table in server.rows(context, sql)}
+
+
+def rounded_defaults(context: EngineContext, server: Server, schemas: Container[str]) -> list[str]:
+    """Return the FLOAT columns of `schemas` whose default may have more than the six digits that it shows.
+
+    Writing all digits would not help, because each ALTER TABLE of a restore rounds the default again.
+    """
+    names = ", ".join(map(as_hex, ("TABLE_SCHEMA", "TABLE_NAME", "COLUMN_NAME")))
+    sql = (
+        f"SELECT {names} FROM information_schema.COLUMNS WHERE {not_system_schema('TABLE_SCHEMA')}"
+        f" AND {IS_PLAIN_FLOAT} AND COLUMN_DEFAULT REGEXP '^[0-9.e+-]+$'"
+        f" AND ({looks_rounded('COLUMN_DEFAULT')})"
+    )
+    return sorted(".".join(map(str, row)) for row in server.rows(context, sql) if str(row[0]) in schemas)
 
 
 def read_columns(

@@ -32,6 +32,7 @@ from hasteward_sql.mysql.collect.privilege_checks import check_backup_privileges
 from hasteward_sql.mysql.collect.server_setup import read_setup
 from hasteward_sql.mysql.collect.tablespaces import read_tablespaces
 from hasteward_sql.mysql.dump.attempts import DumpAttempts, SavedSchema, SchemasCallback
+from hasteward_sql.mysql.dump.columns import rounded_defaults
 from hasteward_sql.mysql.dump.dump_program import check_program
 from hasteward_sql.mysql.dump.gaps import table_gaps, torn_gaps
 from hasteward_sql.mysql.dump.lock_diagnosis import naming_locks
@@ -124,8 +125,20 @@ def _write(
     for gap in torn_gaps(attempts.saved.values(), attempts.written):
         context.reporter.emit(gap)
     catalog = _catalog(context, server, attempts)
+    _report_rounded_defaults(context, server, attempts.source)
     report_position(context, server, attempts, catalog)
     return DumpProof(server.where, server.version, writer.sections, dict(catalog))
+
+
+def _report_rounded_defaults(context: EngineContext, server: Server, source: DumpSource) -> None:
+    if server.scratch or not source.inexact:
+        return
+    if columns := rounded_defaults(context, server, source.schemas):
+        text = (
+            "the DEFAULT of these FLOAT columns is saved with six digits, and may have more:"
+            f" {some_of(columns)}; their rows are exact, and a DOUBLE column would keep its default too"
+        )
+        context.reporter.emit(Warned("dump.rounded", text))
 
 
 def _plan(cluster: ClusterRef, server: Server, source: DumpSource) -> Plan:

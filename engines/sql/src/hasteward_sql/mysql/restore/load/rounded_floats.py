@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from hasteward import EngineContext, Manifest, Warned, some_of
 from hasteward_sql.mysql.collect.catalog import not_system_schema
 from hasteward_sql.mysql.collect.client import Server, as_hex, plain_each
+from hasteward_sql.mysql.facts.floats import IS_PLAIN_FLOAT, looks_rounded
 from hasteward_sql.mysql.facts.manifest import SchemaEntry, has_exact_floats
 from hasteward_sql.mysql.facts.quoting import identifier, qualified
 from hasteward_sql.mysql.restore.swap.schemas import SwapNames
@@ -15,12 +16,8 @@ from hasteward_sql.mysql.restore.swap.schemas import SwapNames
 _FLOAT_COLUMNS = (
     f"SELECT {as_hex('TABLE_SCHEMA')}, {as_hex('TABLE_NAME')}, {as_hex('COLUMN_NAME')}"
     f" FROM information_schema.COLUMNS WHERE {not_system_schema('TABLE_SCHEMA')}"
-    " AND DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL AND IFNULL(GENERATION_EXPRESSION, '') = ''"
+    f" AND {IS_PLAIN_FLOAT}"
 )
-#: the significant digits of a value as the server prints it
-_DIGITS = "TRIM(BOTH '0' FROM REPLACE(REPLACE(SUBSTRING_INDEX(CONCAT({0}), 'e', 1), '.', ''), '-', ''))"
-#: Values such as 19.99 have come through whole, unless they are beyond the integers that six digits hold.
-_LOOKS_ROUNDED = f"LENGTH({_DIGITS}) >= 6 OR ABS({{0}}) >= 1e6"
 
 
 def rounding_notes(entries: Mapping[str, SchemaEntry]) -> list[str]:
@@ -45,7 +42,7 @@ def find_rounded(
             text = _describe(names.live, [f"{table}.{column}" for table, column in loaded])
             context.reporter.emit(Warned("restore.rounded", text))
         for table, column in loaded:
-            condition = _LOOKS_ROUNDED.format(identifier(column))
+            condition = looks_rounded(identifier(column))
             query = f"SELECT 1 FROM {qualified(names.new, table)} WHERE {condition} LIMIT 1"
             if any(plain_each(context, [server], query)):
                 rounded.append(f"{names.live}.{table}.{column}")
