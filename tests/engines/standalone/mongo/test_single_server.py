@@ -125,7 +125,8 @@ def test_the_collection_of_a_running_aggregation_is_neither_torn_nor_lost(
 
     later = keeper.backup()
 
-    assert not (later.gaps or later.losses)
+    assert not later.gaps
+    assert not later.losses
 
 
 def test_a_large_server_is_read_once_unless_it_has_committed_a_write(
