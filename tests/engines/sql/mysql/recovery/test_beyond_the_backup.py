@@ -56,7 +56,9 @@ def test_what_a_provider_writes_into_the_system_schema_is_left_out(mysql: bool) 
         at = moment()
         site.sql("DROP DATABASE a; DROP DATABASE b; DROP USER newer")
 
-        said = site.said("restore", "--at", at, "--yes")
+        # The backup lacks the schema mysql, so what a statement has copied from there may differ.
+        assert "wrote it by a statement with mysql.staged" in site.refusal("--at", at)
+        said = site.said("restore", "--at", at, "--yes", "--force")
 
         assert [site.numbers(table) for table in ("a.t", "a.numbered", "b.t")] == ["1,2,4,5", "1", "7"]
         assert site.sql("SHOW CREATE USER newer; SHOW GRANTS FOR newer") == account
