@@ -392,13 +392,13 @@ class Comparison:
         The samples show that. Where they do not, a restore is assumed if the lost bytes came back at once.
         After an alert, another sample proves no new data, as a new column or a later write changes it too.
         """
+        if self._begins_anew(part, loss):
+            return False
         sample = self.after.sample(part)
         if loss.sample & sample:
             # A restore may span two backups. Data that takes longer is written anew, though it looks alike.
             return loss.steps <= 1
         if part in self.known.accepted or self.known.comes_and_goes(part, loss.copy.size):
-            return False
-        if self._begins_anew(part, loss):
             return False
         gained = self.after.size(part) - self.before.size(part)
         lost = loss.copy.size - loss.left
