@@ -109,9 +109,9 @@ def _listening(port: int) -> tuple[str, ...]:
     return "--skip-networking=0", "--bind-address=127.0.0.1", f"--port={port}"
 
 
-def _replicate(replica: Server, port: int) -> None:
+def _replicate(replica: Server, port: int, start: str = "") -> None:
     change = "CHANGE MASTER TO master_host = '127.0.0.1', master_port = {}, master_user = 'follower',"
-    change += " master_password = 'x'"
+    change += f" master_password = 'x'{start}"
     if replica.kind == "mysql":
         change = change.replace("MASTER", "REPLICATION SOURCE").replace("master", "source")
         change += ", get_source_public_key = 1"
@@ -124,7 +124,12 @@ def following_back(topology: Topology) -> Iterator[None]:
     primary, replica = topology.primary, topology.replica
     follow(replica, primary)
     (port,) = replica.sql("SELECT @@port")
-    _replicate(primary, int(port))
+    start = ""
+    if replica.kind == "mariadb":
+        # What earlier tests have written on the replica alone would stop the replication.
+        file, offset, *_ = replica.sql("SHOW MASTER STATUS")[0].split("|")
+        start = f", master_log_file = '{file}', master_log_pos = {offset}"
+    _replicate(primary, int(port), start)
     try:
         for server in (primary, replica):
             eventually(partial(server.sql, "SHOW REPLICAS" if server.kind == "mysql" else "SHOW SLAVE HOSTS"))

@@ -78,7 +78,8 @@ def meanwhile(keeper: Any, word: str, act: Callable[[], object]) -> None:
 
 
 def discard(keeper: Any, *names: str) -> Any:
-    return kept.discard(standalone_kit.engine(), keeper.context(), standalone_kit.CLUSTER, Unwanted(names))
+    context = keeper.context()
+    return kept.discard(standalone_kit.engine(), context, standalone_kit.CLUSTER, Unwanted(names)).removed
 
 
 def repository_at(path: str, text: str) -> dict[str, str]:
