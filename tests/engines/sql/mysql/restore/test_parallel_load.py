@@ -207,7 +207,8 @@ def test_a_piece_that_fails_ends_the_others_and_nothing_goes_live(many: Any, ste
                 many.sql("SET foreign_key_checks = 0; DROP TABLE a", schema)
 
     steward.host = standalone_kit.Watched(steward.host, before)
-    with pytest.raises(RunFailed, match=r"the indexes of many\.a .* ERROR 1146"):
+    # Another table's index may begin while the rows of `a` are still loading.
+    with pytest.raises(RunFailed, match=r"the (indexes of many\.a|tables of many) .* ERROR 1146"):
         steward.restore()
     assert blockers[0].wait(60) != 0
     assert (many.schemas(), many.content("many")) == (["many", "odd"], live)
