@@ -135,6 +135,8 @@ from .domain.server_states import DataOperation as DataOperation
 # More on restore and export
 from .ports.context import SectionBytes as SectionBytes
 from .ports.tree import TreeSource as TreeSource
+from .domain.restore.lacks import Lack as Lack
+from .domain.restore.lacks import LackKind as LackKind
 from .domain.restore.skipped_objects import MAY_SKIP as MAY_SKIP
 from .domain.restore.skipped_objects import OBJECT_FAILED as OBJECT_FAILED
 from .domain.restore.skipped_objects import SkippedObject as SkippedObject

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from hasteward.domain.errors import Refused
+from hasteward.domain.restore.lacks import Lack
 
 
 class Reversal(StrEnum):
@@ -39,6 +40,8 @@ class Plan:
 
     `alternatives` are other ways to run a restore, each as its purpose and the flags to add. Core turns them
     into notes with the user's whole command, which an engine does not know.
+
+    `lacks` is what a restore is certain not to bring back. Core shows it, and repeats it in the result.
     """
 
     title: str
@@ -49,6 +52,7 @@ class Plan:
     after: str = field(default="", compare=False)
     verb: str = "replaces"
     alternatives: tuple[tuple[str, str], ...] = ()
+    lacks: tuple[Lack, ...] = ()
 
     @property
     def replaced(self) -> tuple[str, ...]:

@@ -17,6 +17,7 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.repair import Record
 from hasteward.domain.report import TriageReport
 from hasteward.domain.restore.server_share import ServerShare
+from hasteward.domain.restore.lacks import Lack
 from hasteward.domain.restore.skipped_objects import SkippedObject
 from hasteward.domain.snapshots.manifest import Manifest, Section
 from hasteward.domain.snapshots.selection import WHOLE, Selection
@@ -481,6 +482,7 @@ class RestoreOutcome:
     `skipped` is what `RestoreOptions.may_skip` has left out; the run then exits with status 5.
     `paths` are the files and folders that were restored, by their paths in the backup; empty means all.
     `rounded` are the columns whose values the backup holds with too few digits; the status is then 5 too.
+    `lacks` is what else has not come back, beyond `Plan.lacks`; the status is then 5 too.
     """
 
     restored: tuple[str, ...] = ()
@@ -493,6 +495,7 @@ class RestoreOutcome:
     skipped: tuple[SkippedObject, ...] = ()
     paths: tuple[str, ...] = ()
     rounded: tuple[str, ...] = ()
+    lacks: tuple[Lack, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
