@@ -9,18 +9,15 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from datetime import timedelta
 from fnmatch import fnmatchcase
 from typing import NamedTuple
 
-from hasteward.domain.backups.history import by_selection, has_ended
+from hasteward.domain.backups.history import by_selection
+from hasteward.domain.recovery.current_series import successor_of
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import selection_of
-
-#: An exclusion that lasts longer is permanent, and not just for the nights between two weekly full backups.
-_LASTING = timedelta(days=8)
 
 
 class _Completeness(NamedTuple):
@@ -94,7 +91,7 @@ def _no_longer_saved(backups: Sequence[SnapshotEntry], wanted: SnapshotFilter) -
         for later in newer:
             given_up.update(_lacking_in_both(complete[0], later[0].snapshot, wanted))
         # If a narrower series has replaced the last complete backup, what that series lacks is given up.
-        if successor := _successor(complete[0], candidates):
+        if successor := successor_of(complete[0], candidates):
             given_up.update(wanted.misses(successor))
         if len(given_up) == count:
             return given_up
@@ -143,33 +140,3 @@ def may_lack_rows(snapshot: Snapshot, table: str) -> bool:
 def _matches(table: str, pattern: str) -> bool:
     """Compare only the last components of the names, because only the engine knows how they are qualified."""
     return fnmatchcase(table.rpartition(".")[2].strip('"`'), pattern.rpartition(".")[2].strip('"`'))
-
-
-def _successor(last: SnapshotEntry, backups: Sequence[SnapshotEntry]) -> Snapshot | None:
-    """Return the newest backup of the series that has replaced the series of `last`, or None.
-
-    A series is the backups with one selection. It is replaced if its scheduled job has moved on to another
-    selection, if it was made by hand and a job has followed it, or if another series of the same databases
-    has run without it for more than a week.
-    """
-    series = by_selection(backups)[last.snapshot.tags.selection]
-    jobs = _jobs(series)
-    ended = has_ended(series, backups)
-    newer = backups[: backups.index(last)]
-    for later in by_selection(newer).values():
-        newest, oldest = later[0].snapshot, later[-1].snapshot
-        if ended and jobs & _jobs(later):
-            return newest
-        if Selection.of(newest.selection).databases != Selection.of(last.snapshot.selection).databases:
-            continue  # extra backups of one database replace nothing
-        # The job must have run twice, so that a full backup from just before a migration still counts.
-        follows_backup_by_hand = not jobs and bool(_jobs(later[1:]))
-        # For a crontab entry or a renamed job, only the elapsed time shows the change.
-        if follows_backup_by_hand or newest.time - oldest.time > _LASTING:
-            return newest
-    return None
-
-
-def _jobs(series: Sequence[SnapshotEntry]) -> set[str]:
-    """Return the names of the scheduled jobs that have made these backups."""
-    return {entry.snapshot.tags.schedule_name for entry in series} - {""}
