@@ -223,6 +223,11 @@ spec:
                       type: array
                       items:
                         type: string
+                    lacks:
+                      description: What will not come back, each with its reason and remedy.
+                      type: array
+                      items:
+                        type: string
                     notes:
                       type: array
                       items:
@@ -253,9 +258,14 @@ spec:
                   type: array
                   items:
                     type: string
-                skipped:
-                  description: What skipBroken has left out, each with its reason and SQL. If an ellipsis shortens
+                lacks:
+                  description: What has not come back, each with its reason and remedy. If an ellipsis shortens
                     the list, the log of the Job has all of it.
+                  type: array
+                  items:
+                    type: string
+                skipped:
+                  description: The objects among these, after skipBroken.
                   type: array
                   items:
                     type: string

@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import json
 import secrets
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import UTC, date, datetime
 from typing import Any
@@ -262,7 +262,13 @@ def _plan_json(status: hw.Json) -> hw.Json:
     steps = [{"text": text, "reversal": ""} for text in status.get("steps", ())]
     replaces = status.get("replaces", ())
     notes = status.get("notes", ())
-    return {"title": status.get("title", ""), "steps": steps, "givesUp": replaces, "notes": notes}
+    plan = {"title": status.get("title", ""), "steps": steps, "givesUp": replaces, "notes": notes}
+    return plan | {"lacks": _lacks_json(status.get("lacks", ()))}
+
+
+def _lacks_json(items: Iterable[str]) -> list[hw.Json]:
+    """Convert the lacks in an object's status, which have their remedy after the first line."""
+    return [{"text": text, "remedy": remedy} for text, _, remedy in (item.partition("\n") for item in items)]
 
 
 def _awaits_confirmation(body: hw.Json) -> bool:
@@ -329,15 +335,12 @@ def _output_lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
     message = status.get("message", "")
     errors = [{"code": "console.failed", "message": message, "hint": ""}] if record.state == "failed" else []
     data = {name: status[name] for name in ("snapshot", "size", "restored", "kept") if name in status}
-    if "skipped" in status:
-        data["skipped"] = status["skipped"]
+    if lacks := status.get("lacks") or status.get("skipped"):  # 0.2.3 has written only the latter.
+        data["lacks"] = _lacks_json(lacks)
     reasons = {condition.get("reason") for condition in status.get("conditions", ())}
-    if "RowsMissing" in reasons:
-        errors.append({"code": "restore.rows_missing", "message": message, "hint": ""})
-    elif "Torn" in reasons:
-        errors.append({"code": "restore.torn", "message": message, "hint": ""})
-    elif "skipped" in status:
-        errors.append({"code": "restore.objects_skipped", "message": message, "hint": ""})
+    if kind == "restore":
+        codes = [lacking.code for lacking in hw.LackKind if lacking.condition in reasons]
+        errors += [{"code": code, "message": message, "hint": ""} for code in codes]
     if "lastCommit" in status:
         data["recovery"] = {key: status.get(key) for key in ("lastCommit", "lastCommitPosition", "expires")}
     data["undo"] = record.state == "done" and bool(status.get("run"))

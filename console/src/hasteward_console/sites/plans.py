@@ -41,6 +41,14 @@ class Step(hw.Result):
 
 
 @dataclass(frozen=True, slots=True)
+class PlannedLack(hw.Result):
+    """What a restore will lack and why, and the command or the SQL that brings it back, if any."""
+
+    text: str
+    remedy: str
+
+
+@dataclass(frozen=True, slots=True)
 class Plan(hw.Result):
     """What a run would do. Its author can confirm it once, until it `expires`.
 
@@ -48,6 +56,7 @@ class Plan(hw.Result):
     it. `commandLine` does the same in a shell. `at` is the point in time that is restored, if one was given.
     With `atLatest`, it is the end of the logs.
     `files` are the paths that are restored, if the restore is limited to a part of a directory.
+    `lacks` is what a restore will not bring back.
     """
 
     id: str
@@ -64,6 +73,7 @@ class Plan(hw.Result):
     at: datetime | None = None
     files: tuple[str, ...] = ()
     at_latest: bool = False
+    lacks: tuple[PlannedLack, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +134,7 @@ class Plans:
             at=None if at_latest else parse_time(order.values.get("at")),
             files=order.names if patterns else (),
             at_latest=at_latest,
+            lacks=tuple(PlannedLack(lack["text"], lack["remedy"]) for lack in plan_json["lacks"]),
         )
         self._pending[plan.id] = _PendingPlan(
             plan, order, draft, user, asyncio.create_task(self._expire(plan.id))

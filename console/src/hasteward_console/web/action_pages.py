@@ -117,7 +117,8 @@ def _add_confirmation_routes(routes: APIRouter, site: Site, plans: Plans) -> Non
     def page_values(request: Request, plan: str) -> dict[str, Any]:
         pending_plan = plans.get(plan, request.state.user)
         order = plans.order_of(pending_plan)
-        return {"plan": pending_plan, "order": order, "compares_rows": site.compares_rows(order.cluster)}
+        compares_rows = site.compares_rows(order.cluster)
+        return {"plan": pending_plan, "order": order, "compares_rows": compares_rows, "hint": site.hint}
 
     @routes.get("/plans/{plan}")
     async def show(request: Request, plan: str) -> Response:

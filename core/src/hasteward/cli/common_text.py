@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import zip_longest
 from typing import TYPE_CHECKING
 
 from hasteward.cli.paint import Paint
 from hasteward.domain.plan import Reversal
-from hasteward.domain.suggestion import Flags
+from hasteward.domain.suggestion import Flags, Hint
 
 if TYPE_CHECKING:
-    from hasteward.app.output.results import ClusterData, PlanData
+    from hasteward.app.output.results import ClusterData, LackData, PlanData
 
 
 def plan(data: PlanData, paint: Paint) -> list[str]:
@@ -20,8 +21,21 @@ def plan(data: PlanData, paint: Paint) -> list[str]:
         mark = "" if step.reversal == Reversal.READ_ONLY else paint.dim(f"  ({step.reversal})")
         lines.append(f"  {number}. {step.text}{mark}")
     lines += [f"  {paint.warn(data.verb + ':')} {text}" for text in data.gives_up]
+    lines += lacks(data.lacks, f"  {paint.warn('lacks:')} ")
     lines += [f"  note: {text}" for text in data.notes]
     return lines
+
+
+def lacks(items: Sequence[LackData], label: str) -> Iterator[str]:
+    """Yield a line with `label` for each lack, and each remedy after the last lack that has it."""
+    for lack, following in zip_longest(items, items[1:]):
+        yield label + lack.text
+        if following and following.remedy == lack.remedy:
+            continue
+        if isinstance(lack.remedy, Hint):
+            yield from (Hint("    ", line) for line in lack.remedy.splitlines())
+        else:  # SQL is not indented, because that would change its multi-line string literals.
+            yield from lack.remedy.splitlines()
 
 
 def dry_run(data: PlanData | None, paint: Paint, *, token: bool = False) -> Iterable[str]:

@@ -42,6 +42,7 @@ class Plan:
     into notes with the user's whole command, which an engine does not know.
 
     `lacks` is what a restore is certain not to bring back. Core shows it, and repeats it in the result.
+    `picks_files` is set if only some files are restored, which `RestoreOutcome.paths` will name.
     """
 
     title: str
@@ -53,6 +54,7 @@ class Plan:
     verb: str = "replaces"
     alternatives: tuple[tuple[str, str], ...] = ()
     lacks: tuple[Lack, ...] = ()
+    picks_files: bool = False
 
     @property
     def replaced(self) -> tuple[str, ...]:

@@ -16,8 +16,8 @@ from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
 from hasteward.domain.repair import Record
 from hasteward.domain.report import TriageReport
-from hasteward.domain.restore.server_share import ServerShare
 from hasteward.domain.restore.lacks import Lack
+from hasteward.domain.restore.server_share import ServerShare
 from hasteward.domain.restore.skipped_objects import SkippedObject
 from hasteward.domain.snapshots.manifest import Manifest, Section
 from hasteward.domain.snapshots.selection import WHOLE, Selection
@@ -481,7 +481,6 @@ class RestoreOutcome:
     `in_place` is set if an existing database was filled, so that no undo is suggested.
     `skipped` is what `RestoreOptions.may_skip` has left out; the run then exits with status 5.
     `paths` are the files and folders that were restored, by their paths in the backup; empty means all.
-    `rounded` are the columns whose values the backup holds with too few digits; the status is then 5 too.
     `lacks` is what else has not come back, beyond `Plan.lacks`; the status is then 5 too.
     """
 
@@ -494,7 +493,6 @@ class RestoreOutcome:
     in_place: bool = False
     skipped: tuple[SkippedObject, ...] = ()
     paths: tuple[str, ...] = ()
-    rounded: tuple[str, ...] = ()
     lacks: tuple[Lack, ...] = ()
 
 

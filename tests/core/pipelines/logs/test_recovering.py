@@ -673,7 +673,7 @@ def test_a_recovery_from_a_torn_backup_is_torn_too() -> None:
     site.save()
     site.logs.replace()
 
-    assert telling(site).recover().restore.torn.parts == ("box.audit",)
+    assert [lack.name for lack in telling(site).recover().restore.lacks] == ["box.audit"]
 
 
 def test_an_unknown_id_leads_to_no_other_logs_if_there_was_no_break() -> None:

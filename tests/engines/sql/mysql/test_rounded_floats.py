@@ -50,7 +50,7 @@ def shop(
 def test_its_restore_names_the_columns_and_exits_with_5_if_values_look_rounded(shop: Shop) -> None:
     done = shop.hasteward("restore", "--yes", "--output=json", status=5)
 
-    assert done.data["rounded"] == ["store.parts.weight", "store.sizes.k"]
+    assert [lack["name"] for lack in done.data["lacks"]] == ["store.parts.weight", "store.sizes.k"]
     assert shop.sql(WEIGHTS) == ["bolt|12345.7001953125", "nut|1234570"]
     assert shop.rows("days") == ["2020-02-31"]
     done = shop.hasteward("restore", "--table", "prices", "--as", "copy", "--yes")

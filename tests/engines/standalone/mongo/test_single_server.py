@@ -101,7 +101,10 @@ def test_what_keeps_changing_is_a_gap_of_the_backup_and_of_its_restore(
 
     assert (gap.code, gap.lacks_data, gap.torn) == ("dump.torn", True, ("shop.day3", "shop.orders"))
     assert "replica set of one member" in gap.hint
-    assert [keeper.restore(name).torn.parts for name in ("blog", "shop")] == [(), gap.torn]
+    assert [tuple(lack.name for lack in keeper.restore(name).lacks) for name in ("blog", "shop")] == [
+        (),
+        gap.torn,
+    ]
 
 
 @pytest.mark.parametrize("selection", [{"exclude_databases": ("blog",)}, {"exclude_table_data": ("posts",)}])

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from toy_cli import CLUSTER, STORE, Cli, Done
 
-from hasteward import DumpProof, Gap
+from hasteward import DumpProof, Gap, Lack, LackKind
 from hasteward.testing import VirtualClock
 from hasteward.testing.toy.servers import END
 
@@ -62,7 +62,16 @@ def box(cli: Cli) -> Box:
 
 
 def printed(done: Done) -> list[str]:
-    return [line for line in (done.err + done.out).splitlines() if "hasteward restore" in line]
+    """Return the lines with a restore. The result repeats those of the plan."""
+    lines = (done.err + done.out).splitlines()
+    return list(dict.fromkeys(line for line in lines if "hasteward restore" in line))
+
+
+def lacking(done: Done) -> list[tuple[str, str]]:
+    """Return the kind and name of each lack, which the plan must have announced."""
+    data = done.envelope["data"]
+    assert data["lacks"] == data["plan"]["lacks"]
+    return [(lack["kind"], lack["name"]) for lack in data["lacks"]]
 
 
 def test_every_backup_exits_with_5_while_the_damage_lasts_even_the_first(box: Box) -> None:
@@ -156,7 +165,7 @@ def test_a_restore_into_an_empty_server_says_how_to_get_the_table(box: Box) -> N
     done = box("restore", "--yes")
 
     assert (done.code, box.servers.live) == (5, WITHOUT_LOG)
-    assert "missing:  the rows of box.audit_log" in done.out
+    assert "lacks:    the rows of box.audit_log: they could not be read" in done.out
     (advice,) = printed(done)
     assert advice.endswith(f"--snapshot {good} --database box --table audit_log --replace-table")
 
@@ -253,9 +262,9 @@ def test_torn_data_gives_status_5_to_its_backup_and_its_restore_until_it_is_acce
     done = box("restore", "--yes", "--output", "json")
 
     (error,) = done.envelope["errors"]
-    assert (done.code, error["code"], done.envelope["data"]["torn"]) == (5, "restore.torn", ["box.orders"])
+    assert (done.code, error["code"], lacking(done)) == (5, "restore.torn", [("torn", "box.orders")])
     assert f"--snapshot {good}" in error["hint"]
-    assert "torn:     box.orders" in box("restore", "--yes").out
+    assert "lacks:    a consistent state of box.orders" in box("restore", "--yes").out
     assert box("accept", "--yes").code == 0
     assert [box("backup").code, box("restore", "--yes").code] == [0, 0]
 
@@ -273,3 +282,48 @@ def test_a_restore_without_the_torn_data_exits_with_0(box: Box, tmp_path: Path) 
     assert box("restore", "--database", "box", "--yes").code == 0
     assert box("restore", "--yes").code == 5
     assert "has a gap: posts changed" in box("export", "-o", str(tmp_path / "dump")).err
+
+
+def test_an_accepted_table_is_not_missing_but_its_live_rows_are_still_protected(box: Box) -> None:
+    box.backup()
+    box.damage()
+    box.backup()
+    box("accept", "--yes")
+
+    assert [box("restore", "--yes", *more).code for more in ((), ("--force",))] == [21, 0]
+
+
+def test_any_open_gap_in_the_restored_data_is_a_lack_until_it_is_accepted(box: Box) -> None:
+    good = box.backup()
+    box.cli.toy.events = (Gap("dump.excluded", "blog is not readable", "blog"),)
+    box.backup()
+
+    done = box("restore", "--yes", "--output", "json")
+
+    (error,) = done.envelope["errors"]
+    assert (done.code, error["code"], lacking(done)) == (5, "restore.gap", [("gap", "blog")])
+    assert error["hint"].endswith(f"--snapshot {good}")
+    assert box("restore", "--dry-run").out.count("blog is not readable") == 1
+    assert box("restore", "--database", "box", "--yes").code == 0
+    box("accept", "--yes")
+    assert box("restore", "--yes").code == 0
+
+
+def test_rows_that_an_engine_would_empty_need_a_force_of_this_run_and_are_listed_once(
+    box: Box, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    good = box.backup()
+    box.cli.toy.events = (Gap("dump.unlogged", "sessions is unlogged", "box.sessions"),)
+    box.backup()
+    box.cli.toy.planned_lacks = (Lack(LackKind.ROWS, "box.sessions", "a standby has none", empties=True),)
+    box.servers.live = LATER
+    monkeypatch.setenv("HASTEWARD_FORCE", "true")
+
+    refused = box("restore", "--yes")
+
+    assert (refused.code, box.servers.live) == (21, LATER)
+    older, forced = printed(refused)
+    assert (older.endswith(f"--snapshot {good}"), box.run_printed(forced).code) == (True, 5)
+    assert lacking(box("restore", "--yes", "--force", "--output", "json")) == [("rows", "box.sessions")]
+    box("accept", "--yes")
+    assert [box("restore", "--yes", *more).code for more in ((), ("--force",))] == [21, 0]

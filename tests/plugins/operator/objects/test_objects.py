@@ -356,7 +356,7 @@ def test_a_bad_object_names_the_field_that_goes_on_without_it(site: Site) -> Non
     partial = site.confirm("partial")
 
     assert (reason(partial), site.servers.live) == (("Succeeded", "ObjectsSkipped"), GOOD)
-    assert partial["skipped"] == [f"index by_name in box: {INDEX.reason}\n{INDEX.sql}"]
+    assert partial["lacks"] == partial["skipped"] == [f"index by_name in box: {INDEX.reason}\n{INDEX.sql}"]
     assert not site.toy.toy.given[-1].force
     assert site.api.get(JOBS, NAMESPACE, partial["job"]), "its log has what the status may have shortened"
 
@@ -376,6 +376,8 @@ def test_a_restore_without_the_rows_of_an_unread_table_succeeds_and_names_their_
     assert reason(partial) == ("Succeeded", "RowsMissing")
     assert partial["message"].startswith("the backup is restored, but without the rows of box.log; hint: ")
     assert f"--snapshot {site.snapshot[:8]} --database box --table log --replace-table" in partial["message"]
+    (lack,) = partial["lacks"]
+    assert (partial["plan"]["lacks"], lack.startswith("the rows of box.log: ")) == ([lack], True)
 
 
 def test_a_failed_plan_can_be_corrected(site: Site) -> None:

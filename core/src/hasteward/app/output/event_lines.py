@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal, assert_never
 
 from hasteward.app.output.document import Result
-from hasteward.app.output.results import PlanData, StepData
+from hasteward.app.output.results import LackData, PlanData, StepData
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone, Warned
 from hasteward.domain.plan import Plan
+from hasteward.domain.restore.lacks import Lack
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,10 +81,17 @@ class PlanLine(Result):
 Line = PhaseLine | ProgressLine | StepLine | WarningLine | PlanLine
 
 
+def lacks_data(lacks: Iterable[Lack]) -> tuple[LackData, ...]:
+    """Convert what a restore lacks to its form in JSON output."""
+    return tuple(LackData(lack.kind.value, lack.name, lack.reason, lack.remedy, lack.text) for lack in lacks)
+
+
 def plan_data(plan: Plan) -> PlanData:
     """Convert a plan to its form in JSON output."""
     steps = tuple(StepData(step.text, step.reversal.value) for step in plan.steps)
-    return PlanData(plan.title, steps, plan.gives_up, plan.notes, plan.token, plan.verb)
+    return PlanData(
+        plan.title, steps, plan.gives_up, plan.notes, plan.token, plan.verb, lacks_data(plan.lacks)
+    )
 
 
 def line_of(event: Event, ts: datetime, command: str, run: str) -> Line:

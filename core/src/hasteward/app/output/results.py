@@ -73,11 +73,31 @@ class StepData(Result):
 
 
 @dataclass(frozen=True, slots=True)
+class LackData(Result):
+    """Something that a restore does not bring back, although nobody excluded it.
+
+    `kind` is ``rows``, ``gap``, ``torn``, ``rounded``, ``object`` or ``login``. `text` has the `name` and the
+    `reason`. `remedy` is the command or the SQL that brings it back, if there is one.
+    """
+
+    kind: str
+    name: str
+    reason: str
+    remedy: str
+    text: str
+
+    @property
+    def with_remedy(self) -> str:
+        """The text, and the remedy on the lines after it, as the status of a DatabaseRestore has them."""
+        return f"{self.text}\n{self.remedy}".rstrip()
+
+
+@dataclass(frozen=True, slots=True)
 class PlanData(Result):
     """What the run was about to do. If `gives_up` is not empty, the plan needs ``--yes``.
 
     `token` is the value for ``--confirm``, which confirms this plan and no other. `verb` says what the run
-    does to `gives_up`.
+    does to `gives_up`. `lacks` is what a restore will not bring back; it then exits with status 5.
     """
 
     title: str
@@ -86,10 +106,12 @@ class PlanData(Result):
     notes: tuple[str, ...]
     token: str = ""
     verb: str = "replaces"
+    lacks: tuple[LackData, ...] = ()
 
     def summarize(self) -> dict[str, Any]:
         """Return the plan as facts for a Job's termination message, which the operator reads."""
-        return {
+        lacks = {"lacks": [lack.with_remedy for lack in self.lacks]} if self.lacks else {}
+        return lacks | {
             "token": self.token,
             "title": self.title,
             "steps": [step.text for step in self.steps],

@@ -21,9 +21,11 @@ from hasteward.domain.recovery.named import snapshot_by_id
 from hasteward.domain.recovery.passed_over import OF_OTHER_HISTORY
 from hasteward.domain.recovery.request import LATEST, PassedOver, RecoveryPoint
 from hasteward.domain.recovery.survival import newer_data_note
+from hasteward.domain.restore.gap_lacks import RestoredPart, is_lack
+from hasteward.domain.restore.lacks import Lack, LackKind
 from hasteward.domain.restore.skipped_objects import MAY_SKIP
 from hasteward.domain.snapshots.descriptions import describe_snapshot
-from hasteward.domain.snapshots.gaps import UNREAD_TABLE
+from hasteward.domain.snapshots.gaps import UNREAD_TABLE, BackupGap
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotType, data_path, entries
 from hasteward.domain.snapshots.origins import DataOrigin
 from hasteward.domain.snapshots.relation import DataState
@@ -36,6 +38,8 @@ from hasteward.pipelines.recover.hints import suggesting_alternatives, target_fl
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.recover.saved_logs import SavedRoute
 from hasteward.pipelines.restore import destination
+from hasteward.pipelines.restore.backup_lacks import BackupLacks
+from hasteward.pipelines.restore.missing_rows import NOT_READ
 from hasteward.pipelines.restore.run import (
     RestoreParameters,
     RestoreResult,
@@ -122,6 +126,7 @@ def recover(
     if options.restore:
         point = replace(route.point, passed_over=recovery.passed_over, states=())
         request = replace(request, snapshot=replayed.snapshot, options=options.restore, point=point)
+        request = replace(request, base_gaps=_base_gaps(history, planned))
         result = _restore_recovered(history, request, replayed)
     seconds = round(context.clock.monotonic() - begun, 3)
     result = replace(result, seconds=seconds, passed_over=recovery.passed_over)
@@ -294,6 +299,7 @@ class _Recovery:
         plan = _complete_plan(history, planned.plan, asked, expires)
         if asked.restore:
             plan = replace(plan, notes=(*plan.notes, *self._report_choice(planned)))
+            plan = _with_lacks(history, planned, plan, replace(self._request, options=asked.restore))
         if plan.gives_up and (newer := self._newer_data_note(planned)):
             plan = replace(plan, notes=(newer, *plan.notes))
         if planned.saved_until and asked.target.latest:
@@ -320,7 +326,7 @@ class _Recovery:
                     expires=expires.isoformat(),
                     restored=DataOrigin(self._states_in(planned)).text,
                 )
-                gaps = [*_unread_tables(history, planned), *_torn_data(history, planned)]
+                gaps = [*_unread_tables(history, planned), *_open_gaps(history, planned)]
                 save = partial(
                     _save_recovered, history, server=server, selection=asked.selection, tags=tags, gaps=gaps
                 )
@@ -454,13 +460,34 @@ def _unread_tables(history: ClusterHistory, planned: PlannedRecovery) -> list[Ga
     return gaps
 
 
-def _torn_data(history: ClusterHistory, planned: PlannedRecovery) -> list[Gap]:
-    """Return the gaps of the base for data that is not of one moment, which no log makes right again."""
-    if not planned.base:
-        return []
-    gaps = snapshot_by_id(history.listing, planned.base).gaps
-    open_tears = (gap for gap in gaps if gap.torn and not gap.accepted)
-    return [Gap(gap.code, gap.text, gap.subject, hint=gap.hint, torn=gap.torn) for gap in open_tears]
+def _base_gaps(history: ClusterHistory, planned: PlannedRecovery) -> tuple[BackupGap, ...]:
+    """Return the gaps of the backup that the recovery begins with, if it is one of ours."""
+    return snapshot_by_id(history.listing, planned.base).gaps if planned.base else ()
+
+
+def _open_gaps(history: ClusterHistory, planned: PlannedRecovery) -> list[Gap]:
+    """Return the other gaps that a recovered snapshot inherits, because no log closes them."""
+    return [
+        Gap(gap.code, gap.text, gap.subject, hint=gap.hint, torn=gap.torn)
+        for gap in _base_gaps(history, planned)
+        if is_lack(gap) and gap.code != UNREAD_TABLE
+    ]
+
+
+def _with_lacks(
+    history: ClusterHistory, planned: PlannedRecovery, plan: Plan, request: RestoreParameters
+) -> Plan:
+    """Return the plan of a recovery with what its restore will lack because of the backup it begins with."""
+    options = request.options
+    part = RestoredPart(options.databases, options.table)
+    unread = [
+        Lack(LackKind.ROWS, gap.subject, NOT_READ)
+        for gap in _unread_tables(history, planned)
+        if part.includes(gap.subject)
+    ]
+    # The older backup that a remedy would name has no logs that lead to this moment.
+    gaps = [replace(gap, last_without_time=None) for gap in _base_gaps(history, planned)]
+    return replace(plan, lacks=BackupLacks(gaps, unread, options, request.command).added_to(plan).lacks)
 
 
 def _save_somewhere(

@@ -8,7 +8,7 @@ from functools import cached_property
 
 from hasteward.domain.capability import Feature
 from hasteward.domain.errors import InvalidInput, Refused
-from hasteward.domain.events import Warned
+from hasteward.domain.restore.lacks import Lack, LackKind
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES
@@ -19,18 +19,9 @@ from hasteward.pipelines.snapshots.missing_rows import TableWithoutRows
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.repository import Repository
 
+#: why a restore lacks the rows of an unread table
+NOT_READ = "they could not be read for the backup"
 _NO_HOLDER = "no earlier backup was found that has them"
-
-
-@dataclass(frozen=True, slots=True)
-class UnrestoredRows:
-    """The `tables` that a restore has left without their rows, although nobody excluded them.
-
-    `restores` are the commands that bring the rows back, each as ``PURPOSE: COMMAND``.
-    """
-
-    tables: tuple[str, ...] = ()
-    restores: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -105,15 +96,18 @@ class MissingRows:
             code="snapshot.partial",
         )
 
-    def warning(self) -> Warned:
-        """Return what to say after the restore."""
-        text = f"the rows of {self.names} are not restored, because they could not be read for this backup"
-        whereabouts = self._whereabouts or f"; {_NO_HOLDER}"
-        return Warned("restore.unread_table", f"{text}{whereabouts}")
-
-    def unrestored(self) -> UnrestoredRows:
-        """Return the tables and the restores that fill them, for the result of the restore."""
-        return UnrestoredRows(tuple(map(str, self.tables)), tuple(self._follow_ups()))
+    def lacks(self) -> list[Lack]:
+        """Return the lack of each table's rows, for tables that could not be read."""
+        lacks = []
+        for position, table in enumerate(self.tables):
+            reason = NOT_READ
+            older = self._holders.get(table)
+            if older is None and position < NAMED_LOSSES:
+                reason += f", and {_NO_HOLDER}"
+            lacks.append(
+                Lack(LackKind.ROWS, str(table), reason, self._follow_up(table, older) if older else "")
+            )
+        return lacks
 
     def _follow_ups(self) -> list[str]:
         """Return the restores that add the missing rows afterwards, each with its purpose."""

@@ -20,9 +20,10 @@ from hasteward.domain.recovery.owner import SnapshotOwner
 from hasteward.domain.recovery.point import OTHER_BRANCH
 from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, PassedOver, Recipient, RecoveryPoint
 from hasteward.domain.recovery.survival import newer_data_note
+from hasteward.domain.restore.lacks import Lack
 from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
 from hasteward.domain.server_states import DataOperation, ServerState, reaction_to
-from hasteward.domain.snapshots.gaps import SHRUNK
+from hasteward.domain.snapshots.gaps import SHRUNK, BackupGap
 from hasteward.domain.snapshots.identity import Identity, describe
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, entries, manifest_path
 from hasteward.domain.snapshots.log_chains import log_chains
@@ -34,14 +35,13 @@ from hasteward.domain.units import duration, size
 from hasteward.pipelines.common.approval import guarded, with_shared_host
 from hasteward.pipelines.extract.run import extract
 from hasteward.pipelines.restore import destination
+from hasteward.pipelines.restore.backup_lacks import BackupLacks
 from hasteward.pipelines.restore.existing_table import existing_table_hint
 from hasteward.pipelines.restore.live_copy import LiveCopy
-from hasteward.pipelines.restore.missing_rows import MissingRows, UnrestoredRows
+from hasteward.pipelines.restore.missing_rows import MissingRows
 from hasteward.pipelines.restore.origin import origin_of
-from hasteward.pipelines.restore.torn_data import TornData, torn_data
 from hasteward.pipelines.snapshots.catalog import holdings_of
 from hasteward.pipelines.snapshots.dump_choice import choose_point, is_capture
-from hasteward.pipelines.snapshots.gap_notes import gap_note
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.manifests import manifest_of, require_format, require_proven
 from hasteward.pipelines.snapshots.missing_rows import TableWithoutRows, tables_without_rows
@@ -61,7 +61,8 @@ class RestoreParameters:
     member. `agreed` is True if the plan needs no confirmation. `command` is the user's command, for hints.
     `lineage` records which cluster the data came from. `selection` is what the cluster's backups are known to
     hold. `plain_command` is `command` without the options of this restore. `point` is set if a recovery has
-    chosen the snapshot, and has reported what it passes over.
+    chosen the snapshot, and has reported what it passes over. `base_gaps` are the gaps of the backup that the
+    recovery began with.
     """
 
     snapshot: str = LATEST
@@ -73,6 +74,7 @@ class RestoreParameters:
     plain_command: str = ""
     point: RecoveryPoint | None = None
     repository_flags: tuple[str, ...] = ()
+    base_gaps: tuple[BackupGap, ...] = ()
 
     def line_about(self, data: PassedOver) -> str:
         """Return the line that says why data is passed over, with commands that can be pasted."""
@@ -84,9 +86,8 @@ class RestoreResult:
     """The result of a restore, and the ids of the snapshot that was used and of its manifest.
 
     `way_back` is the command that restores the replaced data, if that was saved in the repository.
-    `unrestored` names the tables whose rows could not be read for the backup. `passed_over` is the data
-    that was not taken, although it is newer or may hold other commits. `torn` is the restored data that is
-    not of one moment.
+    `lacks` is all that has not come back. `passed_over` is the data that was not taken, although it is newer
+    or may hold other commits.
     """
 
     snapshot: str
@@ -95,9 +96,8 @@ class RestoreResult:
     dry_run: bool = False
     manifest: str = ""
     way_back: str = ""
-    unrestored: UnrestoredRows = field(default_factory=UnrestoredRows)
+    lacks: tuple[Lack, ...] = ()
     passed_over: tuple[PassedOver, ...] = ()
-    torn: TornData = field(default_factory=TornData)
 
 
 def restore(
@@ -140,11 +140,14 @@ def restore(
             # 2. gates
             manifest = source.manifest  # The first access also checks the manifest.
             lost = run.require_rows(entry, manifest, plan)
+            lacks = run.read_lacks(entry, manifest, plan)
+            forced = with_flags(request.command, snapshot=entry.snapshot.short_id, force=True)
+            lost += lacks.require_live_rows(plan, forced)
             run.require_identity(chosen)
             if request.options.may_replace_table and plan.gives_up:
                 run.require_own_backup(chosen)
             # 3. plan
-            plan = run.complete_plan(plan, entry, lost)
+            plan = run.complete_plan(lacks.added_to(plan), entry, lost)
             # 4. confirm
             confirmed = context.approve(plan)
             if confirmed:
@@ -156,10 +159,6 @@ def restore(
         with guarded(context, confirm=confirm, hold=hold, lock=cluster) as leased:
             # 6. act
             outcome, way_back = run.act(leased, entry, source)
-        unrestored = UnrestoredRows()
-        if not (outcome.planned_only or request.options.table):
-            unrestored = run.report_unread_tables(entry, source.manifest)
-    torn = TornData() if outcome.planned_only else torn_data(entry, request.options, outcome, request.command)
     seconds = round(context.clock.monotonic() - begun, 3)
     return RestoreResult(
         entry.snapshot.id,
@@ -168,9 +167,8 @@ def restore(
         dry_run=outcome.planned_only,
         manifest=entry.manifest_id,
         way_back=way_back,
-        unrestored=unrestored,
+        lacks=run.lacks_after(outcome),
         passed_over=run.passed_over,
-        torn=torn,
     )
 
 
@@ -211,6 +209,9 @@ class _RestoreRun:
     passed_over: tuple[PassedOver, ...] = ()
     #: whether the target's log is being saved, and so will have the restore too
     is_logged: bool = False
+    #: what the backup lacks, and what the engine's plan adds to that; known once the plan is made
+    backup_lacks: BackupLacks | None = None
+    planned_lacks: tuple[Lack, ...] = ()
 
     @property
     def by_id(self) -> bool:
@@ -412,14 +413,20 @@ class _RestoreRun:
             raise rows.refusal()
         return (f"the rows of {rows.names}, which are not in the backup",)
 
-    def report_unread_tables(self, entry: SnapshotEntry, manifest: Manifest) -> UnrestoredRows:
-        """Warn of the restored tables that lack their rows though nobody excluded them, and return these."""
+    def read_lacks(self, entry: SnapshotEntry, manifest: Manifest, plan: Plan) -> BackupLacks:
+        """Return what the backup lacks, and keep that and the lacks of the engine's plan for the result."""
+        request = self.request
         unread = [table for table in self._tables_without_rows(entry, manifest) if table.is_unread]
-        if not unread:
-            return UnrestoredRows()
-        rows = self._missing_rows(entry, unread)
-        self.context.reporter.emit(rows.warning())
-        return rows.unrestored()
+        rows = self._missing_rows(entry, unread).lacks()
+        self.backup_lacks = BackupLacks(entry.gaps, rows, request.options, request.command, request.base_gaps)
+        self.planned_lacks = plan.lacks
+        return self.backup_lacks
+
+    def lacks_after(self, outcome: RestoreOutcome) -> tuple[Lack, ...]:
+        """Return all that the restore lacks; nothing if it was only planned."""
+        if outcome.planned_only or self.backup_lacks is None:
+            return ()
+        return self.backup_lacks.after(self.planned_lacks, outcome)
 
     def _tables_without_rows(self, entry: SnapshotEntry, manifest: Manifest) -> list[TableWithoutRows]:
         """Return those of the tables to restore whose rows are not in the backup."""
@@ -457,16 +464,12 @@ class _RestoreRun:
             self.owner.require_own(chosen)
 
     def complete_plan(self, plan: Plan, entry: SnapshotEntry, lost: tuple[str, ...]) -> Plan:
-        """Return the engine's plan, plus what only core knows: the snapshot's origin, gaps and duration.
+        """Return the engine's plan, plus what only core knows: the snapshot's origin, and the duration.
 
         `lost` describes further data that the restore gives up.
         """
         options = self.request.options
-        notes = [
-            *plan.notes,
-            *destination.plan_notes(entry.snapshot, self.cluster, options),
-            *map(gap_note, entry.gaps),
-        ]
+        notes = [*plan.notes, *destination.plan_notes(entry.snapshot, self.cluster, options)]
         snapshot = entry.snapshot
         if plan.gives_up and (
             newer := newer_data_note(DataState.of_backup(snapshot), self.look, snapshot.time)

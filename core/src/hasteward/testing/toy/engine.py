@@ -18,6 +18,7 @@ from hasteward.domain.reading import Known, Reading
 from hasteward.domain.repair import RepairPlan, Target, Treatment
 from hasteward.domain.report import Diagnosis, Health, Remediation, TriageReport
 from hasteward.domain.restore.kept_data import KeptData, require_listed
+from hasteward.domain.restore.lacks import Lack
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import Selection
@@ -86,6 +87,8 @@ class ToyEngine(EngineSpec):
     events: tuple[Event, ...] = ()
     #: what a restore and its undo replace
     gives_up: tuple[str, ...] = ("what is live in box",)
+    #: what the plan of a restore says that it will lack
+    planned_lacks: tuple[Lack, ...] = ()
     #: answers of `discover` and `checks`; None for the real ones
     clusters: Reading[tuple[FoundCluster, ...]] | None = None
     checked: tuple[Check, ...] | None = None
@@ -233,7 +236,8 @@ class ToyEngine(EngineSpec):
         steps = (Step("load it beside", Reversal.REVERSIBLE), Step("swap it", Reversal.REVERSIBLE))
         restores = read_restores(context, place)
         run = context.run
-        if not approved(context, place, Plan(f"restore {cluster}", steps, self.gives_up), restores):
+        plan = Plan(f"restore {cluster}", steps, self.gives_up, lacks=self.planned_lacks)
+        if not approved(context, place, plan, restores):
             return RestoreOutcome(planned_only=True)
         tell(context, place, "toyrecord", restores.begun(run.id, run.job).text)
         self._inject_trouble()

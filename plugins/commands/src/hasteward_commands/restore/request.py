@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from hasteward.adapters.lineage import default_lineage
 from hasteward.app import permissions
 from hasteward.app.output.document import Result, stamp
+from hasteward.app.output.event_lines import lacks_data
 from hasteward.app.output.report import error_data
-from hasteward.app.output.results import ClusterData, ErrorData, PlanData
+from hasteward.app.output.results import ClusterData, ErrorData, LackData, PlanData
 from hasteward.app.storage.error_order import repository_errors_first
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
-from hasteward.domain.restore.skipped_objects import DATA_TORN, OBJECTS_SKIPPED, ROWS_MISSING, VALUES_ROUNDED
+from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.restore.lacks import Lack, LackKind, errors_about
 from hasteward.domain.snapshots.selection import WHOLE, Selection
-from hasteward.domain.suggestion import Hint, Suggestion, with_flags
-from hasteward.domain.units import some_of
+from hasteward.domain.suggestion import with_flags
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, is_capture
 from hasteward.ports.context import RestoreOptions
@@ -70,11 +70,6 @@ class SkippedObjectData(Result):
     reason: str
     sql: str
 
-    @property
-    def title(self) -> str:
-        """The object as messages name it."""
-        return f"{self.kind} {self.name} in {self.database}"
-
 
 @dataclass(frozen=True, slots=True)
 class RestoreData(Result):
@@ -85,10 +80,10 @@ class RestoreData(Result):
     triages other clusters, but not this one. `manifest` is the id of the snapshot's manifest.
     `take_over` is the command that restores a copy again with nothing switched off, if its original is gone.
     `recovery` is null unless a point in time was asked for; `snapshot` is then empty if none was saved.
-    `skipped` lists the objects that the restore went on without. `missingRows` lists the tables whose rows
-    could not be read for the backup, and `missingRowsHints` the restores that bring these rows back.
-    `torn` lists the restored data that changed while the backup read it, and `tornHints` what to do about it.
-    `rounded` lists the columns whose values the backup holds with too few digits.
+
+    `lacks` lists all that has not come back, although nobody excluded it; the exit status is then 5. Of that,
+    `skipped` are the objects that ``--skip-broken`` went on without, `missingRows` the tables without their
+    rows, and `missingRowsHints` the commands that bring these rows back.
 
     `passedOver` lists the data that was not taken, although it is newer or may hold other commits. Each item
     has its `time`, the `reason`, the `command` that takes it, and the `text` with all three. Unless it is
@@ -113,54 +108,18 @@ class RestoreData(Result):
     missing_rows: tuple[str, ...] = ()
     missing_rows_hints: tuple[str, ...] = ()
     passed_over: tuple[dict[str, Any], ...] = ()
-    torn: tuple[str, ...] = ()
-    torn_hints: tuple[str, ...] = ()
-    rounded: tuple[str, ...] = ()
+    lacks: tuple[LackData, ...] = ()
 
     @property
     def status(self) -> ExitCode:
-        """The exit status: PARTIAL if rows are missing, torn or rounded, or an object was skipped."""
-        return ExitCode.PARTIAL if self.errors_within else ExitCode.OK
+        """The exit status: PARTIAL if the restore lacks anything."""
+        return ExitCode.PARTIAL if self.lacks else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
         """The errors that explain the status PARTIAL, if any; the more serious one first."""
-        errors = []
-        if self.missing_rows:
-            hint = Hint.of_lines(self.missing_rows_hints)
-            error = RunFailed(
-                f"the backup is restored, but without the rows of {some_of(self.missing_rows)}",
-                hint=hint or Hint("look for another backup that has them: ", Suggestion("get backups")),
-                code=ROWS_MISSING,
-            )
-            errors.append(error_data(error))
-        if self.torn:
-            error = RunFailed(
-                "the backup is restored, but is not of one moment:"
-                f" {some_of(self.torn)} changed while it was made",
-                hint=Hint.of_lines(self.torn_hints),
-                code=DATA_TORN,
-            )
-            errors.append(error_data(error))
-        if self.rounded:
-            error = RunFailed(
-                f"the backup is restored, but the release that made it has rounded {some_of(self.rounded)}",
-                hint=Hint(
-                    "only the replaced data and newer backups have all digits: ", Suggestion("get backups")
-                ),
-                code=VALUES_ROUNDED,
-            )
-            errors.append(error_data(error))
-        if self.skipped:
-            titles = some_of([skipped.title for skipped in self.skipped])
-            restored = "the other rows" if self.missing_rows else "all rows"
-            error = RunFailed(
-                f"{restored} are restored, but without {titles}",
-                hint="remove the cause, then run the SQL that is listed for each skipped object",
-                code=OBJECTS_SKIPPED,
-            )
-            errors.append(error_data(error))
-        return tuple(errors)
+        lacks = [Lack(LackKind(lack.kind), lack.name, lack.reason, lack.remedy) for lack in self.lacks]
+        return tuple(map(error_data, errors_about(lacks)))
 
     def summarize(self) -> dict[str, Any]:
         """Return the summary of this result that a Job reports to the operator."""
@@ -173,12 +132,13 @@ class RestoreData(Result):
             "seconds": self.seconds,
             "undo": self.undo,
         }
+        if self.lacks:
+            summary["lacks"] = [lack.with_remedy for lack in self.lacks]
         if self.skipped:
-            summary["skipped"] = [f"{item.title}: {item.reason}\n{item.sql}" for item in self.skipped]
+            summary["skipped"] = [lack.with_remedy for lack in self.lacks if lack.kind == LackKind.OBJECT]
         if self.passed_over:
             summary["passedOver"] = [item["text"] for item in self.passed_over]
-        if self.missing_rows:
-            summary["missingRows"] = self.missing_rows
+        if self.missing_rows_hints:
             summary["missingRowsHints"] = self.missing_rows_hints
         if self.recovery:
             summary |= self.recovery.summarize()
@@ -260,6 +220,7 @@ class RestoreRequest:
         is_passive_copy = result.outcome.switched_off and self.options.is_copy and not self.options.only_adds
         command = self.cluster.command("restore", flags=self.flags)
         take_over = with_flags(command, snapshot=result.snapshot[:8], original_is_gone=True)
+        without_rows = [lack for lack in result.lacks if lack.kind is LackKind.ROWS]
         return RestoreData(
             cluster=ClusterData.of(self.cluster.cluster),
             snapshot=result.snapshot,
@@ -275,11 +236,9 @@ class RestoreRequest:
             manifest=result.manifest,
             take_over=take_over if is_passive_copy else "",
             skipped=tuple(SkippedObjectData(**asdict(skipped)) for skipped in result.outcome.skipped),
-            missing_rows=result.unrestored.tables,
-            missing_rows_hints=result.unrestored.restores,
-            torn=result.torn.parts,
-            torn_hints=result.torn.hints,
-            rounded=result.outcome.rounded,
+            lacks=lacks_data(result.lacks),
+            missing_rows=tuple(lack.name for lack in without_rows),
+            missing_rows_hints=tuple(dict.fromkeys(lack.remedy for lack in without_rows if lack.remedy)),
             passed_over=tuple(
                 _passed_over_data(data, command, self.repository.words) for data in result.passed_over
             ),

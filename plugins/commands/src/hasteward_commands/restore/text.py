@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.cli.common_text import dry_run, flags
+from hasteward.cli.common_text import dry_run, flags, lacks
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.units import moment, seconds
 from hasteward.domain.moment import format_moment
@@ -44,7 +44,10 @@ def restore(
     yield from (f"  kept:     {text}" for text in data.kept)
     yield from (f"  checked:  {text}" for text in data.checks if verbose or not _CHECKSUM.search(text))
     yield from (f"  off:      {text}" for text in data.switched_off)
-    yield from _left_out(data, paint)
+    yield from (f"  note:     {item['text']}" for item in data.passed_over)
+    if data.lacks:
+        yield paint.bad("Not all has come back:")
+        yield from lacks(data.lacks, "  lacks:    ")
     if data.take_over:
         yield Hint("This is a copy. If the original is gone for good, take its place: ", data.take_over)
     if names_command(data.undo, "restore"):
@@ -54,24 +57,6 @@ def restore(
         yield Hint("Undo it: ", data.undo)
     if has_triage and not data.untriaged:
         yield Hint("Look at it: ", Suggestion("triage", flags(data.cluster)))
-
-
-def _left_out(data: RestoreData, paint: Paint) -> Iterable[str]:
-    """Yield the rows and objects that the restore went on without, and how to get them."""
-    yield from (f"  missing:  the rows of {table}" for table in data.missing_rows)
-    yield from (f"  torn:     {part} changed while the backup was made" for part in data.torn)
-    yield from (f"  rounded:  the backup lacks digits of {column}" for column in data.rounded)
-    yield from (f"  note:     {item['text']}" for item in data.passed_over)
-    for skipped in data.skipped:
-        yield f"  skipped:  {skipped.title}: {skipped.reason}"
-        # The SQL is not indented, because that would change its multi-line string literals.
-        yield from skipped.sql.splitlines()
-    if data.missing_rows_hints:
-        yield paint.bad("Rows are missing. To bring them back:")
-        yield from (Hint("  ", hint) for hint in data.missing_rows_hints)
-    if data.torn:
-        yield paint.bad("The data is not of one moment: rows or files may be missing, or not fit together.")
-        yield from (Hint("  ", hint) for hint in data.torn_hints)
 
 
 def _recovery(data: PointInTimeData, cluster: ClusterData, paint: Paint) -> Iterable[str]:

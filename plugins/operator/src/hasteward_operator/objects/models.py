@@ -181,6 +181,9 @@ class PlanStatus(Part):
     title: str | None = None
     steps: tuple[str, ...] = ()
     replaces: tuple[str, ...] = Field((), description="The live data that is replaced.")
+    lacks: tuple[str, ...] = Field(
+        (), description="What will not come back, each with its reason and remedy."
+    )
     notes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     snapshot: str | None = Field(None, description="The full id of the snapshot.")
@@ -198,11 +201,12 @@ class DatabaseRestoreStatus(Status):
     run: str | None = Field(None, description="The id of the run, written before it changes any live data.")
     restored: tuple[str, ...] = Field((), description="The data that was restored.")
     kept: tuple[str, ...] = Field((), description="Where the pre-restore copies are.")
-    skipped: tuple[str, ...] = Field(
+    lacks: tuple[str, ...] = Field(
         (),
-        description="What skipBroken has left out, each with its reason and SQL. If an ellipsis shortens the"
+        description="What has not come back, each with its reason and remedy. If an ellipsis shortens the"
         " list, the log of the Job has all of it.",
     )
+    skipped: tuple[str, ...] = Field((), description="The objects among these, after skipBroken.")
     last_commit: datetime | None = Field(None, description="The newest transaction in the recovered data.")
     last_commit_position: str | None = Field(None, description="The WAL or binlog position of lastCommit.")
     saved_until: datetime | None = Field(

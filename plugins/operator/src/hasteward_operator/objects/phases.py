@@ -21,7 +21,8 @@ from hasteward.app.output.gaps import gaps_of
 from hasteward.cli.render.plain_hints import read_line
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward.domain.recovery.request import LATEST
-from hasteward.domain.restore.skipped_objects import DATA_TORN, OBJECT_FAILED, OBJECTS_SKIPPED, ROWS_MISSING
+from hasteward.domain.restore.lacks import LackKind
+from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
 from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP, SHRUNK
 from hasteward.domain.suggestion import kubectl, suggestions_in
 from hasteward.domain.units import some_of
@@ -46,6 +47,7 @@ _REPORTED_FACTS = (
     "size",
     "restored",
     "kept",
+    "lacks",
     "skipped",
     "lastCommit",
     "lastCommitPosition",
@@ -54,13 +56,8 @@ _REPORTED_FACTS = (
 )
 _MAX_MESSAGE = 2000
 _ID_LENGTH = 64
-_PARTIAL_REASONS = {
-    SHRUNK: "Shrunk",
-    "backup.incomplete": "Incomplete",
-    OBJECTS_SKIPPED: "ObjectsSkipped",
-    ROWS_MISSING: "RowsMissing",
-    DATA_TORN: "Torn",
-}
+_LACK_REASONS = {kind.code: kind.condition for kind in LackKind}
+_PARTIAL_REASONS = {SHRUNK: "Shrunk", "backup.incomplete": "Incomplete"} | _LACK_REASONS
 
 
 @dataclass(frozen=True, slots=True)
@@ -215,6 +212,8 @@ def _plan_fields(task: Task, outcome: Outcome) -> Json:
     """Return the status fields that show the plan of a successful dry run."""
     facts = outcome.facts
     lists = {name: list(facts.get(name) or ()) for name in ("steps", "replaces", "notes", "warnings")}
+    if facts.get("lacks"):
+        lists["lacks"] = list(facts["lacks"])
     return _task_fields(task, outcome) | {
         "plan": {"title": facts.get("title", "")} | lists | _full_ids(facts),
         "token": facts["token"],
@@ -237,9 +236,10 @@ def _confirmation_message(body: Json, spec: DatabaseRestoreSpec, planned: Json) 
     wrong = "spec.confirm is not the token of this plan. " if spec.confirm else ""
     subjects = some_of([text.partition(" (")[0] for text in plan.get("replaces") or ()])
     replaces = f"It replaces {subjects}. " if subjects else ""
+    lacks = "It does not bring back all. " if plan.get("lacks") else ""
     change = f"""'{{"spec":{{"confirm":"{planned["token"]}"}}}}'"""
     command = kubectl(f"patch databaserestore {meta['name']} -n {meta['namespace']} --type merge -p {change}")
-    return f"{wrong}{replaces}Read status.plan, then confirm it: {command}"
+    return f"{wrong}{replaces}{lacks}Read status.plan, then confirm it: {command}"
 
 
 def _started_state(body: Json, runs: Tasks) -> ObjectState:
@@ -254,9 +254,7 @@ def _started_state(body: Json, runs: Tasks) -> ObjectState:
     if outcome.succeeded:
         return _succeeded_state(outcome, fields, describe_success(task, outcome))
     code, message = failure_of(task, outcome)
-    if code in SAVED_WITH_GAP or code in {OBJECTS_SKIPPED, DATA_TORN}:
-        return _succeeded_state(outcome, fields, message, partial_code=code)
-    if code == ROWS_MISSING:
+    if code in SAVED_WITH_GAP or code in _LACK_REASONS:
         restores = outcome.facts.get("missingRowsHints") or ()
         hints = "\n".join(f"on the command line, {restore}" for restore in restores)
         return _succeeded_state(outcome, fields, with_hint(message, hints), partial_code=code)
@@ -297,7 +295,7 @@ def _deciding_run(runs: Tasks) -> tuple[Task, Outcome | None]:
 def _succeeded_state(outcome: Outcome, fields: Json, message: str, *, partial_code: str = "") -> ObjectState:
     """Return the state Succeeded, with the run's facts and gaps added to the status `fields`.
 
-    `partial_code` is the error code if a backup was saved with a gap, or a restore lacks objects or rows.
+    `partial_code` is the error code if a backup was saved with a gap, or a restore lacks something.
     """
     reported = {name: outcome.facts[name] for name in _REPORTED_FACTS if outcome.facts.get(name)}
     fields = fields | reported

@@ -219,7 +219,7 @@ class ObjectReconciler:
 def _needs_ended_task(body: Json | None, task: Task) -> bool:
     """Whether an object still needs a task that has ended. `body` is None if the object was deleted.
 
-    The last task stays for its log if the object has failed, or if a restore has skipped something.
+    The last task stays for its log if the object has failed, or if a restore lacks something.
     """
     if not body:
         return False
@@ -230,7 +230,7 @@ def _needs_ended_task(body: Json | None, task: Task) -> bool:
     if generation and generation != [str(body["metadata"].get("generation", 1))]:
         return False
     status = body.get("status") or {}
-    return status.get("phase") != Phase.SUCCEEDED or "skipped" in status
+    return status.get("phase") != Phase.SUCCEEDED or "lacks" in status
 
 
 def _title(key: ObjectKey) -> str:

@@ -134,7 +134,7 @@ def test_a_restore_names_a_rewritten_file_only_if_it_brings_it(
 
     results = [streamed.restore(include_path=(name,)) for name in ("conf", "db")]
 
-    assert [result.torn.parts for result in results] == [(), (f"{site}/db/store",)]
+    assert [[lack.name for lack in result.lacks] for result in results] == [[], [f"{site}/db/store"]]
 
 
 def test_a_file_that_is_rewritten_once_is_read_again(streamed: Any, site: Path, tmp_path: Path) -> None:

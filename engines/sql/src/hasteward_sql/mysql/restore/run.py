@@ -122,7 +122,7 @@ def restore(
 
 
 def _outcome(loading: LoadState, *, restored: tuple[str, ...], kept: tuple[str, ...] = ()) -> RestoreOutcome:
-    return RestoreOutcome(restored, kept, checks=tuple(loading.checks), rounded=tuple(loading.rounded))
+    return RestoreOutcome(restored, kept, checks=tuple(loading.checks), lacks=tuple(loading.rounded))
 
 
 def _has_exact_counters(source: RestoreSource) -> bool:

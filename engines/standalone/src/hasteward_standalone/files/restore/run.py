@@ -185,6 +185,7 @@ class _Restore:
             gives_up += self._describe_replaced(target)
         reversible = tuple(Step(step, Reversal.REVERSIBLE) for step in steps)
         plan = Plan(title, reversible, tuple(gives_up), tuple(notes), after=site.overlap.last)
+        plan = replace(plan, picks_files=bool(self.include) or len(self.targets) < len(stage.saved.sizes))
         return with_recovery(plan, {path: site.traces[path] for path in self.paths})
 
     def _describe_replaced(self, target: DirectoryTarget) -> Iterator[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from hasteward import EngineContext, Manifest, Warned, some_of
+from hasteward import EngineContext, Lack, LackKind, Manifest, Warned, some_of
 from hasteward_sql.mysql.collect.catalog import not_system_schema
 from hasteward_sql.mysql.collect.client import Server, as_hex, plain_each
 from hasteward_sql.mysql.facts.floats import IS_PLAIN_FLOAT, looks_rounded
@@ -13,6 +13,7 @@ from hasteward_sql.mysql.facts.manifest import SchemaEntry, has_exact_floats
 from hasteward_sql.mysql.facts.quoting import identifier, qualified
 from hasteward_sql.mysql.restore.swap.schemas import SwapNames
 
+_REASON = "the release that made the backup has rounded them; only newer backups have all digits"
 _FLOAT_COLUMNS = (
     f"SELECT {as_hex('TABLE_SCHEMA')}, {as_hex('TABLE_NAME')}, {as_hex('COLUMN_NAME')}"
     f" FROM information_schema.COLUMNS WHERE {not_system_schema('TABLE_SCHEMA')}"
@@ -27,7 +28,7 @@ def rounding_notes(entries: Mapping[str, SchemaEntry]) -> list[str]:
 
 def find_rounded(
     context: EngineContext, server: Server, manifest: Manifest, schemas: Sequence[SwapNames]
-) -> list[str]:
+) -> list[Lack]:
     """Warn of the loaded FLOAT columns of an old backup, and return those with values that need more digits.
 
     The columns are returned as ``schema.table.column``, with the name that the schema has once it is live.
@@ -45,7 +46,7 @@ def find_rounded(
             condition = looks_rounded(identifier(column))
             query = f"SELECT 1 FROM {qualified(names.new, table)} WHERE {condition} LIMIT 1"
             if any(plain_each(context, [server], query)):
-                rounded.append(f"{names.live}.{table}.{column}")
+                rounded.append(Lack(LackKind.ROUNDED, f"{names.live}.{table}.{column}", _REASON))
     return rounded
 
 

@@ -10,6 +10,7 @@ from itertools import chain
 
 from hasteward import (
     EngineContext,
+    Lack,
     Manifest,
     RestoreSource,
     RunFailed,
@@ -102,7 +103,7 @@ class LoadState:
     #: for each schema, a line that says what was verified
     checks: list[str] = field(default_factory=list)
     #: the columns with values that the backup has rounded
-    rounded: list[str] = field(default_factory=list)
+    rounded: list[Lack] = field(default_factory=list)
     #: the created accounts, with their default roles
     made: dict[str, str] = field(default_factory=dict)
     #: Stored programs and views by live schema, for schemas that replace nothing. They are kept in memory,
