@@ -135,6 +135,10 @@ from .domain.server_states import DataOperation as DataOperation
 # More on restore and export
 from .ports.context import SectionBytes as SectionBytes
 from .ports.tree import TreeSource as TreeSource
+from .domain.restore.access import AccessEvidence as AccessEvidence
+from .domain.restore.access import AccessVerdict as AccessVerdict
+from .domain.restore.access import AccountRights as AccountRights
+from .domain.restore.access import decide_access as decide_access
 from .domain.restore.lacks import Lack as Lack
 from .domain.restore.lacks import LackKind as LackKind
 from .domain.restore.skipped_objects import MAY_SKIP as MAY_SKIP
