@@ -64,6 +64,7 @@ TESTS = {
         "plugins/commands/prune/test_rules.py",
         "plugins/commands/prune/test_histories.py",
         "plugins/commands/prune/test_spared.py",
+        "plugins/commands/prune/test_saved_retention.py",
     ],
     "hasteward_commands.copy.rules": [
         "plugins/commands/copy/test_rules.py",

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from typing import Any
 
 from hasteward.domain.snapshots.gaps import StoredGap, gaps_tag
 from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotTags, SnapshotType, manifest_path
+from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.pins import Pin
+from hasteward.pipelines.snapshots.manifests import encode_manifest
 
 PATH = "db/box/dump"
 
@@ -31,6 +34,13 @@ def with_manifest(snapshot: Snapshot, gaps: Sequence[StoredGap] | None = ()) -> 
     tags = replace(snapshot.tags, type=SnapshotType.MANIFEST, gaps=recorded_gaps)
     manifest = Snapshot(f"of {snapshot.id}", snapshot.time, manifest_path(snapshot.path), tags, "tree")
     return [snapshot, manifest]
+
+
+def manifest_file(snapshot: Snapshot, configuration: Mapping[str, Any] | None = None) -> bytes:
+    """Return the content of a manifest for the snapshot, with the `configuration` of its host."""
+    tags = snapshot.tags
+    names = (tags.run, tags.job, tags.engine, tags.namespace, tags.cluster, tags.type, snapshot.path)
+    return encode_manifest(Manifest(*names, "toy", 0, (), "", "", "", "", "", configuration=configuration))
 
 
 def backup(day: float, *gaps: StoredGap, **tags: str) -> list[Snapshot]:

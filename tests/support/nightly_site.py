@@ -70,10 +70,11 @@ class Server(ToyEngine):
     leaves = False
     #: whether the server says that it has no user data
     is_empty = False
+    has_identifiers = True
 
     @hookimpl
     def identify(self, context: Any, cluster: Any) -> Identity:
-        identity = super().identify(context, cluster)
+        identity = super().identify(context, cluster) if self.has_identifiers else Identity()
         return replace(identity, data=Known(value=False, source="a query")) if self.is_empty else identity
 
     @hookimpl

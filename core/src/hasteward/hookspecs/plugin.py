@@ -230,8 +230,8 @@ class PluginSpec:
     def configured_retention(self, inputs: Inputs) -> Sequence[ConfiguredRetention]:
         """Return the retention that this machine's configuration sets for the repository to be pruned.
 
-        Called for a prune by hand, with its `inputs`: each ``--keep`` option that was not given keeps at
-        least as much. If the hook raises, the prune does not begin.
+        Called for a prune, with its `inputs`: a job, and each ``--keep`` option that was not given by hand,
+        keeps at least as much. If the hook raises, the prune does not begin.
         """
         raise NotImplementedError
 
@@ -244,7 +244,7 @@ class PluginSpec:
         Called where the prune runs, which may be the Job that mounts a PVC. With `by_policy`, the answers
         alone decide, and clusters that no answer names are left alone: MUST leave out what is suspended or
         uncertain. Otherwise the answers count like those of `configured_retention`, and a `HastewardError`,
-        or no answer in 15 seconds, is a warning. Where answers differ, the most is kept.
+        or no answer in 15 seconds, stops the prune. Where answers differ, the most is kept.
         """
         raise NotImplementedError
 

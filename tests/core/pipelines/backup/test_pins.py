@@ -302,3 +302,17 @@ def test_a_backup_of_another_branch_is_a_warning_unless_it_is_another_clusters(
     world.restore(world.engine, RestoreOptions(from_cluster=source if is_copy else None))
 
     assert ("snapshot.other_branch" in world.reporter.warnings()) is not is_copy
+
+
+@pytest.mark.parametrize(("left", "is_total"), [({}, True), ({"/srv/mail": 50_000}, False)])
+def test_a_directory_that_has_only_unrelated_files_may_be_a_new_one(
+    left: dict[str, int], is_total: bool
+) -> None:
+    site = Site()
+    site.server.has_identifiers = False
+    site.server.files = {"/srv/photos": 90_000, "/srv/mail": 50_000}
+    site.night()
+    site.server.files = {"/srv/unrelated": 200_000, **left}
+    site.night()
+
+    assert [pin.is_total for entry in site.entries() for pin in entry.pins] == [is_total]

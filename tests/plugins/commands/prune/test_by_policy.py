@@ -133,9 +133,10 @@ def test_by_hand_each_cluster_keeps_what_its_jobs_and_its_policy_keep(store: Any
     data = by_hand(store, config).data
 
     kept = Counter(snapshot["cluster"] for snapshot in data["kept"])
-    assert kept == {"free": 3, "more": 3, "own": 2, "few": 1, "off": 1, "lost": 1, "deleted": 1}
+    assert kept == {"free": 3, "more": 3, "own": 2, "few": 1, "off": 1, "lost": 4, "deleted": 1}
     assert {policy["cluster"]: policy["takenFrom"] for policy in data["policies"] if policy["takenFrom"]} == {
         "toy/db/free": ["job prune", "job recent"],
+        "toy/db/lost": ["an unknown BackupPolicy"],
         "toy/db/more": ["BackupPolicy three"],
         "toy/db/own": ["BackupPolicy one"],
     }
@@ -158,10 +159,10 @@ def test_by_hand_the_jobs_of_the_repository_give_what_is_not_given(
     assert len(by_hand(store, config, "-c", "free", *more).data["kept"]) == kept
 
 
-def test_a_job_prunes_by_its_own_rules_alone(store: Any, config: Path) -> None:
+def test_a_job_keeps_what_another_job_keeps(store: Any, config: Path) -> None:
     done = store("run", "prune", "--config", str(config), "--dry-run", "--output", "json")
 
-    assert (len(done.data["jobs"][0]["answer"]["data"]["kept"]), store.connected) == (2, 0)
+    assert (len(done.data["jobs"][0]["answer"]["data"]["kept"]), store.connected) == (3, 0)
 
 
 def test_by_hand_a_silent_kubernetes_is_a_warning(store: Any, config: Path) -> None:
@@ -199,6 +200,7 @@ def test_the_policy_sets_the_period_after_a_loss(
     del site.databases["logs"]
     site.night()
     cli.repository.listed += site.store.listed
+    cli.repository.files |= site.store.files
     site.world.clock.sleep(45 * 86400)
     cli.clock = lambda: site.world.clock
 

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
+from made_snapshots import manifest_file
 
 from hasteward.cli.paint import Paint
 from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotTags, manifest_path
@@ -36,6 +37,7 @@ def days(cli: Any) -> Any:
         time = now - timedelta(days=day)
         cli.repository.listed.append(Snapshot(f"{day}" * 64, time, path, tags, f"tree {day}"))
         if day:
+            cli.repository.files[f"m{day}"] = manifest_file(cli.repository.listed[-1])
             cli.repository.listed.append(Snapshot(f"m{day}", time, manifest_path(path), beside, f"of {day}"))
     return cli
 

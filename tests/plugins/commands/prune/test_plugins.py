@@ -112,7 +112,9 @@ def test_a_foreign_policy_counts_though_ours_cannot_be_read(cli: Any, prune: Pru
     cli.entries.append(entry(Contracts()))
     cli.kubernetes.on_call = forbid
 
-    assert kept(prune(*NO_PERIODS)) == {"shop": 8, "wiki": 8}
+    assert kept(prune("-c", "wiki", *NO_PERIODS)) == {"wiki": 8}
+    assert [error["code"] for error in prune(*NO_PERIODS).envelope["errors"]] == ["policy.unread"]
+    assert kept(prune(*ALL_RULES)) == {"shop": 1, "wiki": 1}
 
 
 def test_a_plugin_that_lacks_its_library_stops_the_prune(cli: Any, prune: Prune) -> None:

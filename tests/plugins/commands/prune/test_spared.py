@@ -6,11 +6,12 @@ from dataclasses import replace
 from datetime import timedelta
 
 import pytest
-from made_snapshots import acceptance, at, backup, data, gap, pin_record, with_manifest
+from made_snapshots import acceptance, at, backup, data, gap, pin_record, record, with_manifest
 
 from hasteward.domain.backups.retention_policy import Policy
-from hasteward.domain.snapshots.listing import Snapshot, entries
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotType, entries
 from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW
+from hasteward.domain.snapshots.pins import Pin
 from hasteward_commands.prune.leftovers import leftovers, spent_pins
 from hasteward_commands.prune.rules import decide
 
@@ -75,6 +76,15 @@ def test_an_empty_backup_does_not_displace_the_backup_with_the_data() -> None:
     listed = backup(1) + backup(2, data="none") + backup(3, data="none")
 
     assert kept(listed, 3) == {"day3": ("last",), "day1": ("last", "newest proven")}
+
+
+@pytest.mark.parametrize(("today", "days"), [(6, {2, 3, 5, 6}), (40, {5, 6})])
+def test_what_was_kept_before_a_total_loss_stays_as_long_as_its_pin(today: int, days: set[int]) -> None:
+    pin = replace(Pin.on(data(3), at(4), "all has gone"), is_total=True)
+    listed = [snapshot for day in range(1, 7) for snapshot in backup(day)]
+    listed.append(record(SnapshotType.PIN, 4, pin=pin.tag))
+
+    assert set(kept(listed, today, replace(LAST, last=2))) == {f"day{day}" for day in days}
 
 
 def test_a_day_ends_at_midnight_in_the_zone_of_the_backup() -> None:

@@ -45,6 +45,9 @@ class Pin:
 
     `left_by` is set if the data may have been lost in a break. It is the identity tag of the backup that
     may lack this backup's commits.
+
+    `is_total` means that hardly any of the backup's data is left, in a cluster without identifiers. It may
+    have been created anew, so later backups must not displace the earlier ones.
     """
 
     path: str
@@ -57,6 +60,7 @@ class Pin:
     gaps: tuple[str, ...] = ()
     parts: tuple[PinnedPart, ...] = ()
     left_by: str | None = None
+    is_total: bool = False
 
     @classmethod
     def on(
@@ -102,6 +106,7 @@ class Pin:
                 gaps=tuple(values["gaps"].split()),
                 parts=tuple(map(_parse_part, values.get("parts", "").split())),
                 left_by=values.get("left_by"),
+                is_total="total" in values,
             )
         except (KeyError, ValueError, OverflowError):
             return None
@@ -122,6 +127,7 @@ class Pin:
                 "gaps": " ".join(self.gaps),
                 "parts": " ".join(f"{key}.{size}.{recurs:d}" for key, size, recurs in self.parts),
                 **after_break,
+                **({"total": 1} if self.is_total else {}),
             }
         )
 

@@ -26,6 +26,8 @@ from hasteward.ports.repository import Repository
 _MAX_REASON_BYTES = 200
 #: A pin for more parts than this names none, and so lasts for its whole period. Every listing reads its tag.
 _MAX_PINNED_PARTS = 300
+#: A loss of more than this share is total. An installer brings back a few files.
+_TOTAL_SHARE = 0.9
 
 
 def pins_for_losses(
@@ -51,12 +53,18 @@ def pins_for_losses(
                 return
             continue
         comparison = compare(entry)
+        pins = []
         if not comparison.is_trivial:
-            yield from _pins_for(comparison, entry, earlier, history, gaps)
+            pins += _pins_for(comparison, entry, earlier, history, gaps)
         elif _may_hide_a_loss(comparison):
-            yield Pin.on(backup, earlier.time, "files have gone, and its folders could not be compared")
+            pins.append(
+                Pin.on(backup, earlier.time, "files have gone, and its folders could not be compared")
+            )
         if tables := comparison.refilled_tables:
-            yield Pin.on(backup, earlier.time, _reason_for_refilled(tables))
+            pins.append(Pin.on(backup, earlier.time, _reason_for_refilled(tables)))
+        if pins and not backup.tags.identity and _is_total_loss(comparison):
+            pins[0] = replace(pins[0], is_total=True)
+        yield from pins
         # Go further back if this backup was never compared with its own predecessor, as it may have lost data
         # without pinning anything. An escrow has not carried the history on.
         if was_compared(entry) and not backup.tags.reason:
@@ -123,6 +131,16 @@ def _pinned_parts(losses: Sequence[SizeLoss], backup: Snapshot) -> list[PinnedPa
     if len(sizes) > _MAX_PINNED_PARTS:
         return []
     return [PinnedPart(key, size, recurs=key in recurring) for key, size in sizes.items()]
+
+
+def _is_total_loss(comparison: Comparison) -> bool:
+    """Return whether nearly all data was in parts that have gone, shrunk or were refilled with other rows."""
+    lost = set(comparison.refilled_tables)
+    for loss in comparison.losses:
+        if not (loss.recurs or loss.is_in_rotation or loss.part in comparison.heirs):
+            lost.add(loss.part)
+    sizes = {part: comparison.before.size(part) for part in comparison.leaves}
+    return sum(sizes[part] for part in sizes.keys() & lost) > _TOTAL_SHARE * sum(sizes.values())
 
 
 def _may_hide_a_loss(comparison: Comparison) -> bool:

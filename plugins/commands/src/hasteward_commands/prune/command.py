@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import chain
@@ -14,16 +16,16 @@ from hasteward.cli.shared import CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, REPO
 from hasteward.cli.shared.repository import SELECTING, TYPE
 from hasteward.config.resolve import Origin, Settings
 from hasteward.config.setting import Kind, Setting, lasting
-from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.backups.retention_policy import ConfiguredRetention, Policy
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.app.clusters import Search
     from hasteward.cli.inputs import Inputs
     from hasteward.config.tables import Table
-    from hasteward_commands.prune.retention_sources import ByHand
+    from hasteward_commands.prune.retention_sources import RetentionSources
 
-#: how long a prune by hand waits for the BackupPolicies
+#: how long a prune waits for the BackupPolicies
 _POLICY_SECONDS = 15.0
 #: the origins of a value that was not given for this particular prune
 _UNSET = frozenset({Origin.FILE, Origin.DEFAULT})
@@ -104,32 +106,50 @@ def policy_of(settings: Settings) -> Policy:
     return Policy(**counts, within=settings.text("keep_within"))
 
 
-def _retention_sources(inputs: Inputs) -> ByHand | None:
-    """Return where a manual prune finds values for the omitted ``--keep`` options; None if all are given.
+def _retention_sources(inputs: Inputs) -> RetentionSources | None:
+    """Return where the prune finds what others keep; None if a person has given every option.
 
-    They come from the prune jobs and BackupPolicies, so that a default removes nothing that these keep.
+    Nobody reads the plan of a job, so even its own values remove nothing that another retention keeps.
     """
     from hasteward.app.clusters import Search
-    from hasteward_commands.prune.retention_sources import ByHand
+    from hasteward_commands.prune.retention_sources import RetentionSources
 
     settings = inputs.settings
     unset = [name for name in _KEEP_NAMES if settings.resolved(name).origin in _UNSET]
-    # Whoever gives every count has chosen the retention, and need not also name these two periods.
-    if set(unset) <= {"keep_after_loss", "keep_logs"}:
+    raised = _KEEP_NAMES if inputs.job else unset
+    if not raised:
         return None
+    # Whoever gives every count has chosen the retention, and need not also name these two periods.
+    is_chosen = set(unset) <= {"keep_after_loss", "keep_logs"}
     plugins = inputs.execution.plugins
     jobs = prune_jobs(settings)
-    if jobs and not settings.flag("rebuild_index"):
+    if jobs and not (is_chosen or settings.flag("rebuild_index")):
         # Only this plugin can tell which repositories a job prunes.
         plugins.require("jobs", f"keeping what {jobs[0].origin} keeps")
     configured = tuple(chain.from_iterable(plugins.collect("configured_retention", inputs=inputs)))
-    search = Search(inputs.access, settings.text("namespace"), inputs.engine_options())
-    return ByHand(
-        rules=tuple(name.removeprefix("keep_") for name in unset),
+    return RetentionSources(
+        rules=tuple(name.removeprefix("keep_") for name in raised),
         jobs=configured,
-        search=search,
+        search=Search(inputs.access, settings.text("namespace"), inputs.engine_options()),
         seconds=min(_POLICY_SECONDS, settings.seconds("stall_timeout")),
+        host=os.uname().nodename,
+        own_clusters=_own_clusters(settings, configured),
+        is_job=bool(inputs.job),
+        is_chosen=is_chosen,
     )
+
+
+def _own_clusters(settings: Settings, jobs: Sequence[ConfiguredRetention]) -> tuple[tuple[str, str], ...]:
+    """Return namespace ("" for any) and name of each cluster whose retention the configuration file sets."""
+    from hasteward.config.tables import tables
+
+    top = settings.file.values
+    clusters = [(cluster.namespace, cluster.name) for job in jobs for cluster in job.clusters]
+    if prune_jobs(settings) or not top.keys().isdisjoint(_KEEP_NAMES):
+        for table in tables(settings.file, "clusters").values():
+            namespace = table.values.get("namespace") or top.get("namespace") or ""
+            clusters.append((str(namespace), table.text("cluster", table.name)))
+    return tuple(clusters)
 
 
 def prune_jobs(settings: Settings) -> list[Table]:
@@ -161,7 +181,7 @@ def _work(inputs: Inputs) -> Work:
         type="" if snapshot_type == "all" else snapshot_type,
         clusters=inputs.limits,
         by_policy=by_policy,
-        by_hand=None if by_policy or inputs.job else _retention_sources(inputs),
+        by_hand=_retention_sources(inputs),
         rebuild_index=settings.flag("rebuild_index"),
         is_assumed=settings.resolved("backups_path").place in {*RESTIC_VARIABLES, FROM_POLICY},
     )
@@ -185,8 +205,9 @@ COMMAND = Command(
     " of one cluster with the same databases or paths. The snapshots of one run count as one backup. The"
     " newest proven and the newest verified backup are always kept, and a damaged or unproven backup never"
     " displaces a good one. Saved logs are pruned with the backups, and keep the backups that they need.\n\n"
-    "A --keep option that you omit still applies, with its default. If the cluster's prune job or"
-    " BackupPolicy keeps more, that value applies instead. Set an option to 0 to disable it.",
+    "A --keep option that you omit still applies, with its default. If the cluster's prune job, here"
+    " or on the host that made the backups, or its BackupPolicy keeps more, that value applies instead."
+    " Set an option to 0 to disable it.",
     settings=(
         *KEEP,
         BY_POLICY,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -17,10 +18,11 @@ from hasteward.app.output.document import Result
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ErrorData
 from hasteward.app.storage.protection import store_protections
-from hasteward.domain.backups.retention_policy import LOG_DAYS, Policy
+from hasteward.domain.backups.retention_policy import LOG_DAYS, ConfiguredRetention, Policy
 from hasteward.domain.backups.space import expected_growth, shortage
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
+    DependencyError,
     ExitCode,
     HastewardError,
     InvalidInput,
@@ -48,8 +50,8 @@ from hasteward_commands.prune import restic
 from hasteward_commands.prune.announcement import announce_removal
 from hasteward_commands.prune.leftovers import leftovers, spent_pins
 from hasteward_commands.prune.log_rules import LogDecision, decide_logs
-from hasteward_commands.prune.retention_sources import ByHand
-from hasteward_commands.prune.retentions import ClusterKey, Retentions, key_of, read_retentions
+from hasteward_commands.prune.retention_sources import RetentionSources
+from hasteward_commands.prune.retentions import ClusterKey, Retentions, key_of, read_retentions, widened_by
 from hasteward_commands.prune.rules import PruneDecision, decide, keep_bases, snapshots_of
 from hasteward_commands.prune.space_hints import ways_to_free_space
 
@@ -172,8 +174,8 @@ class PruneRequest:
     """Apply `policy` to all matching clusters. An empty filter matches all. More than one must be confirmed.
 
     With `by_policy`, each cluster is pruned by its own BackupPolicy instead. Clusters without one are left
-    alone, and no confirmation is needed. With `by_hand`, the rules that were not given keep at least what is
-    configured for a cluster. With `rebuild_index`, no snapshot is removed; see `restic.rebuild_index`.
+    alone, and no confirmation is needed. With `by_hand`, the prune also keeps what others have configured
+    for a cluster. With `rebuild_index`, no snapshot is removed; see `restic.rebuild_index`.
     """
 
     command: ClassVar[str] = "prune"
@@ -185,7 +187,7 @@ class PruneRequest:
     type: str = "backup"
     clusters: tuple[ClusterRef, ...] = ()
     by_policy: Search | None = None
-    by_hand: ByHand | None = None
+    by_hand: RetentionSources | None = None
     rebuild_index: bool = False
     #: only a policy or restic's variable names the repository, so the user may have meant another one
     is_assumed: bool = False
@@ -219,26 +221,28 @@ class PruneRequest:
                 )
         except RunFailed as error:
             if error.code == restic.FULL:
-                self._add_space_hints(run, error, before=snapshots, remaining=repository.snapshots())
+                self._add_space_hints(run, repository, error, before=snapshots)
             raise
-        return self._with_space_warning(run, data, disk, snapshots)
+        return self._with_space_warning(run, repository, data, snapshots)
 
     def _add_space_hints(
-        self, run: Execution, error: RunFailed, *, before: Sequence[Snapshot], remaining: Sequence[Snapshot]
+        self, run: Execution, repository: Repository, error: RunFailed, *, before: Sequence[Snapshot]
     ) -> None:
         """Add ways to free space to the error of a prune that has failed on a full disk.
 
-        `before` and `remaining` are the snapshots before and after the attempt. If removing snapshots has
-        failed or has not helped, no further removal is suggested, because it could lose backups for nothing.
+        `before` are the snapshots before the attempt. If removing snapshots has failed or has not helped, no
+        further removal is suggested, because it could lose backups for nothing.
         """
+        remaining = repository.snapshots()
         has_tried_removal = len(remaining) < len(before) or error.message.startswith(restic.FORGETTING)
         removable = [] if has_tried_removal else remaining
-        error.hint = Hint.of_lines((error.hint, *self._space_hints(run, removable)))
+        error.hint = Hint.of_lines((error.hint, *self._space_hints(run, repository, removable)))
 
     def _with_space_warning(
-        self, run: Execution, data: PruneData, disk: Disk | None, snapshots: Sequence[Snapshot]
+        self, run: Execution, repository: Repository, data: PruneData, snapshots: Sequence[Snapshot]
     ) -> PruneData:
         """If the disk is still nearly full after the prune, warn and add ways to free space to the result."""
+        disk = traits.local_disk(repository)
         space = disk.space() if disk else None
         if not space:
             return data
@@ -251,22 +255,27 @@ class PruneRequest:
         state = "is full" if space.is_full else "will soon be full"
         run.warn("repository.space", f"the file system of the repository {state}: {reason}")
         removed = {snapshot.id for snapshot in data.removed}
-        hints = self._space_hints(run, [snapshot for snapshot in snapshots if snapshot.id not in removed])
+        remaining = [snapshot for snapshot in snapshots if snapshot.id not in removed]
+        hints = self._space_hints(run, repository, remaining)
         if removed:
             hints = ("if a backup has failed, retry it before you remove more backups", *hints)
         return replace(data, choices=hints)
 
-    def _space_hints(self, run: Execution, remaining: Sequence[Snapshot]) -> tuple[str, ...]:
+    def _space_hints(
+        self, run: Execution, repository: Repository, remaining: Sequence[Snapshot]
+    ) -> tuple[str, ...]:
         """Return the hints on how to free space, including stricter prunes of the `remaining` snapshots."""
-        configured = tuple(self.by_hand.configured(run, remaining)) if self.by_hand and remaining else ()
         backups = entries(remaining)
-        applied = self._policies_of_pinned(run, backups)
+        configured: list[ConfiguredRetention] = []
+        with suppress(DependencyError):  # the other ways to free space remain
+            configured = self._kept_by_others(run, repository, backups)
+        applied = self._policies_of_pinned(run, backups, configured)
         logged = {key_of(snapshot) for snapshot in remaining if snapshot.tags.type == SnapshotType.LOGS}
         now = run.clock.now()
         return tuple(ways_to_free_space(self.repository, configured, backups, now, applied, logged=logged))
 
     def _policies_of_pinned(
-        self, run: Execution, backups: Sequence[SnapshotEntry]
+        self, run: Execution, backups: Sequence[SnapshotEntry], configured: Sequence[ConfiguredRetention]
     ) -> dict[ClusterKey, Policy]:
         """Return the policy that this prune applies to each of its clusters that has pinned backups.
 
@@ -276,9 +285,8 @@ class PruneRequest:
         pinned = [entry for entry in backups if entry.pins and self._matching([entry.snapshot])]
         if not pinned:
             return {}
-        retentions = (
-            read_retentions(run, self.by_policy) if self.by_policy else self._raised_retentions(run, pinned)
-        )
+        from_policies = read_retentions(run, self.by_policy) if self.by_policy else None
+        retentions = self._raised_retentions(run, from_policies, pinned, configured)
         if retentions:
             return dict(retentions.policies)
         return {key_of(entry.snapshot): self.policy for entry in pinned}
@@ -307,7 +315,8 @@ class PruneRequest:
         # The first backup of a cluster may have filled the disk and left no snapshot to match.
         if clusters or left_alone or not is_tight:
             self._require_intended(run, clusters, left_alone)
-        retentions = from_policies or self._raised_retentions(run, backups)
+        configured = self._kept_by_others(run, repository, backups)
+        retentions = self._raised_retentions(run, from_policies, backups, configured)
         decisions, logs = self._decide(run, repository, retentions, snapshots, backups)
         ids_to_confirm = [snapshot.id for snapshot in (*snapshots_of(decisions, kept=False), *logs.removed)]
         # Every run of the log job supersedes a piece, which must not outdate the token of a dry run.
@@ -342,15 +351,32 @@ class PruneRequest:
             logs=log_rows,
         )
 
-    def _raised_retentions(self, run: Execution, backups: Sequence[SnapshotEntry]) -> Retentions | None:
-        """Return the policy of each cluster in a manual prune, raised to what its jobs and BackupPolicy keep.
+    def _kept_by_others(
+        self, run: Execution, repository: Repository, backups: Sequence[SnapshotEntry]
+    ) -> list[ConfiguredRetention]:
+        """Return the retentions that jobs, hosts and BackupPolicies have for the clusters of `backups`."""
+        if self.by_hand is None or not backups:
+            return []
+        configured = list(self.by_hand.configured(run, repository, backups, self.type))
+        if self.by_policy is None:
+            configured += self.by_hand.declared(run, [entry.snapshot for entry in backups])
+        return configured
+
+    def _raised_retentions(
+        self,
+        run: Execution,
+        from_policies: Retentions | None,
+        backups: Sequence[SnapshotEntry],
+        configured: Sequence[ConfiguredRetention],
+    ) -> Retentions | None:
+        """Return the policy of each cluster, raised to what is `configured` for it.
 
         Return None if `policy` applies to all clusters unchanged.
         """
-        if self.by_hand is None or not backups:
-            return None
-        retentions = self.by_hand.retentions(run, self.policy, [entry.snapshot for entry in backups])
-        return retentions if retentions.sources else None
+        given = {key_of(entry.snapshot): self.policy for entry in backups}
+        policies = from_policies.policies if from_policies else given
+        raised = widened_by(policies, configured, self.by_hand.rules if self.by_hand else (), run.begun)
+        return raised if raised.sources else from_policies
 
     def _decide(
         self,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from datetime import datetime
 from functools import cache, partial
@@ -45,7 +45,7 @@ def cluster_key(cluster: ClusterRef) -> ClusterKey:
 @dataclass(frozen=True, slots=True)
 class Retentions:
     """The retention policies by cluster. Snapshots of other clusters are not pruned. `sources` are the jobs
-    and BackupPolicies that a prune by hand has taken rules from.
+    and BackupPolicies that the prune has taken rules from.
     """
 
     policies: Mapping[ClusterKey, Policy]
@@ -110,10 +110,13 @@ def read_retentions(run: Execution, search: Search) -> Retentions:
     return widened_by(policies, declared, all_rules, run.begun)
 
 
-def find_clusters(run: Execution, search: Search, consequence: str) -> list[FoundCluster]:
+def find_clusters(
+    run: Execution, search: Search, consequence: str, *, needed: Collection[str] = ()
+) -> list[FoundCluster]:
     """Return the clusters of all engines. Raise DependencyError if no engine can list its clusters.
 
-    If only some engines fail, warn of each. `consequence` says in that warning what follows for the prune.
+    Raise it too if one of the `needed` engines fails. Warn of any other that fails; `consequence` says in
+    that warning what follows for the prune.
     """
     engines = discovering_engines(run)
     listed, unread = search.all(run, engines)
@@ -125,6 +128,10 @@ def find_clusters(run: Execution, search: Search, consequence: str) -> list[Foun
             code="policy.unread",
         )
     for engine, why in unread:
+        if engine.info.name in needed:
+            raise DependencyError(
+                f"the clusters of {engine.info.name} cannot be listed: {why.reason}", code="policy.unread"
+            )
         text = f"the clusters of {engine.info.name} cannot be listed {consequence}: {why.reason}"
         run.warn("policy.unread", text)
     return [cluster for _, cluster in listed]

@@ -17,6 +17,8 @@ have one. These rules are different:
 - The newest proven and the newest verified backup of a series are always kept.
 - So is the last backup without a gap, while the gap is open.
 - A pinned backup is kept until the period after the loss has passed, or the loss has recurred twice.
+- If a cluster without identifiers has lost all its data, it may be a new one. While the last backup with
+  that data is kept for a pin or a gap, so are those that the policy kept with it.
 - A backup belongs to the day that it was made on in the time zone that it records.
 - A backup that was made only to start a chain of logs displaces no other, and is kept while it is the newest.
 - A recovered snapshot is not counted. It is kept until it expires.
@@ -25,7 +27,7 @@ have one. These rules are different:
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
@@ -133,7 +135,10 @@ def decide(entries: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> l
     needed = _pin_reasons(backups, policy.after_loss, now) | needed_for_gaps(backups)
     decisions = []
     for jobs in _group_into_series(_group_into_jobs(backups, now)):
-        decisions += [_keep_if_needed(decision, needed) for decision in _decide_series(jobs, policy, now)]
+        before_loss = _before_total_losses(jobs, needed, policy, now)
+        for decision in _decide_series(jobs, policy, now):
+            with_pins = _keep_if_needed(decision, needed)
+            decisions.append(with_pins if with_pins.kept else _keep_if_needed(decision, before_loss))
     return sorted(decisions + expiring, key=lambda decision: decision.entries[0].snapshot.time, reverse=True)
 
 
@@ -176,6 +181,22 @@ def _pin_reasons(backups: Sequence[SnapshotEntry], days: int, now: datetime) -> 
         if pins := unexpired_pins(entry.pins, days, now):
             pin = max(pins, key=lambda pin: pin.since)
             reasons[entry.snapshot.id] = f"pinned until {pin.until(days):%Y-%m-%d}: {pin.reason}"
+    return reasons
+
+
+def _before_total_losses(
+    jobs: Sequence[_BackupJob], needed: Container[str], policy: Policy, now: datetime
+) -> dict[str, str]:
+    """Return the reason to keep what the policy kept before each total loss, by snapshot id.
+
+    That lasts while the last backup before the loss is `needed`. `jobs` are a series, newest first.
+    """
+    reasons = {}
+    for index, job in enumerate(jobs):
+        last = job.entries[0]
+        if last.snapshot.id in needed and any(pin.is_total for pin in last.pins):
+            for backup in snapshots_of(_apply_policy(jobs[index:], policy, now), kept=True):
+                reasons[backup.id] = f"from before the loss of all data after {last.snapshot.short_id}"
     return reasons
 
 

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 
 from hasteward.app.execution import Execution
-from hasteward.domain.backups.retention_policy import ConfiguredRetention
+from hasteward.domain.backups.retention_policy import ConfiguredRetention, Policy
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access
-from hasteward_commands.prune.retention_sources import UNREAD
 from hasteward_operator.policies.reading import read_policies
+
+#: stands for a retention that is not known
+_EVERYTHING = Policy(9999, 9999, 9999, 9999, 9999, within="99y", after_loss=9999, logs=9999)
 
 
 def retentions(
@@ -18,7 +20,7 @@ def retentions(
     """Yield the retention of each cluster that has a BackupPolicy, and warn of invalid policies.
 
     With `by_policy` (``prune --by-policy``), the retentions decide what is removed, so suspended and invalid
-    clusters are left out. Otherwise they only make a manual prune keep more, and a suspended policy still
+    clusters are left out. Otherwise they only make a prune keep more, and a suspended policy still
     says what its owner wants to keep. `clusters` lists the clusters to consider.
     """
     policies = read_policies(run.kubernetes(access))
@@ -39,6 +41,7 @@ def retentions(
         elif not by_policy:
             run.warn(
                 "policy.unread",
-                f"the retention of {cluster.cluster} is not known, {UNREAD}"
-                "; read the plan with --dry-run first",
+                f"the retention of {cluster.cluster} is not known, so its backups stay; correct its"
+                " BackupPolicy, or prune it by hand with every --keep option",
             )
+            yield ConfiguredRetention("an unknown BackupPolicy", _EVERYTHING, (cluster.cluster,))

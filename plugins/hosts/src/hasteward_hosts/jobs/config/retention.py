@@ -33,5 +33,5 @@ def retentions(inputs: Inputs) -> Iterator[ConfiguredRetention]:
         if covered := jobs.covering(job, chosen.of_repository.text("backups_path")):
             settings, clusters = covered
             types = {settings.text("type"), chosen.text("type")}
-            if "all" in types or len(types) == 1:
+            if ("all" in types or len(types) == 1) and not settings.flag("by_policy"):
                 yield ConfiguredRetention(f"job {job.name}", policy_of(settings), clusters)
