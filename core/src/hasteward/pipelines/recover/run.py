@@ -299,7 +299,9 @@ class _Recovery:
         plan = _complete_plan(history, planned.plan, asked, expires)
         if asked.restore:
             plan = replace(plan, notes=(*plan.notes, *self._report_choice(planned)))
-            plan = _with_lacks(history, planned, plan, replace(self._request, options=asked.restore))
+            command = with_flags(self._command, target_flags(asked), self._named)
+            request = replace(self._request, options=asked.restore, command=command)
+            plan = _with_lacks(history, planned, plan, request)
         if plan.gives_up and (newer := self._newer_data_note(planned)):
             plan = replace(plan, notes=(newer, *plan.notes))
         if planned.saved_until and asked.target.latest:
@@ -487,7 +489,10 @@ def _with_lacks(
     ]
     # The older backup that a remedy would name has no logs that lead to this moment.
     gaps = [replace(gap, last_without_time=None) for gap in _base_gaps(history, planned)]
-    return replace(plan, lacks=BackupLacks(gaps, unread, options, request.command).added_to(plan).lacks)
+    lacks = BackupLacks(gaps, unread, options, request.command)
+    # The restore refuses the same, but only after a replay that may take hours.
+    lost = lacks.require_live_rows(plan, with_flags(request.command, force=True))
+    return replace(plan, lacks=lacks.added_to(plan).lacks, gives_up=(*plan.gives_up, *lost))
 
 
 def _save_somewhere(

@@ -196,10 +196,12 @@ class RestoreTestRun:
                 context, self.repository, snapshot, lambda: self.manifest, recorded_chunks
             )
             begun = context.clock.monotonic()
-            server.restore(source)
+            outcome = server.restore(source)
             seconds = round(context.clock.monotonic() - begun, 3)
             # read the sections that the restore did not need: they are compared too
             deque(recorded_chunks, maxlen=0)
+        for lack in outcome.lacks:
+            context.reporter.emit(Warned("verify.lacks", f"a restore of this backup lacks {lack.text}"))
         context.reporter.emit(StepDone("verify", f"restored in {seconds:.1f} s", routine=True))
         context.reporter.emit(PhaseStarted("verify", "reading it back, and comparing", routine=True))
         restored = _InventorySink(context, read_back, self.manifest.size)
