@@ -866,6 +866,65 @@ def test_a_login_that_lists_more_than_it_reads_saves_the_rest(server: Mongo, kee
     keeper.restore()
     assert server.content() == saved
 
+    server.client.shop.orders.drop()
+    assert (app.restore("shop").lacks, server.content()) == ((), saved)
+
+
+def test_collections_in_admin_come_back_but_those_of_a_backup_agent_stay(
+    server: Mongo, keeper: Steward
+) -> None:
+    admin = server.client.admin
+    try:
+        admin.pbmLock.insert_one({"_id": "old"})
+        keeper.backup()
+        assert keeper.restore().outcome.restored == ("shop",)
+        admin.orders.insert_one({"_id": 1})
+        keeper.backup()
+        admin.orders.drop()
+        admin.pbmLock.insert_one({"_id": "new"})
+
+        keeper.restore(keep_old=False)
+
+        assert [admin[name].count_documents({}) for name in ("orders", "pbmLock")] == [1, 2]
+    finally:
+        admin.orders.drop()
+        admin.pbmLock.drop()
+
+
+def test_nothing_expires_in_a_copy_until_the_printed_commands_are_run(server: Mongo, keeper: Steward) -> None:
+    shop, copy, lasting = server.client.shop, server.client.copy, {"expireAfterSeconds": 10**9}
+    shop.orders.create_index("at", **lasting)
+    shop.totals.create_index("at", expireAfterSeconds=10**8)
+    shop.create_collection("visits", timeseries={"timeField": "at"}, **lasting)
+
+    def change_expiries(_: int) -> None:
+        shop.command("collMod", "totals", index={"keyPattern": {"at": 1}, **lasting})
+        shop.orders.create_index("sent", **lasting)
+        shop.create_collection("empty", clusteredIndex={"key": {"_id": 1}, "unique": True}, **lasting)
+        shop.later.create_index("at", **lasting)
+
+    while_dumping(server, keeper, change_expiries)
+    keeper.backup(exclude_table_data=("noise",))
+
+    def expiries(database: Any) -> int:
+        listed = [entry for entry in database.list_collections() if entry["type"] != "view"]
+        listed = [entry for entry in listed if not entry["name"].startswith("system.")]
+        definitions = [entry["options"] for entry in listed]
+        for entry in listed:
+            definitions += [
+                index for index in database[entry["name"]].list_indexes() if "clustered" not in index
+            ]
+        return sum(definition.get("expireAfterSeconds") == 10**9 for definition in definitions)
+
+    lines = keeper.restore("shop", rename="copy").outcome.switched_off
+
+    assert (expiries(copy), len(lines), expiries(shop)) == (0, 6, 6)
+    for line in lines:
+        copy.command(json.loads(line.partition('db.getSiblingDB("copy").runCommand(')[2][:-1]))
+    assert expiries(copy) == 6
+    assert keeper.restore(force=True).outcome.switched_off == ()
+    assert expiries(shop) == 6
+
 
 def test_a_member_whose_oplog_has_ended_hours_ago_is_stale(keeper: Steward) -> None:
     behind = datetime.now(UTC) - keeper.context().clock.now()
@@ -995,11 +1054,15 @@ def test_what_a_login_cannot_restore_is_named_and_left_out_by_force(server: Mong
     with pytest.raises(RunFailed, match="failed validation") as caught:
         app.restore("shop")
     assert (server.content(), kept_data(app), caught.value.hint[:7]) == (damaged, [], "--force")
-    app.restore(force=True, keep_old=False)
+    forced = app.restore(force=True, keep_old=False)
 
     saved["shop.totals"][0]["validationLevel"] = "off"
     assert (server.content(), kept_data(app)) == (saved, [])
-    assert sum(note.startswith("LEFT OUT") for note in app.approval.plans[-1].notes) == 3
+    assert [lack.name for lack in forced.lacks] == [
+        "database other",
+        "users and roles",
+        "the validation of shop.totals",
+    ]
 
 
 @pytest.mark.long

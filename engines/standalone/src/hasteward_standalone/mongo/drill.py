@@ -30,6 +30,7 @@ from hasteward_standalone.mongo.archiving import Archiver
 from hasteward_standalone.mongo.collect.client import PORT, Client
 from hasteward_standalone.mongo.inventory import ArchiveInventory, Changes
 from hasteward_standalone.mongo.restore import restore
+from hasteward_standalone.mongo.restore.inert import SCRATCH_OPTION
 
 #: Arguments: the folder, the release. Expired documents must stay, or they would count as lost.
 _START = (
@@ -40,7 +41,9 @@ v=$(mongod --version | head -n 1)
 case $v in *" v$2"*) ;; *) echo "$v" >&2; exit 3 ;; esac
 mkdir -m 700 "$d/data" || exit 1
 run_apart mongod --dbpath "$d/data" --bind_ip "$d/data/mongo.sock" --nounixsocket --noscripting \
-  --pidfilepath "$d/pid" --wiredTigerCacheSizeGB 0.25 --setParameter ttlMonitorEnabled=false \
+  --pidfilepath "$d/pid" --wiredTigerCacheSizeGB 0.25 """
+    + SCRATCH_OPTION
+    + r""" \
   >"$d/log" 2>&1 </dev/null &
 until grep -qsi 'waiting for connections' "$d/log"; do
   kill -0 $! 2>/dev/null || { wait $!; explain_exit $? "$d/log" '"s":"[EF]"'; }
@@ -63,7 +66,7 @@ class MongoScratch:
     def restore(self, source: RestoreSource) -> RestoreOutcome:
         """Restore every database into the scratch server. Raise Unproven for a duplicate key."""
         try:
-            return restore(self.context, self.cluster, self.client, source, RestoreOptions(), with_admin=True)
+            return restore(self.context, self.cluster, self.client, source, RestoreOptions())
         except RunFailed as error:
             # a dump without an oplog may hold a value twice that a unique index allows once
             if "E11000" in error.message:

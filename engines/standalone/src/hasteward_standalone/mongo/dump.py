@@ -51,7 +51,6 @@ from hasteward_standalone.mongo.collect.selection import matches
 #: why mongodump refuses --oplog
 _NO_REPLICA_SET = re.compile(r"oplog.*no documents|--oplog.*mongos")
 _NO_RIGHT = re.compile(r"oplog.*not authorized")
-_DENIED = re.compile(r"Unauthorized|not authorized|not allowed")
 _READ_TWICE = "the data may be read twice, to notice writes during the dump"
 _NOT_OF_USERS = {"admin", JOURNAL.database}
 #: From this size on, asking the server twice for its commits takes less time than a second read.
@@ -122,7 +121,7 @@ def _report_unread_databases(
     """
     expected = options.expected() if client.user or client.auth_database else ()
     for name in sorted({*expected, *({*denied} - _NOT_OF_USERS)} - proof.catalog["databases"].keys()):
-        if options.selection.holds(name) and _is_hidden(context, client, name):
+        if options.selection.holds(name) and client.is_hidden(context, name):
             text = f"database {name} is not in the backup: this login may not read all of it"
             hint = or_without_database(f"grant the role backup, or the role read on {name}", name)
             context.reporter.emit(Gap("dump.excluded", text, name, missing=True, database=name, hint=hint))
@@ -139,7 +138,7 @@ def _warn_of_restrictions(
     is_anonymous = not (client.user or client.auth_database)
     sees_all = is_anonymous or not ACCOUNTS.isdisjoint(listing.names)
     hidden = ""
-    if not (sees_all or selection.databases) and _is_hidden(context, client, _NO_DATABASE):
+    if not (sees_all or selection.databases) and client.is_hidden(context, _NO_DATABASE):
         hidden = f"it sees only {some_of(databases_of(listing))}, and any other database is not saved"
     elif client.readable and "admin" not in client.readable and selection.holds("admin"):
         hidden = "the database admin, with the users and roles, is not saved"
@@ -149,20 +148,6 @@ def _warn_of_restrictions(
     elif hidden:
         remedy = "grant that role, or name the databases with --database"
         context.reporter.emit(Warned("dump.restricted", f"{user} lacks the role backup: {hidden}; {remedy}"))
-
-
-def _is_hidden(context: EngineContext, client: Client, database: str) -> bool:
-    """Return whether a database is hidden from this login, as opposed to readable or dropped.
-
-    A server may list only what the login can read. Asked by name, it denies access to a hidden database.
-    """
-    try:
-        client.listing(context, f"--db={database}")
-    except RunFailed as error:
-        if not _DENIED.search(error.message):
-            raise
-        return True
-    return False
 
 
 def _require_settled(
@@ -233,23 +218,18 @@ def _survey(context: EngineContext, client: Client) -> _Survey:
     try:
         return _Survey(client, *_listing(context, client))
     except RunFailed as error:
-        if not _DENIED.search(error.message):
-            raise
-        names = [name for name in client.database_names(context) if name not in {"config", "local"}]
-        readable = tuple(name for name in names if not _is_hidden(context, client, name))
-        if not readable:
-            raise
-    client = replace(client, readable=readable)
-    return _Survey(client, client.listing(context), OPLOG_DENIED, frozenset(names) - set(readable))
+        access = client.split_by_access(context, error)
+    client = replace(client, readable=access.readable)
+    return _Survey(client, client.listing(context), OPLOG_DENIED, access.denied)
 
 
 def _listing(context: EngineContext, client: Client) -> tuple[Prelude, Cause]:
     """List the collections, with the oplog if it is available. Also return what can tear such a dump."""
     try:
-        return client.listing(context, "--oplog"), NEW_SERIES
+        return client.prelude(context, "--oplog"), NEW_SERIES
     except RunFailed as error:
         if _NO_REPLICA_SET.search(error.message):
-            return client.listing(context), NO_OPLOG
+            return client.prelude(context), NO_OPLOG
         if not _NO_RIGHT.search(error.message):
             raise
-    return client.listing(context), OPLOG_DENIED
+    return client.prelude(context), OPLOG_DENIED

@@ -18,7 +18,7 @@ from hasteward_standalone.mongo.collect.archive import (
     Documents,
     Prelude,
 )
-from hasteward_standalone.mongo.collect.journal import is_live
+from hasteward_standalone.mongo.collect.journal import is_restorable
 from hasteward_standalone.mongo.collect.oplog import Operation, entries_of, key_of, operations
 
 #: the number of a document's collection, the hash of its key, and the hash of the document
@@ -81,7 +81,7 @@ class ArchiveInventory:
             elif isinstance(piece, Documents) and piece.name == OPLOG:
                 for operation in operations(entries_of(piece)):
                     self._changes.note(operation)
-            elif isinstance(piece, Documents) and (is_live(piece.name) or piece.name in ACCOUNTS):
+            elif isinstance(piece, Documents) and (is_restorable(piece.name) or piece.name in ACCOUNTS):
                 number = self._numbers.setdefault(piece.name.owner, len(self._numbers))
                 # A key only serves to skip documents that the oplog changes. Without an oplog, none is
                 # decoded.
@@ -113,7 +113,7 @@ class ArchiveInventory:
     def _record_definitions(self, prelude: Prelude) -> None:
         """Record a digest for the options and for each index of every user collection."""
         for collection in prelude.collections:
-            if is_live(collection.name):
+            if is_restorable(collection.name):
                 definitions = {f"{collection.kind} {collection.name}": _definition_digest(collection.options)}
                 for index in collection.metadata.get("indexes", ()):
                     definitions[f"index {index['name']} of {collection.name}"] = _definition_digest(index)

@@ -14,7 +14,7 @@ import re
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 import bson
 from bson import json_util
@@ -128,6 +128,7 @@ _HINTS = {
         "--force restores with validationLevel off; or grant the role dbOwner, which can bypass it"
     ),
 }
+_DENIED = re.compile(r"Unauthorized|not authorized|not allowed")
 
 
 class _Listed(Exception):
@@ -139,6 +140,13 @@ class _Listed(Exception):
 
 class _FoundDocument(Exception):
     """Ends a dump at its first document."""
+
+
+class Access(NamedTuple):
+    """The databases that a login may list, by whether it may read all of each."""
+
+    readable: tuple[str, ...]
+    denied: frozenset[str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,11 +171,45 @@ class Client:
     def __str__(self) -> str:
         return self.address.seen_from(self.place)
 
-    def listing(self, context: EngineContext, *options: str) -> Prelude:
-        """List the server's collections: start a dump with these options, and stop it after the prelude."""
-        if self.readable and not options:
-            parts = [self.listing(context, f"--db={name}") for name in self.readable]
-            return Prelude(parts[0].header, tuple(entry for part in parts for entry in part.collections))
+    def listing(self, context: EngineContext) -> Prelude:
+        """List the server's collections. If the login may list more than it may read, list the rest."""
+        readable = self.readable
+        if not readable:
+            try:
+                return self.prelude(context)
+            except RunFailed as error:
+                readable, _ = self.split_by_access(context, error)
+        parts = [self.prelude(context, f"--db={name}") for name in readable]
+        return Prelude(parts[0].header, tuple(entry for part in parts for entry in part.collections))
+
+    def split_by_access(self, context: EngineContext, error: RunFailed) -> Access:
+        """Find the databases that the login can read, after a dump of all has failed with `error`.
+
+        Raise that error if it has another cause, or if there are none.
+        """
+        if not _DENIED.search(error.message):
+            raise error
+        names = [name for name in self.database_names(context) if name not in {"config", "local"}]
+        readable = tuple(name for name in names if not self.is_hidden(context, name))
+        if not readable:
+            raise error
+        return Access(readable, frozenset(names) - set(readable))
+
+    def is_hidden(self, context: EngineContext, database: str) -> bool:
+        """Return whether a database is hidden from this login, as opposed to readable or dropped.
+
+        A server may list only what the login can read. Asked by name, it denies access to a hidden database.
+        """
+        try:
+            self.prelude(context, f"--db={database}")
+        except RunFailed as error:
+            if not _DENIED.search(error.message):
+                raise
+            return True
+        return False
+
+    def prelude(self, context: EngineContext, *options: str) -> Prelude:
+        """Start a dump with these options, and stop it after its list of collections."""
 
         def stop(piece: Piece) -> None:
             assert isinstance(piece, Prelude)  # noqa: S101  it is the first; for the type checker

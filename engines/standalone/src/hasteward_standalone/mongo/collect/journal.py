@@ -22,6 +22,8 @@ JOURNAL: Final = CollectionName("hasteward_journal", "restores")
 NEW: Final = "hasteward_new_"
 OLD: Final = "hasteward_old_"
 STAGED_OR_KEPT: Final = re.compile(rf"(?P<prefix>{NEW}|{OLD})(?P<job>\d{{8}}T\d{{6}}Z)_")
+#: the collections in admin of Percona Backup, of Atlas's local servers, and of mongorestore itself
+_OF_TOOLS = re.compile(r"pbm[A-Z].*|atlascli|tempusers|temproles")
 #: the fields of a record that are stored beside its JSON
 _LATER_FIELDS = ("copies", "cluster", "claimed", "digests", "unread")
 
@@ -239,7 +241,7 @@ class ServerState:
         return [
             collection
             for collection in self.listing.collections
-            if collection.name.database in databases and is_live(collection.name)
+            if collection.name.database in databases and is_restorable(collection.name)
         ]
 
 
@@ -267,6 +269,11 @@ def is_live(name: CollectionName) -> bool:
     """Return whether a collection holds user data, and belongs neither to hasteward nor to MongoDB itself."""
     is_system = name.database == "admin" and name.collection.startswith("system.")
     return not (is_system or name.database in {"", "config", "local"} or is_ours(name))
+
+
+def is_restorable(name: CollectionName) -> bool:
+    """Return whether a restore replaces a collection. What a server's tools keep in admin stays theirs."""
+    return is_live(name) and not (name.database == "admin" and _OF_TOOLS.fullmatch(name.collection))
 
 
 def job_of(name: CollectionName) -> str:

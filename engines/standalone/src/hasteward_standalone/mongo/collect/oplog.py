@@ -129,14 +129,16 @@ class Renamer:
         self,
         stored: Callable[[CollectionName], CollectionName | None],
         written: Callable[[Operation], CollectionName | None] | None,
+        command_body: Callable[[Operation], Mapping[str, Any]] | None = None,
     ) -> None:
         """Take the functions that give the new name of a `stored` collection, and of a `written` one.
 
         `written` is called for the writes in the oplog. Either function returns None to leave its argument
-        out. If `written` itself is None, the whole oplog is left out.
+        out. If `written` itself is None, the whole oplog is left out. `command_body` may change a command.
         """
         self._stored = stored
         self._written = written
+        self._command_body = command_body
         self._spool: IO[bytes] | None = None
         #: the position of the last deletion of a document; of a collection under the key None
         self._deleted: dict[tuple[CollectionName, bytes | None], int] = {}
@@ -211,6 +213,8 @@ class Renamer:
                     yield entry
             elif self._written and not self._is_deleted_later(operation):
                 name = self._written(operation)
+                if name and self._command_body and operation.key is None:
+                    operation = replace(operation, body=self._command_body(operation))
                 if name:
                     yield _redirected(entry, operation, name)
 

@@ -43,7 +43,7 @@ def dump_without(
     """Pass an archive of the server to `take`, in which the collections that it `skips` are empty."""
     start = _oplog_start(context, client) if with_oplog else None
     # The oplog has all changes since this listing, because it starts earlier.
-    listing = client.listing(context, "--oplog") if with_oplog else client.listing(context)
+    listing = client.prelude(context, "--oplog") if with_oplog else client.listing(context)
     take(listing)
     for database in dict.fromkeys(name.database for name in listing.names if name != OPLOG):
         _dump_database(context, client, take, listing, database=database, skips=skips)

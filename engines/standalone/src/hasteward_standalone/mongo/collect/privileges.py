@@ -64,9 +64,15 @@ class MongoPrivileges:
     def can_write(self, database: str) -> bool:
         """Return whether the login can restore into this database.
 
-        A login that can rename collections is an administrator, so it needs no probe.
+        A login that can rename collections is an administrator, so it needs no probe. Another login must also
+        see all that is there, or the plan would not name what it replaces.
         """
-        return self.can_rename or self._may_insert(database)
+        if self.can_rename:
+            return True
+        is_listed = any(name.database == database for name in self.server.names)
+        return self._may_insert(database) and (
+            is_listed or not self._client.is_hidden(self._context, database)
+        )
 
     def require(self, databases: Sequence[str]) -> None:
         """Raise Refused unless the login can write to all of these databases."""

@@ -12,6 +12,8 @@ from hasteward import (
     ClusterRef,
     EngineContext,
     InvalidInput,
+    Lack,
+    LackKind,
     PhaseStarted,
     Plan,
     Progress,
@@ -22,7 +24,6 @@ from hasteward import (
     Reversal,
     RunFailed,
     Step,
-    Warned,
     counted,
     outdated,
     rounded_size,
@@ -43,7 +44,7 @@ from hasteward_standalone.mongo.collect.journal import (
     Phase,
     ServerState,
     databases_of,
-    is_live,
+    is_restorable,
     require_no_foreign_restore,
     unfinished_run_error,
 )
@@ -52,6 +53,7 @@ from hasteward_standalone.mongo.collect.oplog import Renamer
 from hasteward_standalone.mongo.collect.privileges import MongoPrivileges
 from hasteward_standalone.mongo.collect.selection import READ_TWICE, saved_databases
 from hasteward_standalone.mongo.restore.copy import copy
+from hasteward_standalone.mongo.restore.inert import Expiries
 from hasteward_standalone.mongo.restore.kept_use import record_digests
 from hasteward_standalone.mongo.restore.limits import RestoreScope, scope_of
 from hasteward_standalone.mongo.restore.session import Session, exclusive, read_idle
@@ -61,6 +63,7 @@ from hasteward_standalone.mongo.restore.swap import kept_names, require_renamabl
 _PROGRESS_BYTES = 4 * MIB
 _DATABASE = re.compile(rb'[^/\\. "$\0]{1,63}')
 _RESERVED = {"admin", "config", "local", JOURNAL.database}
+_LATE_SERIES = "this time series was created while the backup was made"
 _DAMAGE_NOTE = (
     "the kept collections are read after the swap, and a damaged one can crash the server;"
     " --no-keep-old drops them unread"
@@ -73,23 +76,15 @@ def restore(
     client: Client,
     source: RestoreSource,
     options: RestoreOptions,
-    *,
-    with_admin: bool = False,
 ) -> RestoreOutcome:
-    """Restore a MongoDB backup: check, show the plan, load beside the live collections, and swap.
-
-    Collections in ``admin`` belong to the server's tools, so they are restored only if that database is
-    named, or `with_admin`.
-    """
+    """Restore a MongoDB backup: check, show the plan, load beside the live collections, and swap."""
     state = read_idle(context, client)
     if state.half_swapped:
         raise unfinished_run_error(state.half_swapped, client)
     pieces = _read_archive(context, source)
     stored = _take_prelude(pieces)
     is_saved_server = is_original(stored, state.listing)
-    saved = saved_databases(source.manifest, stored, options.databases)
-    by_default = saved if with_admin else saved - {"admin"}
-    wanted = sorted(set(options.databases) or by_default)
+    wanted = _wanted_databases(source, stored, options)
     if options.rename:
         # --as: the prelude, which lists the collections, is put back so that it is renamed with the rest.
         _require_new_database(state, options.rename)
@@ -104,6 +99,8 @@ def restore(
         renamer = Renamer(lambda name: None if name.owner in scope.skipped else name, lambda _: None)
         pieces = renamer.rename_all(itertools.chain([stored], pieces))
         stored = _take_prelude(pieces)
+    expiries = Expiries(scope.databases if options.is_copy else ())
+    stored = expiries.out_of_prelude(stored)
     staging = Staging(
         stored, scope.databases, context.run.job, accounts=scope.accounts, live_series=state.time_series
     )
@@ -120,10 +117,7 @@ def restore(
     )
     dropped = _time_series_to_drop(state, stored, record, force=options.force)
     plan = _plan(state, scope, record, options, dropped)
-    notes = [
-        *_notes_on_limits(state, source, stored, record),
-        *_notes(source, scope, record, saved - set(wanted)),
-    ]
+    notes = [*_notes_on_limits(state, source, stored, record), *_notes(source, scope, record)]
     if plan.gives_up and is_saved_server:
         since = source.manifest.started
         notes.insert(0, f"the target is the original server: any data newer than {since} is replaced too")
@@ -132,7 +126,7 @@ def restore(
     title = (
         f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster} in {client}"
     )
-    if not context.approve(replace(plan, title=title, notes=tuple(notes))):
+    if not context.approve(replace(plan, title=title, notes=tuple(notes), lacks=scope.lacks)):
         return RestoreOutcome(planned_only=True)
 
     with exclusive(context, client, rights, record.home, state) as session:
@@ -148,14 +142,30 @@ def restore(
             # These empty collections reveal it if somebody drops a database during the load.
             session.create({name: {} for name in staging.canaries})
             prelude = stored.without_validation(scope.validated if scope.relaxed else [])
-            _load(session, scope, staging, itertools.chain([prelude], pieces))
+            renamer = Renamer(
+                staging.stored, staging.written if scope.oplog else None, expiries.out_of_command
+            )
+            _load(session, scope, renamer.rename_all(itertools.chain([prelude], pieces)))
             goal = replace(_swap_goal(session, loading, staging, dropped), in_place=record.in_place)
             _require_empty_databases_still_empty(session.state, state, record)
             session.drop(staging.canaries)
         _replace_time_series(session, record, staging, dropped)
         record = _make_live(session, goal, planned=state, keep_old=options.keep_old)
-    checks = (f"the archive verified by digest in {client.place}",)
-    return RestoreOutcome(tuple(record.databases), kept_names(record), checks)
+    return RestoreOutcome(
+        tuple(record.databases),
+        kept_names(record),
+        checks=(f"the archive verified by digest in {client.place}",),
+        switched_off=expiries.switched_off,
+        lacks=tuple(Lack(LackKind.ROWS, str(name), _LATE_SERIES) for name in sorted(staging.left_out)),
+    )
+
+
+def _wanted_databases(source: RestoreSource, stored: Prelude, options: RestoreOptions) -> list[str]:
+    """Return the named databases, or else all, except an ``admin`` with nothing of the user's in it."""
+    saved = saved_databases(source.manifest, stored, options.databases)
+    if not any(name.database == "admin" and is_restorable(name) for name in stored.names):
+        saved.discard("admin")
+    return sorted(set(options.databases) or saved)
 
 
 def _replace_time_series(
@@ -237,7 +247,9 @@ def _rename_database(pieces: Iterator[Piece], database: str, to: str) -> Iterato
     """Return the archive with only the user collections of `database`, moved to the database `to` (--as)."""
 
     def move(name: CollectionName) -> CollectionName | None:
-        return CollectionName(to, name.collection) if name.database == database and is_live(name) else None
+        return (
+            CollectionName(to, name.collection) if name.database == database and is_restorable(name) else None
+        )
 
     return Renamer(move, lambda operation: move(operation.name)).rename_all(pieces)
 
@@ -356,25 +368,20 @@ def _notes_on_limits(
     return tuple(notes)
 
 
-def _notes(
-    source: RestoreSource, scope: RestoreScope, record: JournalRecord, skipped: set[str]
-) -> Iterator[str]:
-    """Yield the plan's notes on the space needed, the `skipped` databases, and the limits of this login."""
+def _notes(source: RestoreSource, scope: RestoreScope, record: JournalRecord) -> Iterator[str]:
+    """Yield the plan's notes on the space needed, and the limits of this login."""
     twice = " twice, and space for a copy of the live collections" if record.copies else ""
     yield (
         "free space is not checked:"
         f" the server needs {rounded_size(source.manifest.size)} and the indexes{twice}"
     )
-    if skipped:
-        yield f"in the snapshot, but not restored: {', '.join(sorted(skipped))}"
-    yield from (f"LEFT OUT, because this login cannot restore it: {what}" for what in scope.left_out)
     if scope.validated and not scope.relaxed:
         names = ", ".join(map(str, scope.validated))
         yield f"this login cannot bypass validators: the load fails if one rejects a document of {names}"
 
 
-def _load(session: Session, scope: RestoreScope, staging: Staging, pieces: Iterator[Piece]) -> None:
-    """Load the archive under its staging names with mongorestore, and warn of what was left out."""
+def _load(session: Session, scope: RestoreScope, pieces: Iterator[Piece]) -> None:
+    """Load the archive, which has its staging names, with mongorestore."""
     context = session.context
     context.reporter.emit(PhaseStarted("restore", f"loading {', '.join(scope.databases)}"))
     # by default, mongorestore skips the documents that a validator rejects
@@ -382,13 +389,7 @@ def _load(session: Session, scope: RestoreScope, staging: Staging, pieces: Itera
     flags = {BYPASS: scope.bypass, "--oplogReplay": scope.oplog, "--stopOnError": strict}
     options = list(session.memory_options)
     options += [flag for flag, is_set in flags.items() if is_set]
-    renamed = Renamer(staging.stored, staging.written if scope.oplog else None).rename_all(pieces)
-    session.load(renamed, *options, what="mongorestore")
-    for what in scope.left_out:
-        context.reporter.emit(Warned("restore.left_out", f"not restored: {what}"))
-    for name in sorted(staging.left_out):
-        text = f"time series {name} was created during the backup, and is not restored"
-        context.reporter.emit(Warned("restore.time_series", text))
+    session.load(pieces, *options, what="mongorestore")
 
 
 def _swap_goal(

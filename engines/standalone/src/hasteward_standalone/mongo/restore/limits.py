@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from hasteward import Manifest, Refused, RestoreOptions
+from hasteward import Lack, LackKind, Manifest, Refused, RestoreOptions
 from hasteward_standalone.mongo.collect.archive import ACCOUNTS, CollectionKind, CollectionName, Prelude
 from hasteward_standalone.mongo.collect.journal import JOURNAL
 from hasteward_standalone.mongo.collect.privileges import GRANT, MongoPrivileges
@@ -28,8 +29,8 @@ class RestoreScope:
     relaxed: bool = False
     #: the time series that are not restored
     skipped: Sequence[CollectionName] = ()
-    #: a description of everything that is not restored, including `skipped`
-    left_out: Sequence[str] = ()
+    #: everything that is not restored, including `skipped`
+    lacks: tuple[Lack, ...] = ()
 
 
 def scope_of(
@@ -49,21 +50,23 @@ def scope_of(
     writable = list(filter(rights.can_write, databases))
     if not writable:
         rights.require(databases)
-    left_out = [f"database {name}" for name in databases if name not in writable]
+    lacks = [_denied(f"database {name}") for name in databases if name not in writable]
     skipped = _time_series_to_skip(rights, stored, writable)
-    left_out += [f"the time series {name}" for name in skipped]
+    lacks += [_denied(f"the time series {name}") for name in skipped]
     if accounts:
-        left_out.append("users and roles")
+        lacks.append(_denied("users and roles"))
     # This login cannot replay the oplog. That loses something only if these databases were "written" during
     # the dump. The manifest lists them by their original names, not by the name from --as.
     sources = options.databases if options.rename else writable
     if stored.has_oplog and set(sources) & set(manifest.catalog.get("written", sources)):
-        left_out.append("the writes during the dump (the data may then be inconsistent)")
+        lacks.append(_denied("the writes during the dump"))
     if rights.sharded:
-        left_out.append("sharding (also after an undo)")
-    if left_out and not options.force:
+        lacks.append(
+            Lack(LackKind.OBJECT, "sharding", "copied collections are not sharded, even after an undo")
+        )
+    if lacks and not options.force:
         raise Refused(
-            f"this login cannot restore {'; '.join(left_out)}",
+            f"this login cannot restore {'; '.join(lack.name for lack in lacks)}",
             hint="--force leaves that out" + ("" if rights.sharded else f"; or {GRANT}"),
             code="restore.rights",
         )
@@ -73,7 +76,7 @@ def scope_of(
         [] if bypass else [collection.name for collection in chosen if collection.options.get("validator")]
     )
     if options.force:
-        left_out += [f"the validation of {name} (its validationLevel becomes off)" for name in validated]
+        lacks += map(_without_validation, validated)
     return RestoreScope(
         writable,
         accounts=False,
@@ -82,7 +85,21 @@ def scope_of(
         validated=validated,
         relaxed=options.force,
         skipped=skipped,
-        left_out=left_out,
+        lacks=tuple(lacks),
+    )
+
+
+def _denied(name: str) -> Lack:
+    return Lack(LackKind.OBJECT, name, f"this login cannot restore that; {GRANT}")
+
+
+def _without_validation(name: CollectionName) -> Lack:
+    command = json.dumps({"collMod": name.collection, "validationLevel": "strict"})
+    return Lack(
+        LackKind.OBJECT,
+        f"the validation of {name}",
+        "this login cannot bypass it, so its validationLevel becomes off",
+        f"db.getSiblingDB({json.dumps(name.database)}).runCommand({command})",
     )
 
 

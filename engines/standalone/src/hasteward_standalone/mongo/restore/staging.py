@@ -14,7 +14,7 @@ from hasteward_standalone.mongo.collect.archive import (
     CollectionName,
     Prelude,
 )
-from hasteward_standalone.mongo.collect.journal import NEW, is_live
+from hasteward_standalone.mongo.collect.journal import NEW, is_restorable
 from hasteward_standalone.mongo.collect.oplog import Operation
 from hasteward_standalone.mongo.restore.swap import free_name, views_of
 
@@ -51,7 +51,9 @@ class Staging:
         self._prefix = NEW + job
         self._accounts = accounts
         chosen = [
-            entry for entry in stored.collections if entry.name.database in databases and is_live(entry.name)
+            entry
+            for entry in stored.collections
+            if entry.name.database in databases and is_restorable(entry.name)
         ]
         self._stored_views = {entry.name for entry in chosen if entry.kind is CollectionKind.VIEW}
         self._taken: set[CollectionName] = set()
@@ -108,7 +110,7 @@ class Staging:
 
         A time series that was created during the dump is added to `left_out` instead.
         """
-        if name.database not in self._databases or not is_live(name):
+        if name.database not in self._databases or not is_restorable(name):
             return None
         # A time series X has its documents in system.buckets.X, whose `owner` is X. Others own themselves.
         series = name.owner
