@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import http.client
+import os
 import re
 import subprocess
 from collections.abc import Iterator
@@ -105,6 +106,19 @@ def test_no_route_answers_another_site(
     console: Console, routes: list[tuple[str, str]], headers: dict[str, str]
 ) -> None:
     assert statuses(console, routes, "", Cookie=session(console, OPERATE), **headers) == {403}
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can act as another user")
+def test_a_cookie_that_another_user_of_the_machine_has_caught_is_useless(console: Console) -> None:
+    port = console.url.rpartition(":")[2]
+    request = f"GET / HTTP/1.0\r\nHost: 127.0.0.1:{port}\r\nCookie: {session(console, OPERATE)}\r\n\r\n"
+    send = ["bash", "-c", f"exec 3<>/dev/tcp/127.0.0.1/{port} && cat >&3 && head -n 1 <&3"]
+
+    answers = [
+        subprocess.check_output(send, input=request, text=True, user=uid, cwd="/") for uid in (0, 65534)
+    ]
+
+    assert [answer.split()[1] for answer in answers] == ["200", "401"]
 
 
 def test_another_site_may_link_to_a_page_but_a_cookie_alone_posts_nothing(

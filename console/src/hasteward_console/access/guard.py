@@ -15,6 +15,7 @@ from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from hasteward_console.access.logins import Logins, User
+from hasteward_console.access.peers import peer_uid
 from hasteward_console.model.problem import Denied
 
 BODY_BYTES = 16 * 1024
@@ -140,7 +141,7 @@ class Guard:
                 hint = "ask for a role; the console grants it with --proxy-user"
                 raise Denied(HTTPStatus.FORBIDDEN, "console.role", f"{name} has no role here", hint)
         if user is None and token is None:
-            user = self.logins.by_session(request.cookies.get(cookie_name(request), ""))
+            user = self.logins.by_session(request.cookies.get(cookie_name(request), ""), peer_uid(request))
         if user is None:
             hint = "send the header `Authorization: Bearer TOKEN`"
             raise Denied(HTTPStatus.UNAUTHORIZED, "console.login", "a login is required", hint)

@@ -148,6 +148,15 @@ class Proxy:
         return None
 
 
+@dataclass(frozen=True, slots=True)
+class _Session:
+    """The digest of a session's token, when it expires, and the Unix user of its client if that is local."""
+
+    token: bytes
+    end: float
+    uid: int | None
+
+
 class Logins:
     """The tokens and the sessions of browsers. A session ends with its token, or with the console."""
 
@@ -155,27 +164,29 @@ class Logins:
         """`tokens` returns the current users by token digest. It is called for every lookup."""
         self.proxy = proxy
         self._tokens = tokens
-        #: the token's digest and the expiry time, by the digest of the session's secret
-        self._sessions: dict[bytes, tuple[bytes, float]] = {}
+        #: by the digest of the session's secret
+        self._sessions: dict[bytes, _Session] = {}
 
     def by_token(self, token: str) -> User | None:
         """Return the owner of a token."""
         return self._tokens().get(digest(token))
 
-    def by_session(self, secret: str) -> User | None:
-        """Return the session's user, or None if the session is unknown or expired, or its token removed."""
-        token, end = self._sessions.get(digest(secret), (b"", 0.0))
-        return self._tokens().get(token) if time.time() < end else None
+    def by_session(self, secret: str, uid: int | None = None) -> User | None:
+        """Return the session's user; None if it is unknown, expired, another `uid`'s, or lacks its token."""
+        session = self._sessions.get(digest(secret))
+        if session is None or session.uid != uid or time.time() >= session.end:
+            return None
+        return self._tokens().get(session.token)
 
-    def open(self, token: str) -> str:
-        """Open a session and return its secret, or "" if the token is not valid."""
+    def open(self, token: str, uid: int | None = None) -> str:
+        """Open a session for the client with this Unix `uid`. Return its secret; "" for a wrong token."""
         if self.by_token(token) is None:
             return ""
-        sessions_of_token = [key for key, (owner, _) in self._sessions.items() if owner == digest(token)]
+        sessions_of_token = [key for key, session in self._sessions.items() if session.token == digest(token)]
         if len(sessions_of_token) >= _MAX_SESSIONS_PER_TOKEN:
             del self._sessions[sessions_of_token[0]]
         secret = secrets.token_urlsafe(32)
-        self._sessions[digest(secret)] = digest(token), time.time() + SESSION_SECONDS
+        self._sessions[digest(secret)] = _Session(digest(token), time.time() + SESSION_SECONDS, uid)
         return secret
 
     def close(self, secret: str) -> None:

@@ -10,6 +10,7 @@ from fastapi import APIRouter, Query, Request, Response
 import hasteward as hw
 from hasteward_console.access.guard import cookie_name
 from hasteward_console.access.logins import SESSION_SECONDS, Logins
+from hasteward_console.access.peers import peer_uid
 from hasteward_console.model import figures, time_line
 from hasteward_console.model.overview import Cluster
 from hasteward_console.sites.base import RUNS_SEARCHED, Listing, Site
@@ -44,7 +45,7 @@ def login(logins: Logins) -> APIRouter:
         target = fields.get("target", "")
         if not _OWN_PATH.fullmatch(target):
             target = "/"
-        secret = logins.open(fields.get("token", "").strip())
+        secret = logins.open(fields.get("token", "").strip(), peer_uid(request))
         if not secret:
             return page(request, "login", HTTPStatus.UNAUTHORIZED, target=target, wrong=True)
         response = redirect(target)
