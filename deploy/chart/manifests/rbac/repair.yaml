@@ -53,6 +53,10 @@ rules:
   - apiGroups: [clinic.hasteward.prplanit.com]
     resources: [databaserestores/status]
     verbs: [patch]
+  # A DatabaseRestore gets no backup that is older than its namespace.
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [get]
   # The clusters of the other engines, for `get status`.
   - apiGroups: [k8s.mariadb.com]
     resources: [mariadbs]

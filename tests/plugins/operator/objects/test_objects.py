@@ -26,7 +26,7 @@ from hasteward.cli.main import main
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, Refused
 from hasteward.domain.events import Gap
-from hasteward.ports.kubernetes import EVENTS, LEASES, SECRETS, ApiNotFound, Json, Resource
+from hasteward.ports.kubernetes import EVENTS, LEASES, NAMESPACES, SECRETS, ApiNotFound, Json, Resource
 from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
 from hasteward.testing.faults import Killed
@@ -378,6 +378,22 @@ def test_a_restore_without_the_rows_of_an_unread_table_succeeds_and_names_their_
     assert f"--snapshot {site.snapshot[:8]} --database box --table log --replace-table" in partial["message"]
     (lack,) = partial["lacks"]
     assert (partial["plan"]["lacks"], lack.startswith("the rows of box.log: ")) == ([lack], True)
+
+
+def test_a_backup_that_is_older_than_its_namespace_needs_an_administrators_consent(site: Site) -> None:
+    site.wait(60)
+    site.api.add(NAMESPACES, {"metadata": {"name": "db", "creationTimestamp": stamp(site.clock.now())}})
+
+    for name, spec in {"newest": {}, "named": {"snapshot": site.snapshot}}.items():
+        refused = site.done(RESTORES, name, **spec)
+        assert (reason(refused), "plan" in refused) == (("Failed", "PlanFailed"), False)
+        assert f"kubectl annotate namespace db {PREFIX}restore-to=db" in refused["message"]
+    site.done(BACKUPS, "own")
+    assert site.done(RESTORES, "of-own")["phase"] == "AwaitingConfirmation"
+
+    site.api.patch(NAMESPACES, "", "db", {"metadata": {"annotations": {f"{PREFIX}restore-to": "db"}}})
+    site.done(RESTORES, "allowed", snapshot=site.snapshot)
+    assert (site.confirm("allowed")["phase"], site.servers.live) == ("Succeeded", GOOD)
 
 
 def test_a_failed_plan_can_be_corrected(site: Site) -> None:

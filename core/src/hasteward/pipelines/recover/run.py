@@ -117,6 +117,8 @@ def recover(
         if options.keep or route.point.outdated is None:
             raise
         return _restore_newer_backup(history, request, route.point)
+    if planned.base:
+        request.require_allowed(snapshot_by_id(history.listing, planned.base).snapshot)
     replayed = recovery.replay(planned, spare)
     if replayed is None:
         outcome = RestoreOutcome(planned_only=True)

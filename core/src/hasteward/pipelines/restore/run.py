@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -62,7 +62,7 @@ class RestoreParameters:
     `lineage` records which cluster the data came from. `selection` is what the cluster's backups are known to
     hold. `plain_command` is `command` without the options of this restore. `point` is set if a recovery has
     chosen the snapshot, and has reported what it passes over. `base_gaps` are the gaps of the backup that the
-    recovery began with.
+    recovery began with. `require_allowed` raises if whoever asks may not have a snapshot.
     """
 
     snapshot: str = LATEST
@@ -75,6 +75,7 @@ class RestoreParameters:
     point: RecoveryPoint | None = None
     repository_flags: tuple[str, ...] = ()
     base_gaps: tuple[BackupGap, ...] = ()
+    require_allowed: Callable[[Snapshot], None] = lambda _: None
 
     def line_about(self, data: PassedOver) -> str:
         """Return the line that says why data is passed over, with commands that can be pasted."""
@@ -265,6 +266,7 @@ class _RestoreRun:
             table=options.table,
             holdings=holdings,
         )
+        request.require_allowed(point.entry.snapshot)
         self._report(point)
         if not self.by_id:
             self._check_size(point.entry)

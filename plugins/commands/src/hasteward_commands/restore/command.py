@@ -260,7 +260,7 @@ COMMAND = Command(
     ),
     exit_codes={
         **WORK_CODES,
-        ExitCode.PARTIAL: "restored, but without a table's unreadable rows, or an index, constraint or view",
+        ExitCode.PARTIAL: "restored, but something is lacking, which the result lists",
         ExitCode.UNPROVEN: "the stored data does not match its checksums",
     },
     notes={

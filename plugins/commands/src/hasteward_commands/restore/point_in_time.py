@@ -92,7 +92,7 @@ class PointInTimeRequest(RestoreRequest):
 
             source = self.options.from_cluster
             history = ClusterHistory(engine, context, self.cluster.cluster, repository, source=source)
-            result = recover(history, self._parameters(run), recovery_options, spare)
+            result = recover(history, self._parameters(run, context), recovery_options, spare)
         last_commit = result.last_commit
         server = result.server
         recovery = PointInTimeData(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
+from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.adapters.lineage import default_lineage
@@ -27,7 +28,9 @@ from hasteward_commands.restore.guards import guarded_context
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.domain.recovery.request import PassedOver
+    from hasteward.domain.snapshots.listing import Snapshot
     from hasteward.plugins import Engine
+    from hasteward.ports.context import EngineContext
     from hasteward.ports.repository import Repository
 
 
@@ -187,10 +190,10 @@ class RestoreRequest:
             repository_errors_first(repository, InvalidInput),
             guarded_context(self.owner, run, self.cluster) as context,
         ):
-            result = restore(engine, context, cluster, repository, self._parameters(run))
+            result = restore(engine, context, cluster, repository, self._parameters(run, context))
             return self._data(run, engine, result)
 
-    def _parameters(self, run: Execution) -> RestoreParameters:
+    def _parameters(self, run: Execution, context: EngineContext) -> RestoreParameters:
         """Return the parameters for the restore pipeline. It is `agreed` by ``--yes`` or ``--confirm``."""
         return RestoreParameters(
             snapshot=self.snapshot,
@@ -203,7 +206,17 @@ class RestoreRequest:
                 "restore", flags=(*self.cluster.flags, *self.repository.words)
             ),
             repository_flags=self.repository.words,
+            require_allowed=partial(self._require_allowed, context),
         )
+
+    def _require_allowed(self, context: EngineContext, snapshot: Snapshot) -> None:
+        """Raise Refused if the run is a DatabaseRestore's, whose tenant may not have `snapshot`."""
+        if self.owner:
+            from hasteward_commands.restore.former_tenants import require_present_tenant
+
+            target = self.cluster.cluster
+            source = self.options.from_cluster or target
+            require_present_tenant(context.kubernetes, source.namespace, target.namespace, snapshot)
 
     def _data(self, run: Execution, engine: Engine, result: RestoreResult) -> RestoreData:
         """Convert the pipeline's result to the command's, and add the commands that may follow.
