@@ -26,8 +26,6 @@ DATA: Final = f"{SCRATCH}/data"
 _OPTIONS: Final = (
     *QUIET,
     "--wsrep-on=OFF",
-    "--skip-slave-start",
-    "--skip-symbolic-links",
     "--innodb-buffer-pool-load-at-startup=OFF",
 )
 #: Root's password may have changed since the capture, and the dump must have root as it was. So we add an

@@ -50,13 +50,14 @@ from hasteward_sql.mysql.dump.inventory import Definition, Digests, DumpInventor
 from hasteward_sql.mysql.dump.run import dump
 from hasteward_sql.mysql.facts.compatibility import without_default_role
 from hasteward_sql.mysql.facts.manifest import catalog_of, has_exact_floats
+from hasteward_sql.mysql.facts.reach import SCRATCH_OPTIONS
 from hasteward_sql.mysql.facts.rejections import object_failed
 from hasteward_sql.mysql.restore.run import restore
 from hasteward_sql.mysql.scratch_programs import find_server, short_release
 
 _USER: Final = "root"
-#: the options of a server that opens no port, runs no events and writes no binary log
-QUIET: Final = ("--skip-networking", "--event-scheduler=OFF", "--skip-log-bin", "--loose-mysqlx=OFF")
+#: the options of a server that opens no port, writes no binary log, and does nothing by itself
+QUIET: Final = ("--skip-networking", "--skip-log-bin", "--loose-mysqlx=OFF", *SCRATCH_OPTIONS)
 #: prepares the folder $d for a server, and for clients that have it as their HOME
 PREPARE_FOLDER: Final = r"""
 mkdir -m 700 "$d/tmp" || exit 1
@@ -79,15 +80,15 @@ done
 # shellcheck disable=SC2086  # $o is a list of options
 #: Arguments: the folder, the flavour, the server program, the options with which the data directory is
 #: created as one word, the server's options. Clients find the socket through the option file in HOME, which
-#: overrides those of the machine. Without symbolic links, MariaDB ignores a DATA DIRECTORY. MySQL does not
-#: start if the folder that its package has for secure_file_priv is missing.
+#: overrides those of the machine. MySQL does not start if
+#: the folder that its package has for secure_file_priv is missing.
 _START = (
     SERVER_FUNCTIONS
     + "d=$1 f=$2 s=$3 o=$4; shift 4; set -f"
     + PREPARE_FOLDER
     + r"""
 if [ "$f" = MariaDB ]; then
-  set -- --skip-symbolic-links "$@"
+  set -- --secure-file-priv="$d/tmp" "$@"
   b=${s%/*} b=${b%/*}
   PATH=${s%/*}:$b/bin:$b/scripts:$PATH
   i=mariadb-install-db; command -v "$i" >/dev/null || i=mysql_install_db

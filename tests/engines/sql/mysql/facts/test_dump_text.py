@@ -10,7 +10,6 @@ from hasteward_sql.mysql.facts.program_rewrite import Rewrite, definers_in
 from hasteward_sql.mysql.facts.table_filter import (
     detached_definition,
     only_table,
-    redirect_sequences,
     with_definitions,
 )
 
@@ -56,7 +55,6 @@ def test_a_definition_loses_what_ties_it_to_other_tables_and_texts_stay() -> Non
     ) % comment
     plain = b"CREATE TABLE `t` (\n  `id` int%b,\n  CHECK (`id` > 0)\n);\n" % comment
     assert detached_definition(create, checks_named=False) == plain
-    assert redirect_sequences(create, old="s", new="z") == create.replace(b"`s`.", b"`z`.", 1)
 
 
 def program(body: bytes, settings: bytes = b"") -> bytes:
@@ -64,28 +62,26 @@ def program(body: bytes, settings: bytes = b"") -> bytes:
 
 
 @pytest.mark.parametrize(
-    ("settings", "body", "sure"),
+    ("settings", "body"),
     [
-        (b"", b"DELETE FROM @.t WHERE @ . t.n = other.shop", True),
-        (b"", b"SELECT shop.n FROM @.shop JOIN (@.t) ON shop.n = @.f()", True),
-        (b"", b"SELECT 1 FROM x AS shop, shop.t", False),
-        (b"", b"PREPARE s FROM 'DELETE FROM shop.t'", False),
-        (b"", b"SELECT 'it\\'s', 1 /* shop.t' */ FROM @.t -- shop.t'\n, @.u", True),
-        (b"", b"SELECT ';;\nDELIMITER ;\nCREATE DEFINER=`x`@`y` EVENT e PRESERVE ENABLE' FROM @.t", True),
-        (b"/*!50003 SET sql_mode = 'NO_BACKSLASH_ESCAPES' */ ;\n", b"SELECT '\\' FROM @.t, 'x'", True),
-        (b"/*!50003 SET character_set_client = sjis */ ;\n", b"SELECT '\x95\\' FROM @.t, 'x'", True),
+        (b"", b"DELETE FROM @.t WHERE @ . t.n = other.shop"),
+        (b"", b"SELECT shop.n FROM @.shop JOIN (@.t) ON shop.n = @.f()"),
+        (b"", b"SELECT 1 FROM x AS shop, shop.t"),
+        (b"", b"PREPARE s FROM 'DELETE FROM shop.t'"),
+        (b"", b"SELECT 'it\\'s', 1 /* shop.t' */ FROM @.t -- shop.t'\n, @.u"),
+        (b"", b"SELECT ';;\nDELIMITER ;\nCREATE DEFINER=`x`@`y` EVENT e PRESERVE ENABLE' FROM @.t"),
+        (b"/*!50003 SET sql_mode = 'NO_BACKSLASH_ESCAPES' */ ;\n", b"SELECT '\\' FROM @.t, 'x'"),
+        (b"/*!50003 SET character_set_client = sjis */ ;\n", b"SELECT '\x95\\' FROM @.t, 'x'"),
     ],
 )
-def test_a_program_names_the_new_schema_or_is_reported(settings: bytes, body: bytes, sure: bool) -> None:
+def test_a_program_names_the_new_schema_where_it_certainly_means_the_old(
+    settings: bytes, body: bytes
+) -> None:
     def with_name(name: bytes) -> bytes:
         return program(body.replace(b"@.", name + b".").replace(b"@ .", name + b" ."), settings)
 
-    done = Rewrite("shop", "co`py", tables=["t"], switch_off=True).apply(with_name(b"shop"))
-    assert (done.text, done.events, done.unsure) == (
-        with_name(b"`co``py`"),
-        {},
-        () if sure else ("procedure p",),
-    )
+    done = Rewrite("shop", "co`py", switch_off=True).apply(with_name(b"shop"))
+    assert (done.text, done.events) == (with_name(b"`co``py`"), {})
     assert definers_in(done.text) == {("u", "%")}
 
 

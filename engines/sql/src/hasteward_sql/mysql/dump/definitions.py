@@ -5,8 +5,9 @@ Every function keeps the numbers of the lines, by which a client reports its err
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Mapping
-from itertools import chain
+from itertools import chain, pairwise
 
 from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX
 from hasteward_sql.mysql.collect.views import view_names_in
@@ -16,6 +17,7 @@ from hasteward_sql.mysql.facts.scanner import scan
 
 #: a kind in lower case, and a name
 Title = tuple[str, str]
+_VIEW_START = re.compile(rb"/\*!50001 CREATE ALGORITHM=\w+ \*/(?=\n\Z)")
 
 
 def _is_invalid_view(statement: Statement) -> bool:
@@ -35,15 +37,22 @@ def _joined(parts: Iterable[Statement]) -> bytes:
     return b"".join(chain.from_iterable(statement.tokens for statement in parts))
 
 
-def without(text: bytes, titles: Collection[Title]) -> bytes:
-    """Return dumped programs or views without the objects whose kind and name are in `titles`."""
+def without(text: bytes, titles: Collection[Title], *, may_drop: bool = False) -> bytes:
+    """Return dumped programs or views without the objects whose kind and name are in `titles`.
+
+    mysqldump drops a view before it creates it, so a view in its form is left out only with `may_drop`.
+    """
     if not titles:
         return text
     head, *rest = statements(text)
-    for statement in rest:
-        # mysqldump spreads a view over several comments, which cannot be cut apart
-        if statement.title() in titles and not statement.tokens[0].startswith(b"/*"):
-            _make_no_op(statement)
+    for previous, statement in pairwise([head, *rest]):
+        is_of_dump_program = statement.tokens[0].startswith(b"/*")
+        if statement.title() not in titles or (is_of_dump_program and not may_drop):
+            continue
+        if is_of_dump_program:  # the view begins on the line before
+            settings = b"".join(previous.tokens[previous.end :])
+            previous.tokens[previous.end :] = [_VIEW_START.sub(b"", settings)]
+        _make_no_op(statement)
     return _joined([head, *rest])
 
 

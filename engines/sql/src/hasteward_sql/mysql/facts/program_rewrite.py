@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -45,8 +45,10 @@ _LOOKAHEAD = 4
 #: After these keywords, ``a.b`` is an object of schema ``a``, and not a column of table ``a``
 _BEFORE_OBJECT = re.compile(
     rb"FROM|JOIN|STRAIGHT_JOIN|INTO|INSERT|REPLACE|UPDATE|IGNORE|TABLE|TRUNCATE|EXISTS|CALL|TRIGGER|FOR"
-    rb"|NEXTVAL|LASTVAL|SETVAL"
+    rb"|USING|LOW_PRIORITY|HIGH_PRIORITY|DELAYED|VIEW|EVENT|PROCEDURE|FUNCTION|SEQUENCE|TO|REFERENCES"
 )
+#: The same with a bracket in between. REPLACE, INSERT and TRUNCATE are then functions.
+_BEFORE_BRACKET = re.compile(rb"FROM|JOIN|STRAIGHT_JOIN|UPDATE|NEXTVAL|LASTVAL|SETVAL")
 
 
 class ProgramTitle(NamedTuple):
@@ -150,21 +152,18 @@ class Rewritten:
     text: bytes
     #: The events that are disabled but may have been enabled in the source, each with its definer.
     events: Mapping[str, User | None]
-    #: The programs that may still refer to the old schema.
-    unsure: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Rewrite:
     """The changes to make in stored programs and views.
 
-    References to the schema `old`, which has `tables`, become references to `new`. `definers` maps accounts
+    References to the schema `old` become references to `new`. `definers` maps accounts
     to their replacements. With `switch_off`, enabled events are disabled.
     """
 
     old: str = ""
     new: str = ""
-    tables: Collection[str] = ()
     ignore_case: bool = False
     switch_off: bool = False
     definers: Mapping[User, User] = field(default_factory=dict)
@@ -175,7 +174,6 @@ class Rewrite:
         """Replace the definers, the status of events and the schema's name in the programs or views."""
         output = []
         disabled_events = {}
-        unsure = []
         for statement in statements(text):
             if statement.definer and statement.definer in self.definers:
                 statement.definer = self.definers[statement.definer]
@@ -188,19 +186,17 @@ class Rewrite:
                 if is_off:
                     disabled_events[name] = statement.definer
             if self.old:
-                is_complete = self._rename_schema(statement)
-                if not is_complete and kind != "view":
-                    unsure.append(f"{kind} {name}")
+                self._rename_schema(statement)
             output += statement.tokens
-        return Rewritten(b"".join(output), disabled_events, tuple(unsure))
+        return Rewritten(b"".join(output), disabled_events)
 
     def _is_old_schema(self, name: str) -> bool:
         return name.lower() == self.old.lower() if self.ignore_case else name == self.old
 
-    def _rename_schema(self, statement: Statement) -> bool:
+    def _rename_schema(self, statement: Statement) -> None:
         """Replace the old schema with the new schema in the qualified names of `statement`, in place.
 
-        Return False if a reference to the old schema may remain: in an ambiguous name, or in a string.
+        A reference may remain in an ambiguous name, or in a string.
         """
         positions = statement.code()
         words = [statement.tokens[position].upper() for position in positions] + [b""] * _LOOKAHEAD
@@ -211,23 +207,12 @@ class Rewrite:
         ]
         # A mention without a dot after it shows that a table, alias or variable has the name of the schema.
         is_ambiguous = any(words[index + 1] != b"." for index in mentions)
-        is_complete = True
         for index in mentions:
             starts_qualified_name = words[index + 1] == b"." and words[index - 1] != b"."
             if not starts_qualified_name:
                 continue
-            if not is_ambiguous or _is_schema_qualifier(words, index):
+            if not is_ambiguous or is_schema_qualifier(words, index):
                 statement.tokens[positions[index]] = self._new_schema_token(statement)
-            elif statement.name(statement.tokens[positions[index + 2]]) in self.tables:
-                is_complete = False
-        return is_complete and not self._has_old_schema_in_string(statement)
-
-    def _has_old_schema_in_string(self, statement: Statement) -> bool:
-        """Return whether a string literal refers to the old schema, as the SQL for a PREPARE may."""
-        flags = re.IGNORECASE if self.ignore_case else 0
-        reference = re.compile(rf"\b{re.escape(self.old)}[`\"]?\.", flags)
-        strings = (token for token in statement.tokens if token[:1] in {b"'", b'"'})
-        return any(reference.search(string.decode(statement.codec, "replace")) for string in strings)
 
     def _new_schema_token(self, program: Statement) -> bytes:
         """Return the quoted name of the new schema in the program's character set, or raise InvalidInput."""
@@ -241,15 +226,17 @@ class Rewrite:
             ) from None
 
 
-def _is_schema_qualifier(words: list[bytes], index: int) -> bool:
+def is_schema_qualifier(words: list[bytes], index: int) -> bool:
     """Return whether the ``a.b`` at `index` certainly means ``schema.object``, and not ``table.column``.
 
     That is so after a keyword such as FROM, and in ``a.b.c``, ``a.b(...)`` and ``a.b FOR EACH``.
     """
     preceding = (word for word in reversed(words[:index]) if word != b"(")
-    if _BEFORE_OBJECT.fullmatch(next(preceding, b"")):
-        return True
+    keywords = _BEFORE_BRACKET if words[index - 1] == b"(" else _BEFORE_OBJECT
     following = words[index + 3 : index + 5]
+    # ON DUPLICATE KEY UPDATE is followed by an assignment to a column.
+    if keywords.fullmatch(next(preceding, b"")) and following[0] != b"=":
+        return True
     return following[0] in {b".", b"("} or following == [b"FOR", b"EACH"]
 
 

@@ -6,7 +6,6 @@ import re
 from collections.abc import Callable, Collection, Iterator
 
 from hasteward import Unproven
-from hasteward_sql.mysql.facts.quoting import identifier
 from hasteward_sql.mysql.facts.scanner import (
     ANY_NAME,
     NAME,
@@ -33,7 +32,6 @@ FOREIGN_KEY = re.compile(
 )
 _CHECK_NAME = re.compile(rb"\ACONSTRAINT %b (?=CHECK )" % NAME)
 _SEQUENCE_DEFAULT = re.compile(rb"(%b|%b)| DEFAULT nextval\(%b\.%b\)" % (NAME, TEXT, NAME, NAME))
-_SEQUENCE_CALL = re.compile(rb"%b|%b|(\b(?:next|last|set)val\()(%b)(?=\.)" % (NAME, TEXT, NAME))
 
 
 def with_definitions(chunks: Chunks, change: Callable[[bytes], bytes]) -> Iterator[bytes]:
@@ -76,6 +74,11 @@ def without_views(chunks: Chunks) -> Iterator[bytes]:
     return _filter_tables(chunks, lambda _: True)
 
 
+def without_tables(chunks: Chunks, tables: Collection[str]) -> Iterator[bytes]:
+    """Yield the dump without these tables."""
+    return _filter_tables(chunks, lambda name: name not in tables)
+
+
 def only_table(chunks: Chunks, table: str, sequences: Collection[str] = ()) -> Iterator[bytes]:
     """Yield the dump with only `table` and `sequences`. Raise Unproven if the table is not in it.
 
@@ -90,19 +93,6 @@ def only_table(chunks: Chunks, table: str, sequences: Collection[str] = ()) -> I
     yield from _filter_tables(chunks, wants)
     if table not in seen:
         raise Unproven(f"the manifest lists table {table}, and the dump has no heading for it")
-
-
-def redirect_sequences(definition: bytes, *, old: str, new: str) -> bytes:
-    """Return CREATE TABLE with column defaults that use the sequences of schema `new` instead of `old`."""
-    old_name = identifier(old).encode()
-    new_name = identifier(new).encode()
-
-    def redirect(match: re.Match[bytes]) -> bytes:
-        # Strings and quoted names match too, without groups, so that nothing inside them is changed.
-        function, schema = match.groups()
-        return function + new_name if schema == old_name else match[0]
-
-    return _SEQUENCE_CALL.sub(redirect, definition)
 
 
 def detached_definition(definition: bytes, *, checks_named: bool) -> bytes:

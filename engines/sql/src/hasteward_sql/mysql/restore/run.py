@@ -118,7 +118,9 @@ def restore(
         context.reporter.emit(Warned("restore.converted", text))
     checks += [*outcome.checks, *counters.raised]
     skipped = (*skipped_objects(doubted_tables, options), *omissions.skipped)
-    return replace(outcome, checks=tuple(checks), skipped=skipped)
+    inert = target.items[0].inert
+    switched_off = (*outcome.switched_off, *(inert.boundary.off.values() if inert else ()))
+    return replace(outcome, checks=tuple(checks), skipped=skipped, switched_off=switched_off)
 
 
 def _outcome(loading: LoadState, *, restored: tuple[str, ...], kept: tuple[str, ...] = ()) -> RestoreOutcome:
@@ -490,7 +492,8 @@ def _compare_object_counts(
     for item in items:
         expected = item.entry.get("counts")
         actual = schemas[item.names.live].counts
-        if expected is not None and actual != dict(expected):
+        is_whole = not (item.inert and item.inert.boundary.off)
+        if is_whole and expected is not None and actual != dict(expected):
             differing = ", ".join(
                 f"{actual.get(kind, 0)} of {number} {kind}"
                 for kind, number in expected.items()

@@ -48,10 +48,12 @@ from hasteward_sql.mysql.facts.scanner import Chunks
 from hasteward_sql.mysql.facts.table_filter import (
     detached_definition,
     only_table,
-    redirect_sequences,
     with_definitions,
+    without_tables,
 )
 from hasteward_sql.mysql.facts.table_offsets import Span
+from hasteward_sql.mysql.restore.inert.programs import leave_out_programs
+from hasteward_sql.mysql.restore.inert.tables import InertTables
 from hasteward_sql.mysql.restore.load.empty_schema import abandon_schema, is_linked, marked_sql, stands_alone
 from hasteward_sql.mysql.restore.load.generated_columns import recompute_generated_columns
 from hasteward_sql.mysql.restore.load.parallel import SchemaLoader, index_work, short_upload_limit
@@ -91,6 +93,8 @@ class RestoreItem:
     replaces_rows: bool = False
     #: the damaged tables that are taken out of the live schema first; `live` is without them
     damaged: tuple[DamagedTable, ...] = ()
+    #: set in a copy; `entry` is then without the tables that the copy leaves out
+    inert: InertTables | None = None
 
 
 @dataclass(slots=True)
@@ -197,6 +201,8 @@ def _load_sections(
                 continue
             texts = loading.definitions.setdefault(item.names.live, {})
             texts[section.kind] = _rewritten(context, item, _join_chunks(chunks), loading)
+    if inert := items[0].inert:
+        leave_out_programs(inert.boundary, loading.definitions)
     _store_definitions(context, server, items, loading)
 
 
@@ -511,7 +517,7 @@ def _join_chunks(chunks: Chunks) -> bytes:
 def _rewritten(context: EngineContext, item: RestoreItem, text: bytes, loading: LoadState) -> bytes:
     """Apply the item's rewrite, if any, to dumped programs or views.
 
-    Record the events that end up disabled, and warn about programs that may still use the old schema name.
+    Record the events that end up disabled.
     """
     if item.rewrite is None:
         return text
@@ -523,9 +529,6 @@ def _rewritten(context: EngineContext, item: RestoreItem, text: bytes, loading: 
         events = ", ".join(result.events)
         warning = f"events of {live} stay off, because it is unknown whether they were enabled: {events}"
         context.reporter.emit(Warned("restore.events", f"{warning}; enable those that should run"))
-    if result.unsure:
-        warning = f"these programs of {live} may still use schema {item.name}: {', '.join(result.unsure)}"
-        context.reporter.emit(Warned("restore.old_name", f"{warning}; review them before you run them"))
     return result.text
 
 
@@ -567,8 +570,7 @@ def _adapters(
         steps.append(partial(item.belongings.find_incoming, table=(item.name, item.table)))
     if item.table:
         steps.append(partial(only_table, table=item.table, sequences=item.entry.get("sequences", ())))
-    if change := _definition_editor(server, item):
-        steps.append(partial(with_definitions, change=change))
+    steps += _table_editors(server, item)
     if deferred := _deferred_keys(source, item):
         steps.append(partial(redirect_keys, targets={key.target for key in deferred}))
     if server.galera:
@@ -591,19 +593,21 @@ def _apply_adapters(adapters: Sequence[Callable[[Chunks], Chunks]], chunks: Chun
     return chunks
 
 
-def _definition_editor(server: Server, item: RestoreItem) -> Callable[[bytes], bytes] | None:
-    """Return the function that edits each CREATE TABLE of `item`, or None if no edit is needed.
+def _table_editors(server: Server, item: RestoreItem) -> Iterator[Callable[[Chunks], Chunks]]:
+    """Yield the filters that leave out tables of `item`, or edit each CREATE TABLE.
 
-    A dropped table loses its foreign keys until it is live. Any other single table is detached from other
-    tables for good. In a renamed schema of MariaDB, defaults must use the sequences of the copy.
+    A copy loses its ties to the outside. A dropped table loses its foreign keys until it is live. Any other
+    single table is detached from other tables for good.
     """
+    if item.inert:
+        if item.inert.left_out:
+            yield partial(without_tables, tables=item.inert.left_out)
+        yield partial(with_definitions, change=item.inert.edit)
     if item.belongings:
-        return item.belongings.take_from
-    if item.table:
-        return partial(detached_definition, checks_named=server.flavour is Flavour.MARIADB)
-    if item.rewrite and item.rewrite.old and server.flavour is Flavour.MARIADB:
-        return partial(redirect_sequences, old=item.name, new=item.names.live)
-    return None
+        yield partial(with_definitions, change=item.belongings.take_from)
+    elif item.table:
+        detach = partial(detached_definition, checks_named=server.flavour is Flavour.MARIADB)
+        yield partial(with_definitions, change=detach)
 
 
 def _verify_tables(context: EngineContext, server: Server, item: RestoreItem, loaded: Schema) -> str:

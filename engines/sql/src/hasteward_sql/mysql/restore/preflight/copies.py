@@ -3,27 +3,39 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 
-from hasteward import EngineContext, InvalidInput, Manifest, RestoreOptions, some_of
+from hasteward import (
+    ClusterRef,
+    EngineContext,
+    InvalidInput,
+    Manifest,
+    RestoreOptions,
+    RestoreSource,
+    Suggestion,
+)
 from hasteward_sql.mysql.collect.accounts import split_account_name
 from hasteward_sql.mysql.collect.catalog import (
+    ENGINES_WITHOUT_ROWS,
     NAME_CHARACTERS,
     SYSTEM,
     Schema,
     account_name,
+    is_ours,
     read_account_names,
 )
 from hasteward_sql.mysql.collect.client import Server
-from hasteward_sql.mysql.collect.foreign_keys import crossings_of
 from hasteward_sql.mysql.facts.manifest import catalog_of, may_have_events
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite, User
+from hasteward_sql.mysql.facts.reach import Reach
+from hasteward_sql.mysql.restore.inert.boundary import Boundary, ObjectName
+from hasteward_sql.mysql.restore.inert.programs import leave_out_programs
+from hasteward_sql.mysql.restore.inert.tables import InertTables, remote_tables
 from hasteward_sql.mysql.restore.load.snapshot import RestoreItem
 from hasteward_sql.mysql.restore.server.checks import local_names
 
 #: the prefix of our schemas and marker tables, and the prefix that the server takes for a file name
 _RESERVED = ("hasteward_", "#mysql50#")
-#: storage engines that show the rows of other tables, so that a dump has none
-_NO_ROWS = ("mrg_myisam", "federated", "spider")
 
 
 def check_new_name(server: Server, schemas: Mapping[str, Schema], item: RestoreItem, name: str) -> None:
@@ -73,7 +85,7 @@ def _check_new_table(server: Server, live: Schema | None, item: RestoreItem, nam
         )
         raise error if local_name in live.views else error.of_existing_table()
     engine = str(item.entry["tables"][item.table])
-    if engine.lower() in _NO_ROWS:
+    if engine.upper() in ENGINES_WITHOUT_ROWS:
         raise InvalidInput(
             f"table {item.table} is a {engine} table, and the snapshot has no rows of it",
             hint="restore the tables that hold its rows",
@@ -116,15 +128,80 @@ def rewrite_of(server: Server, manifest: Manifest, item: RestoreItem, twins: Map
     return Rewrite(
         old=item.name if renamed else "",
         new=item.names.live,
-        tables=item.entry["tables"],
         ignore_case=bool(server.lower_case or catalog_of(manifest).get("lower_case_table_names")),
         switch_off=True,
         definers=twins,
     )
 
 
+def made_inert(
+    cluster: ClusterRef,
+    server: Server,
+    source: RestoreSource,
+    items: Sequence[RestoreItem],
+    *,
+    schemas: Mapping[str, Schema],
+    options: RestoreOptions,
+) -> tuple[RestoreItem, ...]:
+    """Return `items` so that a copy loads nothing that reaches outside it. The server has `schemas`."""
+    if not options.is_copy or items[0].replaces_rows:
+        return tuple(items)
+    catalog = catalog_of(source.manifest)
+    inside = {item.names.live: item.name for item in items}
+    known = {name: {*schema.tables, *schema.views} for name, schema in schemas.items()}
+    for name, entry in catalog["schemas"].items():
+        known.setdefault(name, set()).update(entry["tables"])
+    others = [schema for name, schema in schemas.items() if name not in inside and not is_ours(name)]
+    sees_all = not server.privileges.lacks(["SELECT"])
+    origin = options.from_cluster or cluster
+    boundary = Boundary(
+        inside,
+        known,
+        Suggestion("export", origin.flags, snapshot=source.snapshot_id[:8]),
+        is_alone=sees_all and not options.only_adds and all(schema.empty for schema in others),
+        ignore_case=bool(server.lower_case or catalog.get("lower_case_table_names")),
+    )
+    return tuple(_inert_item(boundary, item, options) for item in items)
+
+
+def _inert_item(boundary: Boundary, item: RestoreItem, options: RestoreOptions) -> RestoreItem:
+    """Return one item of a copy, and record in `boundary` what is known to be off before the load."""
+    live = item.names.live
+    if item.table:
+        if item.belongings:
+            texts = {"programs": item.belongings.triggers}
+            leave_out_programs(boundary, {live: texts})
+            item = replace(item, belongings=replace(item.belongings, triggers=texts["programs"]))
+        elif item.table in item.entry.get("triggered", ()):
+            what = ObjectName(live, "each trigger of", options.rename)
+            boundary.switch_off(
+                what, Reach.OTHER_SCHEMA.reason(live), boundary.as_exported(database=item.name)
+            )
+        return replace(item, inert=InertTables(boundary, item.name, live, alone_as=options.rename))
+    remote = remote_tables(item.entry)
+    for table in remote:
+        remedy = boundary.as_exported(database=item.name, table=table)
+        boundary.switch_off(ObjectName(live, "table", table), Reach.REMOTE_TABLE.reason(), remedy)
+    if remote:
+        tables = {name: engine for name, engine in item.entry["tables"].items() if name not in remote}
+        # Only a dump that is loaded in one piece can be filtered by table.
+        item = replace(item, entry={**item.entry, "tables": tables, "spans": []})
+    return replace(item, inert=InertTables(boundary, item.name, live, left_out=tuple(remote)))
+
+
+def leave_out_servers(items: Sequence[RestoreItem], servers: Sequence[str]) -> Sequence[str]:
+    """Return the remote `servers` to create: none for a copy, which lists them as off."""
+    if items[0].inert is None:
+        return servers
+    boundary = items[0].inert.boundary
+    for name in servers:
+        what = ObjectName("", "remote server", name)
+        boundary.switch_off(what, Reach.REMOTE_SERVER.reason(), boundary.as_exported())
+    return ()
+
+
 def copy_notes(
-    manifest: Manifest, items: Sequence[RestoreItem], options: RestoreOptions, twins: Mapping[User, User]
+    items: Sequence[RestoreItem], options: RestoreOptions, twins: Mapping[User, User]
 ) -> list[str]:
     """Return the notes for the plan that say how a copy differs from the original.
 
@@ -140,11 +217,11 @@ def copy_notes(
     has_events = any(may_have_events(item.entry) for item in items if not item.table)
     if options.is_copy and has_events:
         notes.append("events are restored disabled")
+    if options.is_copy:
+        notes.append("whatever would reach outside the copy is left out; the result says how to add it")
     if options.rename:
         old = items[0].name
         new = items[0].names.live
         notes.append(f"where a view, a program or a default names {old}, the copy names {new}")
         notes.append(f"no account is created, and none gets privileges on {new}, not even its definers")
-        if keys := [f"{key.key} to {key.target}" for key in crossings_of(manifest, old) if key.target != old]:
-            notes.append(f"foreign keys of the copy refer to other live schemas too: {some_of(keys)}")
     return notes

@@ -52,7 +52,9 @@ from hasteward_sql.mysql.restore.load.snapshot import RestoreItem
 from hasteward_sql.mysql.restore.preflight.copies import (
     check_new_name,
     copy_notes,
+    leave_out_servers,
     local_counterparts,
+    made_inert,
     rewrite_of,
 )
 from hasteward_sql.mysql.restore.preflight.key_check import (
@@ -172,14 +174,10 @@ def prepare(
     )
     notes += rewrite_notes
     if _restores_dropped_table(items, options):
-        item = items[0]
-        table = (item.name, options.table)
-        belongings = read_attachments(context, server, source, table, live=item.live, rewrite=item.rewrite)
-        items = (replace(item, belongings=belongings),)
-        notes += belongings.notes
-        (local_name,) = local_names(server, [item.table])
-        notes += notes_on_dropped_table(context, server, (item.names.live, local_name))
-
+        item, table_notes = _with_belongings(context, server, source, items[0])
+        items = (item,)
+        notes += table_notes
+    items = made_inert(cluster, server, source, items, schemas=survey.schemas, options=options)
     notes += check_restore(context, server, source, items, options)
     notes += forecast.restore_notes(context, server, survey.schemas, items, options)
     notes += accounts.warnings
@@ -187,12 +185,13 @@ def prepare(
     notes = [*access.notes, *notes]
     if not options.only_adds:
         notes += _scope_notes(manifest, survey.schemas, list(entries), options, has_swaps=bool(replaced))
-    notes += copy_notes(manifest, items, options, accounts.twins)
+    notes += copy_notes(items, options, accounts.twins)
     notes += blocker_notes(context, server, _locked_schemas(items, options))
     clearable = [item.names for item in items if _can_set_aside(server, item.names, followers)]
     notes += _reversal_notes(server, clearable)
 
-    servers = missing_servers(context, server, _needed_remote_servers(manifest, entries, options))
+    needed_servers = _needed_remote_servers(manifest, entries, options)
+    servers = leave_out_servers(items, missing_servers(context, server, needed_servers))
     tablespaces = missing_tablespaces(context, server, catalog_of(manifest).get("tablespaces", ()))
     first_steps = leftover_steps(survey, [item.names.live for item in items])
     first_steps += _creation_steps(accounts.to_create, servers, tablespaces)
@@ -292,6 +291,17 @@ def _check_access(
 def _restores_dropped_table(items: Sequence[RestoreItem], options: RestoreOptions) -> bool:
     """Return whether the restore brings back one missing table under its own name."""
     return bool(options.table) and not (options.rename or items[0].replaces_rows)
+
+
+def _with_belongings(
+    context: EngineContext, server: Server, source: RestoreSource, item: RestoreItem
+) -> tuple[RestoreItem, list[str]]:
+    """Return the item of a dropped table with its triggers and grants, and notes for the plan."""
+    table = (item.name, item.table)
+    belongings = read_attachments(context, server, source, table, live=item.live, rewrite=item.rewrite)
+    (local_name,) = local_names(server, [item.table])
+    notes = [*belongings.notes, *notes_on_dropped_table(context, server, (item.names.live, local_name))]
+    return replace(item, belongings=belongings), notes
 
 
 def _with_rewrites(
