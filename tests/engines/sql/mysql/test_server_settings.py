@@ -207,10 +207,10 @@ def test_a_storage_engine_that_the_server_lacks_is_named(mariadb: Any, steward: 
     try:
         mariadb.sql("CREATE DATABASE s; CREATE TABLE s.t (n INT)")
         edited_backup(steward, tmp_path, "s/=InnoDB/=Gone/")
-        steward.restore(keep_old=False)
+        lacks = steward.restore(keep_old=False).lacks
     finally:
         mariadb.sql("DROP DATABASE s")
-    assert "restore.engine" in steward.reporter.warnings()
+    assert [lack.name for lack in lacks] == ["the storage engine of s.t"]
 
 
 def test_a_table_on_another_disk_is_never_renamed_into_another_schema(

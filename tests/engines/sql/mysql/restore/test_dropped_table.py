@@ -104,17 +104,16 @@ def test_what_no_longer_fits_is_named(server: Any, steward: Any) -> None:
         "CREATE TRIGGER z BEFORE DELETE ON log FOR EACH ROW DO 1; ALTER TABLE far.f MODIFY n CHAR(9);"
         "ALTER DATABASE s CHARACTER SET ascii"
     )
-    restored(steward, "s", table="orders", keep_old=False)
+    lacks = steward.restore("s", table="orders", keep_old=False).lacks
 
     assert [text.partition(" is left out: ")[0] for text in warned(steward, "restore.left_out")] == [
-        "CONSTRAINT `away` FOREIGN KEY (`f`) REFERENCES `far`.`f` (`n`)",
-        "trigger stale",
-        "trigger z",
+        "trigger stale in s",
         "account clerk@% does not exist, so this",
     ]
-    assert warned(steward, "restore.foreign_key") == [
-        "foreign key items_ibfk_1 of s.items: 2 rows without a parent in s.orders",
-        "foreign key orders_ibfk_1 of s.orders: 1 row without a parent in s.customers",
+    assert [lack.name for lack in lacks[:2]] == ["trigger z in s", "foreign key orders.away in s"]
+    assert [lack.text for lack in lacks[2:]] == [
+        "the parents for foreign key items.items_ibfk_1 in s: 2 rows without a parent in s.orders",
+        "the parents for foreign key orders.orders_ibfk_1 in s: 1 row without a parent in s.customers",
     ]
     used = "USE s; INSERT INTO orders () VALUES (); SELECT n, @@character_set_database FROM log"
     assert (server.sql(used), server.schemas()) == ("-51\tascii\n", ["far", "s"])
@@ -133,17 +132,18 @@ def test_keys_that_others_have_lost_or_that_have_followed_a_rename_are_named(
     steward.backup()
     server.sql("USE s; ALTER TABLE notes DROP FOREIGN KEY notes_ibfk_1; RENAME TABLE orders TO broken")
 
-    restored(steward, "s", table="orders")
+    taken, *lost = restored(steward, "s", table="orders").lacks
 
-    taken, *lost = warned(steward, "restore.left_out")
-    assert taken.startswith("CONSTRAINT `away` ")
-    assert [text.partition(";")[0] for text in lost] == [
-        "foreign key items_ibfk_1 of s.items now refers to s.broken",
-        "foreign key notes_ibfk_1 of s.notes is gone",
-        "foreign key bills_ibfk_1 of far.bills now refers to s.broken, and may have referred to orders",
+    assert taken.name == "foreign key orders.away in s"
+    assert [lack.text for lack in lost] == [
+        "foreign key items.items_ibfk_1 in s: it now refers to s.broken",
+        "foreign key notes.notes_ibfk_1 in s: it is gone",
     ]
-    for text, table in zip(lost, ("items", "notes"), strict=False):
-        assert "REFERENCES `orders`" in server.sql(f"{text.partition(': ')[2]}; SHOW CREATE TABLE s.{table}")
+    assert [text.partition(";")[0] for text in warned(steward, "restore.left_out")] == [
+        "foreign key bills.bills_ibfk_1 in far now refers to s.broken, and may have referred to orders",
+    ]
+    for lack, table in zip(lost, ("items", "notes"), strict=True):
+        assert "REFERENCES `orders`" in server.sql(f"{lack.remedy}; SHOW CREATE TABLE s.{table}")
 
 
 @pytest.mark.parametrize("server", ["mariadb"], indirect=True)
@@ -182,12 +182,10 @@ def test_tables_that_refer_to_each_other_come_back_in_any_order(server: Any, ste
     whole = content(server)
     steward.backup()
     server.sql(f"{DROP} DROP TABLE s.customers")
-    restored(steward, "s", table="orders")
-    restored(steward, "s", table="customers")
-    assert content(server) == whole
-    assert warned(steward, "restore.foreign_key") == [
-        "foreign key orders_ibfk_1 of s.orders refuses new rows until table s.customers is restored too"
-    ]
+    first = restored(steward, "s", table="orders")
+    second = restored(steward, "s", table="customers")
+    assert (content(server), second.lacks) == (whole, ())
+    assert [lack.reason for lack in first.lacks] == ["table s.customers is missing, so new rows are refused"]
 
 
 @pytest.mark.long

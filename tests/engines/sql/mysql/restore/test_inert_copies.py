@@ -150,20 +150,20 @@ def test_heavy_use_of_a_copy_leaves_production_untouched(server: Any, steward: A
     assert (set(off), done.lacks, "hunter2" in str(done)) == (expected, (), False)
     for statement in USE_OF_THE_COPY:
         try:
-            server.sql(statement, "copy")
+            server.sql(f"USE copy; {statement}")
         except AssertionError:
             continue  # what is off may fail
     assert production(server) == before
-    assert server.sql("SELECT * FROM own; SELECT * FROM here", "copy") == "2\n0\n1\n"
+    assert server.sql("USE copy; SELECT * FROM own; SELECT * FROM here") == "2\n0\n1\n"
     server.sql("DELETE FROM auth.users WHERE id = 2")
     assert server.sql("SELECT id FROM copy.orders") == "2\n"
 
     server.sql("UPDATE copy.orders SET user = 1")
     for remedy in off.values():
-        if remedy.startswith("USE "):
+        if remedy.startswith("USE ") and "`remote`" not in remedy:
             server.sql(remedy)
     turned_on = "DELETE FROM orders; SELECT orders FROM people; SELECT COUNT(*) FROM everywhere"
-    assert server.sql(turned_on, "copy") == "0\n4\n"
+    assert server.sql(f"USE copy; {turned_on}") == "0\n4\n"
 
 
 @pytest.mark.servers

@@ -152,6 +152,19 @@ def test_views_on_views_keep_a_definer_that_has_no_rights_on_the_copy(server: An
     assert verified(steward, server) == ("verified", ())
 
 
+def test_a_view_of_a_schema_that_is_gone_is_lacking_until_its_statement_runs(
+    server: Any, steward: Any
+) -> None:
+    steward.backup()
+    server.sql("DROP DATABASE far")
+
+    lacks = steward.restore("s").lacks
+
+    assert [lack.name for lack in lacks] == ["view v in s", "view w in s"]
+    assert steward.restore("far").lacks == ()
+    assert server.sql("".join(lack.remedy for lack in lacks) + "SELECT c FROM w") == "2\n"
+
+
 def test_a_copy_takes_numbers_from_its_own_sequence(mariadb: Any, steward: Any) -> None:
     mariadb.sql(
         "CREATE DATABASE q; USE q; CREATE SEQUENCE n NOCACHE; CREATE TABLE t (n INT DEFAULT NEXTVAL(n))"

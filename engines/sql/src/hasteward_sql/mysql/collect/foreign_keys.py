@@ -12,11 +12,12 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import astuple, dataclass, replace
 
-from hasteward import EngineContext, Manifest, RunFailed, Warned
+from hasteward import EngineContext, Lack, LackKind, Manifest, RunFailed
 from hasteward_sql.mysql.collect.catalog import NEW_PREFIX, CrossSchemaKey, is_ours, read_crossings
 from hasteward_sql.mysql.collect.client import Server, as_hex
+from hasteward_sql.mysql.collect.lacks import report_lack, server_words
 from hasteward_sql.mysql.facts.manifest import catalog_of
-from hasteward_sql.mysql.facts.quoting import encoded, identifier, qualified
+from hasteward_sql.mysql.facts.quoting import encoded, identifier, qualified, use
 from hasteward_sql.mysql.facts.scanner import NAME_STR, Chunks, clauses, unquoted, with_clauses
 from hasteward_sql.mysql.facts.table_filter import FOREIGN_KEY, with_definitions
 
@@ -44,6 +45,11 @@ class ForeignKeyDefinition:
     name: str
     clause: str
     indexes: Sequence[str] = ()
+
+    @property
+    def title(self) -> str:
+        """The key's name in the list of what a restore lacks."""
+        return f"foreign key {self.table}.{self.name} in {self.schema}"
 
     @property
     def drop(self) -> str:
@@ -115,7 +121,7 @@ def serialized(keys: Iterable[ForeignKeyDefinition]) -> bytes:
 def add_keys(
     context: EngineContext, server: Server, marks: Sequence[tuple[Mapping[str, bytes], str]]
 ) -> None:
-    """Add back the foreign keys that were dropped for a swap. Warn of each key that the server refuses.
+    """Add back the foreign keys that were dropped for a swap. Report each key that the server refuses.
 
     Each entry of `marks` has the rows of a marker table, and the name of the row that lists the keys.
     """
@@ -135,11 +141,8 @@ def add_keys(
             server.run(context, "SET foreign_key_checks = 0", key.add, what=f"foreign key {key.name}")
             _restore_index_name(context, server, key)
         except RunFailed as error:
-            text = (
-                f"foreign key {key.name} of {key.schema}.{key.table} could not be added again:"
-                f" {error.message}"
-            )
-            context.reporter.emit(Warned("restore.foreign_key", text))
+            lack = Lack(LackKind.OBJECT, key.title, server_words(error), f"{use(key.schema)}; {key.add}")
+            report_lack(context, server, lack)
 
 
 def _restore_index_name(context: EngineContext, server: Server, key: ForeignKeyDefinition) -> None:

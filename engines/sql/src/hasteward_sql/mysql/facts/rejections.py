@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
-from hasteward import OBJECT_FAILED, RunFailed, SkippedObject
+from hasteward import OBJECT_FAILED, Lack, RunFailed, SkippedObject
 
 _ERROR = re.compile(r"ERROR (\d+) \(\w+\)(?: at line (\d+))?: (.*)", re.DOTALL)
 _DUPLICATE = {1062, 1169, 1586, 1859}
@@ -97,8 +97,9 @@ class Omissions:
 
     allowed: bool = False
     skipped: list[SkippedObject] = field(default_factory=list)
-    #: Whether a view that refers to something missing counts as skipped. Otherwise it is only a warning,
-    #: because it was broken in the source too, or needs a schema that was not asked for.
+    #: What else has not come back. None in a run whose result has no such list.
+    lacks: list[Lack] | None = None
+    #: Whether a view that cannot be created counts as skipped. Otherwise it is among the `lacks`.
     lists_all_views: bool = False
 
     def skip(self, rejected: SkippedObject) -> None:

@@ -16,6 +16,7 @@ from hasteward import (
     ClusterRef,
     EngineContext,
     HastewardError,
+    Lack,
     PhaseStarted,
     RestoreOptions,
     RestoreOutcome,
@@ -60,7 +61,7 @@ from hasteward_sql.mysql.restore.server.write_barriers import remove_barriers
 from hasteward_sql.mysql.restore.swap.schemas import SwapNames, finish_interrupted, finish_swaps, swap
 from hasteward_sql.mysql.restore.swap.single_table import add_table
 from hasteward_sql.mysql.restore.table.damaged_tables import damage_marks, take_out
-from hasteward_sql.mysql.restore.table.dropped_table import TableAttachments, warn_of_incoming
+from hasteward_sql.mysql.restore.table.dropped_table import TableAttachments, report_lost_keys
 from hasteward_sql.mysql.restore.table.row_replacement.run import replace_rows
 from hasteward_sql.parallel import with_likely_cause
 
@@ -84,7 +85,8 @@ def restore(
     source, differences = reconciled(source, options.databases)
     move = prepare_move(context, server, source, options)
     source = move.source
-    omissions = Omissions(allowed=options.may_skip, lists_all_views=bool(move.changes))
+    lacks: list[Lack] | None = None if server.scratch else []
+    omissions = Omissions(allowed=options.may_skip, lacks=lacks, lists_all_views=bool(move.changes))
     server = replace(server, peers=tuple(replicas), omissions=omissions)
     doubted_tables = [] if server.scratch else catalog_of(source.manifest).get("doubts", [])
     doubts = check_doubts(doubted_tables, options)
@@ -120,6 +122,7 @@ def restore(
     skipped = (*skipped_objects(doubted_tables, options), *omissions.skipped)
     inert = target.items[0].inert
     switched_off = (*outcome.switched_off, *(inert.boundary.off.values() if inert else ()))
+    outcome = replace(outcome, lacks=(*outcome.lacks, *(lacks or ())))
     return replace(outcome, checks=tuple(checks), skipped=skipped, switched_off=switched_off)
 
 
@@ -299,10 +302,10 @@ class _Restore:
         self._record_change()
         add_table(self.context, self.server, names, loaded, name, rows=rows, belongings=item.belongings)
         if item.belongings:
-            # Warn about the foreign keys of other tables that referred to this table.
+            # Report the foreign keys of other tables that referred to this table.
             table = (item.name, item.table)
             keys = item.belongings.incoming
-            warn_of_incoming(self.context, self.server, self.source.manifest, table, keys)
+            report_lost_keys(self.context, self.server, self.source.manifest, table, keys)
         self.target.key_doubts.warn(self.context)
         self.context.reporter.emit(StepDone("restore", f"table {name} of {names.live} is live"))
         return f"{names.live}.{name}"

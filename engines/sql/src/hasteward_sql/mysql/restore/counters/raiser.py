@@ -14,9 +14,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from hasteward import EngineContext, RunFailed, Unproven, Warned
+from hasteward import EngineContext, Lack, LackKind, RunFailed, Unproven, Warned
 from hasteward_sql.mysql.collect.catalog import read_marks, read_marks_of, read_schemas
 from hasteward_sql.mysql.collect.client import Server, plain_each
+from hasteward_sql.mysql.collect.lacks import report_lack
 from hasteward_sql.mysql.collect.marks import KeptSchema, set_mark_sql
 from hasteward_sql.mysql.collect.parked_tables import TableName
 from hasteward_sql.mysql.facts.quoting import batches, qualified, script, text_literal, use
@@ -290,7 +291,10 @@ class CounterRaiser:
         is_own_column = lag.feed.holder == counter.place
         behind = f"{counter} was behind {'the rows' if is_own_column else lag.feed.holder}"
         by_hand = _raise_sql(counter, counter.place.table, number)
-        with self._warn_on_error(f"{behind} and could not be raised; run {by_hand}"):
+        lack = Lack(
+            LackKind.OBJECT, f"the next value of {counter}", f"{behind} and could not be raised", by_hand
+        )
+        with self._warn_on_error(lack):
             # Only SETVAL tells how far a sequence is within its cache: NULL means past this number.
             probe = f"SELECT SETVAL({qualified(*lag.location)}, {number}, 0)"
             self.context.check_lease()
@@ -315,17 +319,23 @@ class CounterRaiser:
         self.server.load(self.context, [sql], what=what, silent=True, short=True)
 
     @contextlib.contextmanager
-    def _warn_on_error(self, text: str) -> Iterator[None]:
-        """Turn an SQL error or a stall in the block into the warning `text`. A lost connection is raised.
+    def _warn_on_error(self, text: str | Lack) -> Iterator[None]:
+        """Turn an SQL error or a stall in the block into the warning or lack `text`.
 
-        A live table that is locked, damaged or forbidden to the user must not fail the restore.
+        A live table that is locked, damaged or forbidden to the user must not fail the restore. A lost
+        connection is raised.
         """
         try:
             yield
         except (RunFailed, Unproven) as error:
             if isinstance(error, RunFailed) and not any(code in error.message for code in _SERVER_ERRORS):
                 raise
-            self._warn_once(f"{text} ({error.message})")
+            if isinstance(text, Lack):
+                report_lack(
+                    self.context, self.server, replace(text, reason=f"{text.reason} ({error.message})")
+                )
+            else:
+                self._warn_once(f"{text} ({error.message})")
 
     def _warn_once(self, text: str) -> None:
         if text not in self._warned and not self.only_plans:

@@ -5,23 +5,24 @@ A dump holds timestamps in UTC and is loaded in UTC, so the server has computed 
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Mapping
 
-from hasteward import EngineContext, RunFailed, Warned
+from hasteward import EngineContext, Lack, LackKind, RunFailed
 from hasteward_sql.mysql.collect.catalog import not_system_schema
 from hasteward_sql.mysql.collect.client import Server, as_hex
+from hasteward_sql.mysql.collect.lacks import report_lack, server_words
 from hasteward_sql.mysql.facts.quoting import qualified, text_literal, use
 
 _UTC = ("UTC", "+00:00")
 
 
 def recompute_generated_columns(
-    context: EngineContext, server: Server, schemas: Collection[str], zone: str
+    context: EngineContext, server: Server, schemas: Mapping[str, str], zone: str
 ) -> None:
     """Rebuild the tables of `schemas` that have a TIMESTAMP and a stored or indexed generated column.
 
     The load has computed such columns in UTC. The rebuild computes them in the time zone `zone`, where ""
-    means the server's default. A failure is only a warning.
+    means the server's default. `schemas` maps each to the name that it has once it is live.
     """
     if zone in _UTC:
         return
@@ -38,9 +39,11 @@ def recompute_generated_columns(
         try:
             server.run(context, use(schema), setting, rebuild, what=f"computing the columns of {name}")
         except RunFailed as error:
-            text = (
-                f"columns of {name} that are computed from a TIMESTAMP hold values for UTC: {error.message}"
-            )
-            context.reporter.emit(
-                Warned("restore.computed", f"{text}; rebuild the table in the right time zone")
+            table = f"{schemas[schema]}.{name}"
+            # The server's message may quote a row, so only its number is kept.
+            reason = f"they hold values for UTC ({server_words(error).partition(':')[0]})"
+            remedy = f"ALTER TABLE {qualified(schemas[schema], name)} FORCE, ALGORITHM = COPY"
+            what = f"the generated columns of {table}"
+            report_lack(
+                context, server, Lack(LackKind.OBJECT, what, reason, f"in the right time zone: {remedy}")
             )

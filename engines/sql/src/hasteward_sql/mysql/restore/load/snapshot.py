@@ -11,6 +11,7 @@ from itertools import chain
 from hasteward import (
     EngineContext,
     Lack,
+    LackKind,
     Manifest,
     RestoreSource,
     RunFailed,
@@ -28,6 +29,7 @@ from hasteward_sql.mysql.collect.capacity import LoadCapacity, end_statements, r
 from hasteward_sql.mysql.collect.catalog import CrossSchemaKey, Schema, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server, release
 from hasteward_sql.mysql.collect.foreign_keys import OWN_KEYS, crossings_of, drop_waiting_keys, redirect_keys
+from hasteward_sql.mysql.collect.lacks import report_lack
 from hasteward_sql.mysql.collect.marks import create_marker_sql, origin_sql, set_mark_sql
 from hasteward_sql.mysql.collect.remote_servers import missing_servers
 from hasteward_sql.mysql.dump.section_writer import schema_options_sql
@@ -70,6 +72,8 @@ from hasteward_sql.mysql.restore.table.dropped_table import TableAttachments
 
 #: bytes of the files in which indexes are sorted, for each byte of rows in the dump
 _SORT_SPACE_FACTOR = 3
+#: Every server has these, so only its policy replaces them, as a provider's does. The rows are all there.
+_REPLACED_BY_POLICY = ("MYISAM", "ARIA", "MEMORY", "CSV", "INNODB")
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,7 +163,7 @@ def load(
             recorded = catalog.get("next_values", {}).get(item.name, {})
             advance_sequences(context, server, schemas[item.names.new], item.names.live, recorded)
     zone = str(catalog.get("time_zone") or "")
-    recompute_generated_columns(context, server, [item.names.new for item in items], zone)
+    recompute_generated_columns(context, server, {item.names.new: item.names.live for item in items}, zone)
 
 
 def remove_loaded(context: EngineContext, server: Server, items: Sequence[RestoreItem]) -> None:
@@ -617,27 +621,28 @@ def _verify_tables(context: EngineContext, server: Server, item: RestoreItem, lo
     if actual != expected:
         differ = ", ".join(sorted(set(actual) ^ set(expected)))
         raise Unproven(f"the tables of {item.names.live} differ from the snapshot: {differ}")
-    _warn_of_differences(context, server, item, loaded)
+    _report_other_engines(context, server, item, loaded)
     text = f"{item.names.live}: {counted(len(actual), 'table')}, digest verified on the server"
     context.reporter.emit(StepDone("restore", text, routine=True))
     return text
 
 
-def _warn_of_differences(context: EngineContext, server: Server, item: RestoreItem, loaded: Schema) -> None:
-    """Warn about loaded tables with another storage engine, or without their rows.
-
-    A server replaces a storage engine that it lacks with its default engine.
-    """
+def _report_other_engines(context: EngineContext, server: Server, item: RestoreItem, loaded: Schema) -> None:
+    """Report the loaded tables to which the server has given its default storage engine."""
     tables = item.entry["tables"]
     live = item.names.live
     converted = []
     for name, engine in zip(local_names(server, tables), tables.values(), strict=True):
-        if loaded.tables[name] != engine:
+        if loaded.tables[name] == engine:
+            continue
+        if str(engine).upper() in _REPLACED_BY_POLICY or item.replaces_rows:
             converted.append(f"{name} ({engine}, now {loaded.tables[name]})")
+            continue
+        reason = f"the server lacks {engine}, and has used {loaded.tables[name]}"
+        remedy = "install that engine, and restore again"
+        report_lack(
+            context, server, Lack(LackKind.OBJECT, f"the storage engine of {live}.{name}", reason, remedy)
+        )
     if converted:
-        text = f"tables of {live} have another storage engine now: {', '.join(converted)}"
-        remedy = "if the server lacks an engine that you need, install it and restore again"
-        context.reporter.emit(Warned("restore.engine", f"{text}; {remedy}"))
-    if empty := item.entry.get("without_rows"):
-        text = f"the snapshot has no rows of these tables of {live} (ignore-table-data): {', '.join(empty)}"
-        context.reporter.emit(Warned("restore.without_rows", text))
+        text = f"the server has given tables of {live} another storage engine: {', '.join(converted)}"
+        context.reporter.emit(Warned("restore.engine", text))

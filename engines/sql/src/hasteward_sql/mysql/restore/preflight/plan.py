@@ -11,6 +11,8 @@ from hasteward import (
     ClusterRef,
     DataOperation,
     EngineContext,
+    Lack,
+    LackKind,
     Manifest,
     Plan,
     RestoreOptions,
@@ -195,7 +197,7 @@ def prepare(
     tablespaces = missing_tablespaces(context, server, catalog_of(manifest).get("tablespaces", ()))
     first_steps = leftover_steps(survey, [item.names.live for item in items])
     first_steps += _creation_steps(accounts.to_create, servers, tablespaces)
-    plan = _plan(context, cluster, server, source, items=items, options=options)
+    plan = _with_lacks(server, _plan(context, cluster, server, source, items=items, options=options), items)
     key_doubts = _key_doubts(context, server, source, items, options)
     notes = [*key_doubts.notes, *plan.notes, *notes]
     plan = replace(plan, steps=(*first_steps, *plan.steps), notes=tuple(notes), after=survey.restores.last)
@@ -213,6 +215,19 @@ def prepare(
         look=look,
         key_doubts=key_doubts,
     )
+
+
+def _with_lacks(server: Server, plan: Plan, items: Sequence[RestoreItem]) -> Plan:
+    """Return `plan` with what is known not to come back."""
+    lacks = list(plan.lacks)
+    for item in items:
+        lacks += item.belongings.lacks if item.belongings else ()
+        # Up to 0.2.2, ignore-table-data in an option file applied to a backup.
+        for table in item.entry.get("without_rows", ()):
+            is_live = local_names(server, [table])[0] in item.live.tables and not item.table
+            reason = "ignore-table-data in an option file has kept them out of the backup"
+            lacks.append(Lack(LackKind.ROWS, f"{item.name}.{table}", reason, empties=is_live))
+    return replace(plan, lacks=tuple(lacks))
 
 
 def _key_doubts(

@@ -7,9 +7,10 @@ from collections.abc import Collection, Mapping
 from itertools import groupby
 from operator import itemgetter
 
-from hasteward import EngineContext, RunFailed, SkippedObject, Warned
+from hasteward import EngineContext, Lack, LackKind, RunFailed, SkippedObject, Warned
 from hasteward_sql.mysql.collect.catalog import Schema, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.mysql.collect.lacks import report_lack, server_words
 from hasteward_sql.mysql.collect.views import (
     OUR_DROP,
     invalid_views_in,
@@ -308,12 +309,8 @@ def complete_views(context: EngineContext, server: Server, pending: Mapping[str,
     for schema, views in pending.items():
         create_invalid_views(context, server, schema, invalid_views_in(views))
         missing = [name for name in view_names_in(views) if name not in schemas[schema].views]
-        if server.omissions.allowed and server.omissions.lists_all_views:
-            for name in missing:
-                _create_or_skip(context, server, schema, name, statements[schema, name])
-        elif missing:
-            text = f"views of {schema} refer to missing objects and were not created: {', '.join(missing)}"
-            context.reporter.emit(Warned("restore.views", f"{text}; create the objects, then the views"))
+        for name in missing:
+            _create_or_skip(context, server, schema, name, statements[schema, name])
 
 
 def _create_in_rounds(
@@ -364,14 +361,19 @@ def _restore_definers(context: EngineContext, server: Server, statements: _ViewS
 
 
 def _create_or_skip(context: EngineContext, server: Server, schema: str, view: str, sql: bytes) -> None:
-    """Create a single view. If the server rejects it, record it as skipped, with the server's reason."""
+    """Create a single view. If the server rejects it, record it as skipped or lacking, with the reason."""
     try:
         server.load(context, [sql], what=f"view {schema}.{view}", schema=schema, short=True)
     except RunFailed as error:
         rejection = rejection_in(error)
-        if rejection is None and not _is_missing_object(error):
+        is_skipped = server.omissions.allowed and server.omissions.lists_all_views
+        if is_skipped and rejection is None and not _is_missing_object(error):
             raise
-        reason = rejection.reason if rejection else error.message[error.message.find("ERROR ") :]
+        reason = rejection.reason if rejection else server_words(error)
         *_, create = scan([sql])
         text = create.data.decode(CODECS.get(create.dialect.charset, "utf-8"), "replace").strip()
-        server.omissions.skip(SkippedObject(schema, "view", view, reason, f"{use(schema)}; {text}"))
+        remedy = f"{use(schema)}; {text}"
+        if is_skipped:
+            server.omissions.skip(SkippedObject(schema, "view", view, reason, remedy))
+        else:
+            report_lack(context, server, Lack(LackKind.OBJECT, f"view {view} in {schema}", reason, remedy))

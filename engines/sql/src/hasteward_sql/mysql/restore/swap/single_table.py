@@ -13,30 +13,32 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from hasteward import EngineContext, HastewardError, RunFailed, Warned
+from hasteward import EngineContext, HastewardError, Lack, LackKind, RunFailed, Warned
 from hasteward_sql.mysql.collect.accounts import grant_mode_sql
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, read_marks, read_schemas
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.foreign_keys import (
     INCOMING_KEYS,
     OWN_KEYS,
+    ForeignKeyDefinition,
     read_keys,
     serialized,
 )
+from hasteward_sql.mysql.collect.lacks import report_lack
 from hasteward_sql.mysql.collect.marks import MOVING, KeptSchema, create_marker_sql, record_sql, set_mark_sql
 from hasteward_sql.mysql.collect.parked_tables import TableName, parked_name, read_links
 from hasteward_sql.mysql.dump.definitions import only_triggers, trigger_tables, triggers_on
 from hasteward_sql.mysql.dump.section_writer import read_definitions
 from hasteward_sql.mysql.facts.quoting import identifier, qualified, script, use
-from hasteward_sql.mysql.facts.scanner import unquoted
+from hasteward_sql.mysql.facts.scanner import tokens, unquoted
 from hasteward_sql.mysql.facts.table_filter import FOREIGN_KEY
 from hasteward_sql.mysql.restore.programs.activation import loadable
 from hasteward_sql.mysql.restore.server.blockers import LockRetry, is_blocked, session_sql
 from hasteward_sql.mysql.restore.swap.schemas import SwapNames, finish_interrupted
 from hasteward_sql.mysql.restore.table.dropped_table import (
     TableAttachments,
+    report_orphans,
     triggers_of,
-    warn_of_orphans,
 )
 from hasteward_sql.mysql.restore.table.unparking import unpark_table
 
@@ -50,14 +52,19 @@ _PERMANENT_ERRORS = {
     *(1022, 1359, 1823, 1826),  # a name is taken
     *(1133, 1410),  # an account is gone
 }
+#: Nobody can have these back: the grant of a dropped account, and a trigger that had lost its column.
+_NO_LACK = re.compile(r"ERROR (?:1133|1410) |ERROR 1054 .* in '(?:OLD|NEW)'")
+_FROM_EXPORT = "create it from its definition in hasteward export"
 
 
 @dataclass(frozen=True, slots=True)
 class _Part:
-    """A part of a script. A part with a `title` is optional: if it is rejected, a warning names it."""
+    """A part of a script. A part with a `title` is optional: if it is rejected, the run goes on."""
 
     sql: bytes
     title: str = ""
+    #: how to add it later
+    remedy: str = ""
 
 
 def add_table(
@@ -91,7 +98,7 @@ def add_table(
     if belongings:
         for text in belongings.notes:
             context.reporter.emit(Warned("restore.left_out", text))
-        warn_of_orphans(context, server, (names.live, name))
+        report_orphans(context, server, (names.live, name))
 
 
 def _sequences_sql(
@@ -146,7 +153,7 @@ def move_back(context: EngineContext, server: Server, kept: KeptSchema, new: str
     parts = _as_parts(preparation)
     parts += _move_in_parts(server, ((kept.name, kept.table), live_table), belongings, marker_moves)
     _run_script(context, server, parts + clean_up, [kept.live, kept.name])
-    warn_of_orphans(context, server, live_table)
+    report_orphans(context, server, live_table)
 
 
 def _read_triggers_and_keys(context: EngineContext, server: Server, table: TableName) -> dict[str, bytes]:
@@ -188,20 +195,24 @@ def _move_in_parts(
         source = (live, parked)
     for clause in belongings.keys:
         add = b"ALTER TABLE %b ADD %b;\n" % (parked.encode(), _key_for_parked_table(clause, name, parked))
-        yield _Part(use_live + add, clause.decode(errors="replace"))
+        _constraint, _space, key_name, *_ = tokens(clause)
+        key = ForeignKeyDefinition(live, name, unquoted(key_name), clause.decode(errors="replace"))
+        yield _Part(use_live + add, key.title, f"{use(live)}; {key.add}")
     late_triggers = []
     for trigger, table in trigger_tables(belongings.triggers).items():
-        title = f"trigger {trigger}"
+        title = f"trigger {trigger} in {live}"
         create = loadable(server, only_triggers(belongings.triggers, [trigger])) + b"\n"
         create_on_parked = triggers_on(create, {table: parked})
         if trigger_tables(create_on_parked):
-            yield _Part(use_live + create_on_parked, title)
+            yield _Part(use_live + create_on_parked, title, _FROM_EXPORT)
         else:  # The RENAME would garble this trigger, so it is created afterwards.
-            late_triggers.append(_Part(use_live + create, title))
+            late_triggers.append(_Part(use_live + create, title, _FROM_EXPORT))
     yield _Part(use_live + script([_rename_sql((source, (live, name)), *marker_moves)]))
     yield from late_triggers
     for grant in belongings.grants:
-        yield _Part(use_live + script([grant_mode_sql(server), grant]), grant)
+        yield _Part(
+            use_live + script([grant_mode_sql(server), grant]), grant, "run it as an account that may"
+        )
 
 
 def _key_for_parked_table(clause: bytes, name: str, parked: str) -> bytes:
@@ -262,7 +273,7 @@ def _attempt(
     """Run the script once, and return the parts that still have to run.
 
     A part that was blocked by a lock is returned for a retry, after a pause. An optional part that can never
-    succeed is left out with a warning. Any other error is raised.
+    succeed is left out and reported. Any other error is raised.
     """
     try:
         server.load(context, [part.sql for part in parts], what="moving the table", short=True)
@@ -280,7 +291,10 @@ def _attempt(
         failed = remaining[0]
         if int(number) not in _PERMANENT_ERRORS or not failed.title:
             raise
-        context.reporter.emit(Warned("restore.left_out", f"{failed.title} is left out: {reason}"))
+        if _NO_LACK.search(error.message):
+            context.reporter.emit(Warned("restore.left_out", f"{failed.title} is left out: {reason}"))
+        else:
+            report_lack(context, server, Lack(LackKind.OBJECT, failed.title, reason.strip(), failed.remedy))
         return remaining[1:]
     return []
 

@@ -1,7 +1,7 @@
 # ruff: noqa: S608 - every name and value goes through quoting.py
 """Finds the triggers, keys and grants of a dropped table that is restored.
 
-It also warns where the restored table no longer fits the live tables around it.
+It also reports where the restored table no longer fits the live tables around it.
 """
 
 from __future__ import annotations
@@ -11,11 +11,12 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from hasteward import EngineContext, HastewardError, Manifest, RestoreSource, Warned, counted
+from hasteward import EngineContext, HastewardError, Lack, LackKind, Manifest, RestoreSource, Warned, counted
 from hasteward_sql.mysql.collect.accounts import own_grants, read_grants
 from hasteward_sql.mysql.collect.catalog import PUBLIC, Schema, account_name, read_account_names, read_schemas
 from hasteward_sql.mysql.collect.client import Server, plain_each
 from hasteward_sql.mysql.collect.foreign_keys import OWN_KEYS, ForeignKeyDefinition, read_parents
+from hasteward_sql.mysql.collect.lacks import report_lack
 from hasteward_sql.mysql.collect.parked_tables import PARKED_PREFIX, ForeignKeyLink, TableName, read_links
 from hasteward_sql.mysql.dump.definitions import only_triggers, trigger_tables
 from hasteward_sql.mysql.facts.manifest import catalog_of
@@ -44,13 +45,14 @@ _SEQUENCE = re.compile(
 class TableAttachments:
     """The triggers, foreign keys and grants that a restored table gets when it enters a live schema.
 
-    `keys` are clauses of CREATE TABLE, and `notes` say what cannot be restored.
+    `keys` are clauses of CREATE TABLE, `lacks` what cannot be restored, and `notes` what will not work.
     """
 
     triggers: bytes = b""
     keys: Sequence[bytes] = ()
     grants: Sequence[str] = ()
     notes: Sequence[str] = ()
+    lacks: Sequence[Lack] = ()
     #: the names that its defaults and triggers use as sequences
     sequences: set[str] = field(default_factory=set)
     #: the foreign keys that other tables of its schema have into it
@@ -142,16 +144,22 @@ def read_attachments(
     # a table that a killed run has parked is removed first, together with its triggers
     taken = {name for name, owner in live.trigger_tables.items() if not owner.startswith(PARKED_PREFIX)}
     triggers = only_triggers(programs, names - taken)
-    notes = [
-        f"trigger {name} is left out: table {live.trigger_tables[name]} has one of that name"
+    lacks = [
+        Lack(
+            LackKind.OBJECT,
+            f"trigger {name} in {live.name}",
+            f"table {live.trigger_tables[name]} has one of that name",
+            "drop that trigger, then undo and restore again",
+        )
         for name in sorted(names & taken)
     ]
+    notes = []
     accounts = {PUBLIC} | {account_name(*pair) for pair in read_account_names(context, server)}
     if server.sees_accounts and server.sets_definers:
         missing = {account_name(*definer) for definer in definers_in(triggers)} - accounts
         notes += [f"triggers fail until their definer {name} is created" for name in sorted(missing)]
     grants, grant_notes = _read_table_grants(server, source, table, accounts)
-    return TableAttachments(triggers, grants=grants, notes=notes + grant_notes)
+    return TableAttachments(triggers, grants=grants, notes=notes + grant_notes, lacks=lacks)
 
 
 def _read_table_grants(
@@ -171,23 +179,34 @@ def _read_table_grants(
     return grants, notes
 
 
-def warn_of_incoming(
+def report_lost_keys(
     context: EngineContext,
     server: Server,
     manifest: Manifest,
     table: TableName,
     keys: Sequence[ForeignKeyDefinition],
 ) -> None:
-    """Warn about the snapshot's foreign keys into `table` that other tables no longer have.
+    """Report the snapshot's foreign keys into `table` that other tables no longer have.
 
     Such keys are dropped before a DROP TABLE, or have followed a RENAME. They are not recreated, because
     restoring one table alters no other table. `keys` are the snapshot's keys from the same schema.
     """
     try:
-        texts = list(_lost_keys(context, server, manifest, table, keys))
+        lost = list(_lost_keys(context, server, manifest, table, keys))
     except HastewardError as error:
-        texts = [f"the foreign keys into {table[1]} were not compared with the snapshot: {error.message}"]
-    for text in texts:
+        text = f"the foreign keys into {table[1]} were not compared with the snapshot: {error.message}"
+        context.reporter.emit(Warned("restore.left_out", text))
+        return
+    for key, parent in lost:
+        state = f"now refers to {'.'.join(parent)}" if parent else "is gone"
+        if key.clause:
+            remedy = f"{key.drop}; {key.add}" if parent else key.add
+            report_lack(context, server, Lack(LackKind.OBJECT, key.title, f"it {state}", remedy))
+            continue
+        text = (
+            f"{key.title} {state}, and may have referred to {table[1]}; hasteward export with --database"
+            f" {key.schema} --table {key.table} shows it"
+        )
         context.reporter.emit(Warned("restore.left_out", text))
 
 
@@ -197,8 +216,8 @@ def _lost_keys(
     manifest: Manifest,
     table: TableName,
     same_schema: Sequence[ForeignKeyDefinition],
-) -> Iterator[str]:
-    """Yield a message for each foreign key into `table` that is gone or now refers to another table.
+) -> Iterator[tuple[ForeignKeyDefinition, TableName | None]]:
+    """Yield each foreign key into `table` that is gone or refers to another table, with its parent now.
 
     `same_schema` are the dumped keys from the table's own schema. Keys from other schemas come from the
     manifest, which names only the schema that they refer to. Such a key has no `clause`, and counts as intact
@@ -225,46 +244,34 @@ def _lost_keys(
         expected = {(_folded(server, restored_schema), _folded(server, name)) for name in candidates}
         parent = parents.get((schema, child, key.name))
         if parent not in expected:
-            yield f"foreign key {key.name} of {schema}.{child} " + _describe_loss(key, parent, restored_table)
+            yield key, parent
 
 
-def _describe_loss(key: ForeignKeyDefinition, parent: TableName | None, restored_table: str) -> str:
-    """Say what became of a foreign key, and how to get it back. `parent` is what it refers to now, if any."""
-    state = f"now refers to {'.'.join(parent)}" if parent else "is gone"
-    if key.clause:
-        fix = f"{key.drop}; {key.add}" if parent else key.add
-        return f"{state}; to have it as in the snapshot: {fix}"
-    return (
-        f"{state}, and may have referred to {restored_table}; hasteward export with --database {key.schema}"
-        f" --table {key.table} shows it"
-    )
-
-
-def warn_of_orphans(context: EngineContext, server: Server, table: TableName) -> None:
-    """Warn about rows that violate a foreign key from or to the restored `table`.
+def report_orphans(context: EngineContext, server: Server, table: TableName) -> None:
+    """Report rows that violate a foreign key from or to the restored `table`.
 
     The other tables have changed since the backup, and the server does not check existing rows.
     """
     try:
         links = read_links(context, server, table)
         schemas = read_schemas(context, server, *{link.target for link in links}) if links else {}
-        texts: list[str] = []
         for link in links:
-            texts += _orphans(context, server, link, schemas)
+            for lack in _orphans(context, server, link, schemas):
+                report_lack(context, server, lack)
     except HastewardError as error:
-        texts = [f"the rows of {table[1]} were not checked against foreign keys: {error.message}"]
-    for text in texts:
+        text = f"the rows of {table[1]} were not checked against foreign keys: {error.message}"
         context.reporter.emit(Warned("restore.foreign_key", text))
 
 
 def _orphans(
     context: EngineContext, server: Server, link: ForeignKeyLink, schemas: Mapping[str, Schema]
-) -> Iterator[str]:
-    """Yield a message if a foreign key's parent table is missing, or if rows have no parent row."""
-    key = f"foreign key {link.key} of {link.schema}.{link.table}"
+) -> Iterator[Lack]:
+    """Yield a lack if a foreign key's parent table is missing, or if rows have no parent row."""
+    key = f"the parents for foreign key {link.table}.{link.key} in {link.schema}"
     parent = f"{link.target}.{link.parent}"
     if link.target not in schemas or link.parent not in schemas[link.target].tables:
-        yield f"{key} refuses new rows until table {parent} is restored too"
+        reason = f"table {parent} is missing, so new rows are refused"
+        yield Lack(LackKind.OBJECT, key, reason, "restore that table too")
         return
     filled = " AND ".join(f"c.{identifier(own)} IS NOT NULL" for own, _ in link.columns)
     equal = " AND ".join(f"c.{identifier(own)} = p.{identifier(other)}" for own, other in link.columns)
@@ -273,4 +280,7 @@ def _orphans(
         f" AND NOT EXISTS (SELECT 1 FROM {qualified(link.target, link.parent)} p WHERE {equal})"
     )
     if count := int(plain_each(context, [server], query)[0]):
-        yield f"{key}: {counted(count, 'row')} without a parent in {parent}"
+        reason = f"{counted(count, 'row')} without a parent in {parent}"
+        yield Lack(
+            LackKind.OBJECT, key, reason, "put the parents back with diff --rows, or delete these rows"
+        )
