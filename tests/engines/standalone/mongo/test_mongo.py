@@ -922,7 +922,7 @@ def test_nothing_expires_in_a_copy_until_the_printed_commands_are_run(server: Mo
     for line in lines:
         copy.command(json.loads(line.partition('db.getSiblingDB("copy").runCommand(')[2][:-1]))
     assert expiries(copy) == 6
-    assert keeper.restore(force=True).outcome.switched_off == ()
+    assert keeper.restore(force=True, keep_old=False).outcome.switched_off == ()
     assert expiries(shop) == 6
 
 
