@@ -64,6 +64,32 @@ def test_the_chart_gives_the_same_objects_as_kustomize() -> None:
     assert without_helm(chart("--include-crds", "--set", "policy.enabled=false")) == expected
 
 
+@pytest.mark.parametrize(
+    ("values", "is_guarded"),
+    [
+        ("repository.passwordSecret=mine", True),
+        ("repository.url=s3:https://s3.example.com/backups", True),
+        ("repository.url=s3:https://s3.example.com/backups,repository.passwordSecret=mine", False),
+        (OPERATOR_ALONE, False),
+    ],
+)
+def test_a_namespace_with_the_backups_or_their_only_password_cannot_be_deleted(
+    values: str, is_guarded: bool
+) -> None:
+    kind = "ValidatingAdmissionPolicy"
+
+    found = chart(
+        "--api-versions", f"admissionregistration.k8s.io/v1/{kind}", "--set", values, namespace="ops"
+    )
+
+    guards = [found[key]["spec"] for key in found if key[0] == kind]
+    rules = [rule for guard in guards for rule in guard["matchConstraints"]["resourceRules"]]
+    assert [(rule["operations"], rule["resourceNames"]) for rule in rules] == [
+        (["DELETE"], ["ops"])
+    ] * is_guarded
+    assert ((f"{kind}Binding", "", "hasteward-keeps-ops") in found) == is_guarded
+
+
 def test_for_one_namespace_it_gives_the_same_objects_with_cluster_roles_of_its_own() -> None:
     found = chart("--set", f"scope=namespace,{OPERATOR_ALONE}", namespace="db")
 
