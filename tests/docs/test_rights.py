@@ -92,6 +92,7 @@ def test_the_role_for_repairs_is_what_a_repair_and_all_else_needs() -> None:
     once = {
         Right("get", RESTORES.group, RESTORES.plural),
         Right("patch", RESTORES.group, RESTORES.plural, "status"),
+        Right("get", "", "namespaces"),
     }
 
     assert granted(shipped) == {*needed, *listed, *policies, *once}
