@@ -28,15 +28,17 @@ class Ending:
         assert newest_backup, "a history needs a backup"
         assert newest_state
         self._truth.note_expiry(self._site.now())
-        if self._has_given_up_standby():
+        # After a hidden fork, a backup by name of all databases is rightly taken for the newest.
+        if self._has_given_up_standby() or (self._has_hidden_fork() and Move.NAMED in self._life.moves):
             return
         if self._life.is_calm:
             self._check_that_alerts_pass()
         suggestions = self._suggestions_for_empty_server()
-        self._check_restore(PLAIN, newest_backup.data)
-        self._check_restore(AT_LATEST, newest_state.data)
+        self._check_restore(PLAIN, self._truth.still_wanted(newest_backup))
+        newest = self._truth.still_wanted(newest_state)
+        self._check_restore(AT_LATEST, newest)
         for offer in suggestions:
-            self._check_suggestion(offer, newest_state.data)
+            self._check_suggestion(offer, newest)
 
     def _check_that_alerts_pass(self) -> None:
         """Without a loss or a fork, all is well after the next scheduled backup."""
@@ -72,11 +74,18 @@ class Ending:
                 f"{restore} gives {sorted(answer.commits)}, and names no command for the newest data,"
                 f" {sorted(newest.commits)} {answer.error}"
             )
-        if answer.is_refused:
+        if answer.must_choose:
+            self._check_choice(answer, newest)
+        elif answer.is_refused:
             has_logs = self._truth.newest(Kind.LOGS) is not None and not self._has_unknown_stand_in()
             if self._life.is_calm and (has_logs or not restore.at_latest):
                 self._fault(f"{restore} is refused without a loss or a fork: {answer.error}")
-            return
+        else:
+            self._check_result(restore, answer)
+
+    def _check_result(self, restore: Restore, answer: RestoreAnswer) -> None:
+        if restore == PLAIN:
+            self._check_that_no_logs_are_dropped(answer)
         left_out = self._truth.owed() - answer.commits
         for offer in answer.passed_over:
             if left_out:
@@ -89,6 +98,21 @@ class Ending:
             self._check_notes(restore, answer)
         elif not (self._may_have_two_clusters() if answer.commits else self._may_take_empty_backup(restore)):
             self._fault(f"{restore} takes a partial or an empty backup for the whole server")
+
+    def _check_choice(self, refusal: RestoreAnswer, newest: Data) -> None:
+        """Both commands of the refusal work, and it was not about nothing."""
+        with_logs, without = refusal.advice
+        for offer in refusal.advice:
+            self._check_offer(PLAIN, offer)
+        is_same = self._answer(with_logs.restore).commits == self._answer(without.restore).commits
+        if is_same and self._life.is_ordinary and Move.RESTORE not in self._life.moves:
+            self._fault(f"{PLAIN} is refused, although {with_logs.restore} has no other commits")
+        self._check_restore(with_logs.restore, newest)
+
+    def _check_that_no_logs_are_dropped(self, plain: RestoreAnswer) -> None:
+        recovered = self._answer(AT_LATEST).commits
+        if plain.commits < recovered and self._life.is_calm and not self._has_unknown_stand_in():
+            self._fault(f"{PLAIN} drops the saved {sorted(recovered - plain.commits)}")
 
     def _has_hidden_fork(self) -> bool:
         """After a reset, a promoted MariaDB still reports the position of the primary that has returned."""
@@ -130,19 +154,25 @@ class Ending:
         return has_new_server and self._site.variant.has_identifier and not life.is_ordinary
 
     def _check_passed_over(self, restore: Restore, offer: Offer) -> None:
-        if self._life.is_ordinary and not offer.is_routine:
+        if self._life.is_ordinary and not (offer.is_routine or offer.restore.databases):
             self._fault(f"{restore} warns after an ordinary life: {offer.reason}")
         if not (offer.time and offer.reason):
             self._fault(f"{restore} names {offer.restore} without a time and a reason")
-        elif answer := self._answers.get((offer.restore,)):
-            if answer.is_refused:
-                self._fault(f"{restore} names {offer.restore}, which is refused: {answer.error}")
-            elif answer.commits and not self._truth.was_saved(answer.commits, offer.time):
+        self._check_offer(restore, offer)
+
+    def _check_offer(self, restore: Restore, offer: Offer) -> None:
+        """A printed restore works, and brings back the data of the time that it was offered for."""
+        answer = self._answer(offer.restore)
+        if answer.is_refused:
+            self._fault(f"{restore} names {offer.restore}, which is refused: {answer.error}")
+        elif answer.commits and offer.time:
+            if not self._truth.was_saved(answer.commits, offer.time, offer.restore.databases):
                 self._fault(f"{restore} dates the data of {offer.restore} wrongly")
 
     def _check_notes(self, restore: Restore, answer: RestoreAnswer) -> None:
         """A restore that leaves out rows which nobody has excluded says so, and names their last backup."""
-        if answer.is_incomplete and answer.has_notes:
+        lacks_database = any(offer.restore.databases for offer in answer.passed_over)
+        if answer.is_incomplete and answer.has_notes and not lacks_database:
             self._fault(f"{restore} reports missing rows, although it has brought back all")
         if answer.has_notes or self._life.are_notes_given_up:
             return
@@ -162,6 +192,8 @@ class Ending:
         if Move.RETURN in self._life.moves and not self._site.variant.has_gtids:
             return
         commits = self._answer(offer.restore).commits
+        if self._answer(offer.restore).must_choose:
+            self._fault(f"the suggested {offer.restore} is refused because of the saved logs")
         if not commits and Move.EXCLUDE in self._life.moves and self._may_take_empty_backup(offer.restore):
             return
         if not self._leads_to(offer.restore, newest):

@@ -35,7 +35,7 @@ class Evidence:
 
     def note_move(self, move: Move) -> None:
         self._since_piece.add(move)
-        if move in {Move.SHOP, Move.BLOG}:
+        if move in {Move.SHOP, Move.BLOG, Move.WIKI}:
             self._has_logged_gtids = self._has_primary_written = True
         elif move is Move.RESET:
             self._is_reset_unseen = True

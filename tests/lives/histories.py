@@ -15,7 +15,9 @@ from .truth import Kind
 _WEIGHTS = {
     Move.SHOP: 12,
     Move.BLOG: 6,
+    Move.WIKI: 3,
     Move.BACKUP: 9,
+    Move.NAMED: 3,
     Move.LOGS: 18,
     Move.HOURS: 4,
     Move.DAMAGE: 1,
@@ -25,6 +27,8 @@ _WEIGHTS = {
     Move.USE_COPY: 1,
     # These are seldom possible.
     Move.EXCLUDE: 8,
+    Move.SECOND_JOB: 4,
+    Move.RESTORE_BACKUP: 20,
     Move.FAILBACK: 6,
     Move.RETURN: 4,
     Move.OLDER_FILES: 4,

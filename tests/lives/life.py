@@ -9,7 +9,7 @@ from typing import TypeVar
 
 from .evidence import PROMOTIONS, Evidence
 from .moves import Move
-from .sites import DATABASES, Commit, LogsAnswer, Restore, Site
+from .sites import FIRST_DATABASES, WIKI, Commit, LogsAnswer, Restore, RestoreAnswer, Site
 from .truth import Data, Kind, Truth
 
 Answer = TypeVar("Answer")
@@ -99,9 +99,13 @@ class Life:
         conditions = {
             Move.SHOP: has_data,
             Move.BLOG: has_data,
+            Move.WIKI: has_data,
             Move.PARTIAL: has_data,
+            Move.NAMED: has_data and Move.DAMAGE not in self.moves,
+            Move.SECOND_JOB: any(commit.database == WIKI for commit in primary.data.commits),
+            Move.RESTORE_BACKUP: has_logs and not has_data,
             Move.LOGS: has_backup,
-            Move.DAMAGE: has_data and has_backup and Move.DAMAGE not in self.moves,
+            Move.DAMAGE: has_data and has_backup and {Move.DAMAGE, Move.NAMED}.isdisjoint(self.moves),
             Move.EXCLUDE: self._has_unread_notes and Move.EXCLUDE not in self.moves,
             Move.FAILOVER: has_data and is_sound,
             Move.FAILBACK: self._can_fail_back and is_sound,
@@ -128,21 +132,27 @@ class Life:
         self.moves.append(move)
         self._evidence.note_move(move)
         self.truth.server = self.primary.number
-        if move in LOSSES | PROMOTIONS | {Move.RESTORE, Move.UNDO}:
+        if move in LOSSES | PROMOTIONS | {Move.RESTORE, Move.RESTORE_BACKUP, Move.UNDO}:
             self._is_recovered = False
         match move:
-            case Move.SHOP | Move.BLOG:
+            case Move.SHOP | Move.BLOG | Move.WIKI:
                 self._write(move.value)
             case Move.BACKUP:
                 self._back_up()
             case Move.PARTIAL:
                 self._back_up(("blog",))
+            case Move.NAMED:
+                self._back_up(FIRST_DATABASES)
+            case Move.SECOND_JOB:
+                self._back_up((WIKI,), job="second")
             case Move.LOGS:
                 self._save_logs()
             case Move.HOURS | Move.DAYS:
                 self.site.wait(_PERIODS[move])
             case Move.RESTORE | Move.RECOVER | Move.RECOVER_FROM_COPY:
                 self._restore(_RESTORES[move])
+            case Move.RESTORE_BACKUP:
+                self._restore_backup()
             case Move.UNDO:
                 self._undo()
             case Move.EXCLUDE:
@@ -160,7 +170,7 @@ class Life:
     def _install(self) -> None:
         self.site.primary.create_tables()
         self.site.primary.write_notes()
-        for database in DATABASES:
+        for database in FIRST_DATABASES:
             self._write(database)
 
     def _write(self, database: str) -> None:
@@ -234,19 +244,19 @@ class Life:
                 self.site.prune()
                 self.truth.note_expiry(self.site.now())
 
-    def _back_up(self, databases: tuple[str, ...] = ()) -> None:
-        answer = self.note(self.moves[-1], self.site.back_up(databases))
+    def _back_up(self, databases: tuple[str, ...] = (), job: str = "") -> None:
+        answer = self.note(self.moves[-1], self.site.back_up(databases, job))
         if answer.is_saved:
-            self._note_saved(Kind.PARTIAL_BACKUP if databases else Kind.WHOLE_BACKUP)
+            self._note_saved(Kind.PARTIAL_BACKUP if databases else Kind.WHOLE_BACKUP, databases)
         elif self.primary.data.commits:
             self.faults.append("a backup of a server with data is refused")
         if answer.reports_fork and self.is_calm:
             self.faults.append("a backup reports a fork, although there is none")
 
-    def _note_saved(self, kind: Kind) -> None:
+    def _note_saved(self, kind: Kind, databases: tuple[str, ...] = ()) -> None:
         data, gtids = self.primary.data, self.site.primary.gtids()
         self.truth.note_look(data, gtids, by=kind)
-        self.truth.note_saved(kind, self.site.now(), data, gtids)
+        self.truth.note_saved(kind, self.site.now(), data.only(databases), gtids)
         if kind is not Kind.LOGS:
             self._evidence.note_backup()
         if kind is Kind.PARTIAL_BACKUP and not self.primary.has_backup:
@@ -290,9 +300,20 @@ class Life:
         if hides_loss and not (last_piece.is_excused or self._has_asked_for_latest):
             self.faults.append(f"the log job backs up a server that lacks the saved {sorted(lost)}")
 
-    def _restore(self, restore: Restore) -> None:
-        machine = self.primary
+    def _restore_backup(self) -> None:
+        answer = self._restore(Restore())
+        if answer.must_choose:
+            (dump,) = (offer.restore for offer in answer.advice if not offer.restore.at_latest)
+            if self._restore(dump).must_choose:
+                self.faults.append(f"the printed {dump} is refused again")
+
+    def _restore(self, restore: Restore) -> RestoreAnswer:
         answer = self.note(restore, self.site.restore(restore))
+        self._note_restore(restore, answer)
+        return answer
+
+    def _note_restore(self, restore: Restore, answer: RestoreAnswer) -> None:
+        machine = self.primary
         if answer.is_refused:
             # A server with data refuses the backups of another, even of the primary that it has replicated.
             if self.is_calm and machine.has_backup:

@@ -33,10 +33,16 @@ class Move(StrEnum):
     #: a commit in the database of that name
     SHOP = "shop"
     BLOG = "blog"
+    #: the first of these creates the database
+    WIKI = "wiki"
 
     BACKUP = "backup"
     #: a backup of `blog` alone
     PARTIAL = "partial"
+    #: a backup of `shop` and `blog` by name, which is all that the server has unless there is `wiki`
+    NAMED = "named"
+    #: a run of a second job, which saves only `wiki`
+    SECOND_JOB = "second-job"
     #: a run of the log job
     LOGS = "logs"
     #: time passes, and no job runs
@@ -73,6 +79,8 @@ class Move(StrEnum):
     INSTALLED = "installed"
 
     RESTORE = "restore"
+    #: a plain restore; if the saved logs have more, the printed command that takes the backup follows
+    RESTORE_BACKUP = "restore-backup"
     #: ``restore --at latest``
     RECOVER = "recover"
     RECOVER_FROM_COPY = "recover-from-copy"

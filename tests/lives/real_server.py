@@ -12,7 +12,7 @@ from pathlib import Path
 from local_servers import free_port
 
 from .moves import Variant
-from .sites import DATABASES, NOTES, Commit
+from .sites import DATABASES, FIRST_DATABASES, NOTES, WIKI, Commit
 from tests.engines.sql.mysql.support.mysql_kit import MySQL
 from tests.engines.standalone.support.standalone_kit import MariaDB
 
@@ -83,14 +83,22 @@ class RealServer:
         return numbers
 
     def create_tables(self) -> None:
-        for database in DATABASES:
-            self.sql(f"CREATE DATABASE {database}; CREATE TABLE {database}.commits (number INT PRIMARY KEY)")
+        for database in FIRST_DATABASES:
+            self._create_database(database)
         self.sql(f"CREATE TABLE shop.{NOTES} (id INT PRIMARY KEY)")
+
+    def _create_database(self, name: str) -> None:
+        """Do it as an installer does, whose statement does not show that the database was missing."""
+        self.sql(
+            f"CREATE DATABASE IF NOT EXISTS {name}; CREATE TABLE {name}.commits (number INT PRIMARY KEY)"
+        )
 
     def write_notes(self) -> None:
         self.sql(f"INSERT INTO shop.{NOTES} VALUES (1)")
 
     def write(self, commit: Commit) -> None:
+        if commit.database == WIKI and not self._has_table(WIKI, "commits"):
+            self._create_database(WIKI)
         self.sql(f"INSERT INTO {commit.database}.commits VALUES ({commit.number})")
 
     def damage_notes(self) -> None:

@@ -23,6 +23,7 @@ from .moves import Variant
 from .real_server import RealServer
 from .sites import (
     INCOMPLETE,
+    NEWER_LOGS,
     NOTES,
     BackupAnswer,
     LogsAnswer,
@@ -105,9 +106,9 @@ class RealSite:
     def exclude_notes(self) -> None:
         self._exclusion = ("--exclude-table-data", f"shop.{NOTES}")
 
-    def back_up(self, databases: tuple[str, ...] = ()) -> BackupAnswer:
+    def back_up(self, databases: tuple[str, ...] = (), job: str = "") -> BackupAnswer:
         selection = _each("--database", databases) or self._exclusion
-        answer = self._run("backup", *_CLUSTER, *selection)
+        answer = self._run("backup", *_CLUSTER, *selection, *_each("--schedule-name", (job,) if job else ()))
         data = answer["data"] or {}
         if not data.get("snapshot"):
             return BackupAnswer(is_saved=False)
@@ -142,6 +143,7 @@ class RealSite:
             has_notes=self.primary.has_notes(),
             is_refused=not is_restored,
             is_incomplete=is_restored and answer["exitCode"] == INCOMPLETE,
+            must_choose=any(error["code"] == NEWER_LOGS for error in answer["errors"]),
             passed_over=tuple(self._passed_over(answer, repository)) if is_restored else (),
             advice=self._offers_in(answer["errors"], repository),
             error="; ".join(error["message"] for error in answer["errors"]),

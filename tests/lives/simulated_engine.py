@@ -17,11 +17,13 @@ from hasteward import (
     LogRange,
     Refused,
     RestoreSource,
+    SavedChain,
+    Selection,
     hookimpl,
 )
 from hasteward_sql.mysql.recovery.log_source import CREATED, find_break
 
-from .simulated_server import Event, LogFile, Notes, SimulatedServer, Tables
+from .simulated_server import Event, LogFile, SimulatedServer, Tables
 from .sites import DATABASES
 
 DUMP_FILE = "dump"
@@ -33,7 +35,7 @@ class Dump:
 
     number: int
     tables: Tables
-    is_partial: bool
+    selection: Selection
     lacks_notes: bool
     position: LogPosition
     header: Event
@@ -49,6 +51,15 @@ class Contents:
     def events_of(self, saved: LogRange) -> tuple[Event, ...]:
         return self.ranges[int(saved.details["events"])]
 
+    def events_after(self, dump: Dump, chain: SavedChain) -> list[Event]:
+        events = {
+            (saved.range.file, offset): event
+            for saved in chain.ranges
+            for offset, event in enumerate(self.events_of(saved.range), saved.range.start)
+            if (saved.range.file, offset) >= dump.position
+        }
+        return list(events.values())
+
 
 class SimulatedLog:
     """Implements `LogSource` and `LogEvidence`, and what the real engine's `find_break` asks of a log."""
@@ -58,7 +69,7 @@ class SimulatedLog:
     def __init__(self, server: SimulatedServer, contents: Contents, now: datetime) -> None:
         self._files: dict[str, LogFile] = {file.name: file for file in server.directory.files}
         self._contents = contents
-        self._has_databases = server.directory.tables.notes is not Notes.ABSENT
+        self._databases = server.directory.tables.databases
         self.identifiers: Mapping[str, str] = server.identifiers
         self.until = now
         self.sizes: Mapping[str, int] = {name: len(file.events) for name, file in self._files.items()}
@@ -96,7 +107,7 @@ class SimulatedLog:
         return LogRange(file.name, start.offset, len(file.events), seam, details, follows_crash, swap=swap)
 
     def databases(self) -> Collection[str]:
-        return DATABASES if self._has_databases else ()
+        return self._databases
 
     def restores(self) -> Collection[str]:
         return ()
@@ -132,6 +143,23 @@ class SimulatedEngine:
     @hookimpl
     def identify(self, context: Any, cluster: Any) -> Identity:
         return self.server.identity()
+
+    @hookimpl
+    def later_commits(
+        self, context: Any, cluster: Any, logs: SavedChain, backup: RestoreSource | None, selection: Selection
+    ) -> bool:
+        log = SimulatedLog(self.server, self.contents, context.clock.now())
+        if logs.may_go_on and not log.check(logs.ranges[-1].range, logs.until):
+            return False
+        dump = self.contents.dumps[backup.manifest.run] if backup else None
+        changed = set()
+        if dump is None or not any(saved.range.holds(dump.position) for saved in logs.ranges):
+            dump = self.contents.dumps[next(iter(logs.backups())).manifest.run]
+            changed.update(dump.tables.databases)
+        for event in self.contents.events_after(dump, logs):
+            changed.update([event.commit.database] if event.commit else (event.tables or Tables()).databases)
+        filled = {commit.database for commit in self.server.directory.tables.commits}
+        return any(map(selection.holds, changed - filled))
 
     @hookimpl
     def logs(self, context: Any, cluster: Any, member: str) -> SimulatedLog:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from hasteward import RecoveryOptions, RecoveryTarget, Refused, RestoreOptions, SavedChain
+from hasteward import RecoveryOptions, RecoveryTarget, Refused, RestoreOptions, SavedChain, Selection
 from hasteward.domain.recovery.owner import SnapshotOwner
 from hasteward.domain.recovery.request import LATEST, Recipient, RecoveryPoint
 from hasteward.domain.snapshots.identity import to_tag
@@ -15,6 +15,7 @@ from hasteward.domain.snapshots.origins import DataOrigin
 from hasteward.pipelines.recover.hints import suggesting_alternatives
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.recover.saved_logs import SavedRoute
+from hasteward.pipelines.restore.later_logs import require_no_later_commits
 from hasteward.pipelines.restore.origin import origin_of
 from hasteward.pipelines.snapshots.catalog import holdings_of
 from hasteward.pipelines.snapshots.dump_choice import choose_point
@@ -58,6 +59,7 @@ class SimulatedRestore:
     host_state: HostState
     snapshot: str
     force: bool
+    databases: tuple[str, ...] = ()
 
     def choose_backup(self) -> Choice:
         history, live = self.history, self.history.live
@@ -72,18 +74,35 @@ class SimulatedRestore:
             history.engine.layout({}),
             cluster=history.cluster,
             instance=None,
+            databases=self.databases,
             target=Recipient(history.look, owner, COMMAND, refuses_forks=True, refuses_successor=True),
             holdings=holdings_of(history.snapshots, history.context.clock.now(), str(history.cluster)),
         )
+        if self.snapshot == LATEST:
+            require_no_later_commits(history, point, history.look, COMMAND)
         return self._backup_alone(point)
 
     def choose_logs(self) -> Choice:
         command = f"{COMMAND} --at latest"
-        route = SavedRoute(self.history, _TO_END, self.host_state, self.snapshot, command, self.force)
+        route = SavedRoute(
+            self.history,
+            _TO_END,
+            self.host_state,
+            self.snapshot,
+            command,
+            self.force,
+            selection=Selection(self.databases),
+        )
         with suggesting_alternatives(self.history, RecoveryOptions(_TO_END), COMMAND):
             if choice := self._replay(route):
+                newer = route.point.newer_part
+                selected = Selection.of(newer.entry.snapshot.selection) if newer else None
+                if newer and selected and all(map(selected.holds, choice.tables.databases)):
+                    return self._backup_alone(newer)
                 self._require_exact(choice, command)
-                return choice
+                return choice._replace(
+                    tables=choice.tables.only(Selection(self.databases) or route.point.selection)
+                )
             if route.point.outdated:
                 return self._backup_alone(route.point)
             raise Refused("no backup can serve as a base for the binary logs", code="recovery.no_base")
@@ -97,11 +116,12 @@ class SimulatedRestore:
         if look.identifiers and identifiers != look.identifiers:
             self.host_state.remember(look.identifiers, identifiers)
         refilled = self.history.context.clock.now() if look.empty else None
-        tables = _as_loaded(choice.tables)
-        if dump.is_partial and not look.empty:
+        tables = _as_loaded(choice.tables.only(Selection(self.databases)))
+        if not look.empty:
             live = self.server.directory.tables
-            of_shop = {commit for commit in live.commits if commit.database == "shop"}
-            tables = replace(live, commits=tables.commits | of_shop)
+            loaded = {commit.database for commit in tables.commits} or set(tables.databases)
+            others = {commit for commit in live.commits if commit.database not in loaded}
+            tables = Tables(tables.commits | others, tables.notes if "shop" in loaded else live.notes)
         self.server.load(tables, DataOrigin(choice.states, (identifiers,), refilled).text)
 
     def _require_exact(self, choice: Choice, command: str) -> None:
@@ -130,7 +150,7 @@ class SimulatedRestore:
         return self._replay_own(route.point, log) or self._replay_saved(route.point, chains)
 
     def _replay_own(self, point: RecoveryPoint, log: SimulatedLog) -> Choice | None:
-        for base in self._bases(self.history.backups):
+        for base in self._bases(self.history.backups, point):
             dump = self.contents.dumps[base.snapshot.tags.run]
             if log.continues(dump):
                 tables = replayed(dump.tables, self.server.events_from(dump.position))
@@ -140,25 +160,29 @@ class SimulatedRestore:
     def _replay_saved(self, point: RecoveryPoint, chains: Iterable[SavedChain]) -> Choice | None:
         entries = {entry.snapshot.id: entry for entry in self.history.listing}
         for chain in chains:
-            for base in self._bases(entries[source.snapshot_id] for source in chain.backups()):
+            for base in self._bases([entries[source.snapshot_id] for source in chain.backups()], point):
                 dump = self.contents.dumps[base.snapshot.tags.run]
-                events = {
-                    (saved.range.file, offset): event
-                    for saved in chain.ranges
-                    for offset, event in enumerate(self.contents.events_of(saved.range), saved.range.start)
-                    if (saved.range.file, offset) >= dump.position
-                }
                 end = point.end
                 is_at_end = end is not None and end.chain is not None and end.chain.until == chain.until
                 states = frozenset([end.state.name] if end and is_at_end else [])
-                return Choice(point, base, replayed(dump.tables, events.values()), states)
+                return Choice(
+                    point, base, replayed(dump.tables, self.contents.events_after(dump, chain)), states
+                )
         return None
 
-    def _bases(self, backups: Iterable[SnapshotEntry]) -> list[SnapshotEntry]:
-        """Return the whole backups in the engine's order: those that lack the rows of a table come last."""
+    def _bases(self, backups: Sequence[SnapshotEntry], point: RecoveryPoint) -> list[SnapshotEntry]:
+        """Return the bases in the engine's order: partial ones, and those that lack rows, come last."""
         dumps = self.contents.dumps
-        whole = [entry for entry in backups if not dumps[entry.snapshot.tags.run].is_partial]
-        return sorted(whole, key=lambda entry: dumps[entry.snapshot.tags.run].lacks_notes)
+        whole = [entry for entry in backups if not dumps[entry.snapshot.tags.run].selection.databases]
+        wanted = self.databases or point.selection.databases or point.databases
+        partial = [
+            entry
+            for entry in backups
+            if entry not in whole
+            and wanted
+            and all(map(dumps[entry.snapshot.tags.run].selection.holds, wanted))
+        ]
+        return sorted(whole, key=lambda entry: dumps[entry.snapshot.tags.run].lacks_notes) or partial
 
 
 def _as_loaded(tables: Tables) -> Tables:

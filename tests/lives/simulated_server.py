@@ -8,13 +8,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 
-from hasteward import BranchPosition, Identity, Known
+from hasteward import BranchPosition, Identity, Known, Selection
 from hasteward.domain.snapshots.log_pieces import LogPosition
 from hasteward.testing.clock import VirtualClock
 from hasteward_sql.mysql.facts.branch import mariadb_branch, mysql_branch
 
 from .moves import Variant
-from .sites import Commit
+from .sites import DATABASES, WIKI, Commit
 
 #: about how many transactions a real server logs for them
 _CREATE_TRANSACTIONS = 5
@@ -38,6 +38,16 @@ class Notes(Enum):
 class Tables:
     commits: frozenset[Commit] = frozenset()
     notes: Notes = Notes.ABSENT
+
+    @property
+    def databases(self) -> tuple[str, ...]:
+        written = {commit.database for commit in self.commits}
+        has_first = self.notes is not Notes.ABSENT
+        return tuple(name for name in DATABASES if name in written or (has_first and name != WIKI))
+
+    def only(self, selection: Selection) -> Tables:
+        commits = frozenset(commit for commit in self.commits if selection.holds(commit.database))
+        return Tables(commits, self.notes if selection.holds("shop") else Notes.EMPTY)
 
 
 @dataclass(frozen=True)

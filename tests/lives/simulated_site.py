@@ -52,7 +52,7 @@ from .simulated_engine import DUMP_FILE, Contents, Dump, SimulatedEngine
 from .simulated_restore import Choice, HostState, SimulatedRestore
 from .simulated_server import Notes, SimulatedServer, Tables
 from .sites import (
-    DATABASES,
+    NEWER_LOGS,
     NOTES,
     BackupAnswer,
     LogsAnswer,
@@ -74,7 +74,7 @@ _HOOKS = SimulatedEngine()
 @functools.cache
 def _engine() -> Engine:
     """All sites share one engine and one context, because they take longer to make than a life to play."""
-    return Engine(_HOOKS.info(), _HOOKS, frozenset({"identify", "logs"}))
+    return Engine(_HOOKS.info(), _HOOKS, frozenset({"identify", "logs", "later_commits"}))
 
 
 @functools.cache
@@ -128,10 +128,10 @@ class SimulatedSite:
     def exclude_notes(self) -> None:
         self._selection = Selection(exclude_table_data=(f"shop.{NOTES}",))
 
-    def back_up(self, databases: tuple[str, ...] = ()) -> BackupAnswer:
+    def back_up(self, databases: tuple[str, ...] = (), job: str = "") -> BackupAnswer:
         if self.primary.directory.tables.notes is Notes.ABSENT:
             return BackupAnswer(is_saved=False)
-        return self._back_up(Selection(databases) if databases else self._selection)
+        return self._back_up(Selection(databases) if databases else self._selection, job=job)
 
     def save_logs(self) -> LogsAnswer:
         allowed = self._selection.exclude_table_data
@@ -166,28 +166,42 @@ class SimulatedSite:
             self._host_state,
             snapshot=self._id_of(repository, restore.snapshot) if restore.snapshot else LATEST,
             force=restore.force,
+            databases=() if restore.table else restore.databases,
         )
         try:
             choice = run.choose_logs() if restore.at_latest else run.choose_backup()
             if restore.table:
                 self.primary.load(replace(self.primary.directory.tables, notes=choice.tables.notes), "")
                 return self._restore_answer()
+            was_empty = self.primary.identity().empty
             run.load(choice)
         except HastewardError as error:
             advice = offers_in([error.hint], number_of)
-            return replace(self._restore_answer(), is_refused=True, advice=advice, error=error.message)
+            return replace(
+                self._restore_answer(),
+                is_refused=True,
+                must_choose=error.code == NEWER_LOGS,
+                advice=advice,
+                error=error.message,
+            )
         passed_over = [
             Offer(
-                Restore(at_latest=line.logs_until is not None, snapshot=number_of(line.backup.id)),
+                Restore(
+                    at_latest=line.logs_until is not None,
+                    snapshot=number_of(line.backup.id),
+                    databases=line.databases,
+                ),
                 line.routine,
                 line.time,
                 line.reason,
             )
             for line in choice.point.passed_over
         ]
+        elsewhere = {name for line in choice.point.passed_over for name in line.databases}
+        lacks_database = was_empty and not elsewhere.issubset(self.primary.directory.tables.databases)
         return replace(
             self._restore_answer(),
-            is_incomplete=choice.tables.notes is Notes.UNREADABLE,
+            is_incomplete=choice.tables.notes is Notes.UNREADABLE or lacks_database,
             passed_over=tuple(passed_over),
             advice=tuple(self._restores_of_notes(choice, repository)),
         )
@@ -240,12 +254,13 @@ class SimulatedSite:
         run = Run(f"{next(self._runs):016x}", self.now())
         return replace(_any_context(), clock=self._clock, run=run, approve=lambda _: True)
 
-    def _back_up(self, selection: Selection, reason: str = "") -> BackupAnswer:
+    def _back_up(self, selection: Selection, reason: str = "", job: str = "") -> BackupAnswer:
         context = self._new_run()
         look = self.primary.identity()
         tags = replace(
             base_tags(context, _CLUSTER, SnapshotType.BACKUP, "dump-1"),
             reason=reason,
+            schedule_name=job,
             identity=to_tag(look.identifiers),
             selection=_engine().layout({}).tag(selection),
             data=NO_DATA if look.empty else "",
@@ -265,7 +280,7 @@ class SimulatedSite:
             type=SnapshotType.MANIFEST,
             follows=IN_ORDER,
             history=earlier.history_tag,
-            databases=selection_tag(filter(selection.holds, DATABASES)),
+            databases=selection_tag(filter(selection.holds, self.primary.directory.tables.databases)),
             gaps=self._gap_of_notes(tags) if dump.tables.notes is Notes.UNREADABLE else NO_GAPS,
         )
         self._save(manifest_path(_PATH), manifest_tags, _manifest_of(tags))
@@ -275,12 +290,12 @@ class SimulatedSite:
 
     def _dump(self, selection: Selection) -> Dump:
         directory = self.primary.directory
-        commits = frozenset(commit for commit in directory.tables.commits if selection.holds(commit.database))
-        notes = Notes.EMPTY if selection else directory.tables.notes
+        tables = directory.tables.only(selection)
+        notes = Notes.EMPTY if selection.exclude_table_data else tables.notes
         return Dump(
             number=len(self._contents.dumps) + 1,
-            tables=Tables(commits, notes),
-            is_partial=bool(selection.databases),
+            tables=Tables(tables.commits, notes),
+            selection=selection,
             lacks_notes=notes is Notes.UNREADABLE or bool(selection.exclude_table_data),
             position=self.primary.end_of_log,
             header=directory.files[-1].events[0],

@@ -13,7 +13,12 @@ from typing import NamedTuple, Protocol
 
 from .moves import Variant
 
-DATABASES = ("shop", "blog")
+FIRST_DATABASES = ("shop", "blog")
+#: it exists only while it has a commit
+WIKI = "wiki"
+DATABASES = (*FIRST_DATABASES, WIKI)
+#: the code of the refusal to drop the commits of saved logs
+NEWER_LOGS = "snapshot.newer_logs"
 #: the table of `shop` that can be damaged; it has one row, which never changes
 NOTES = "notes"
 #: the exit status of a command that did its work, but not all of it
@@ -89,12 +94,14 @@ class RestoreAnswer:
     """`commits` and `has_notes` are what the server has afterwards.
 
     `passed_over` are the lines of that name, and `advice` the restores that errors name.
+    `must_choose` means that it is refused because the saved logs have more than the backup.
     """
 
     commits: frozenset[Commit]
     has_notes: bool
     is_refused: bool = False
     is_incomplete: bool = False
+    must_choose: bool = False
     passed_over: tuple[Offer, ...] = ()
     advice: tuple[Offer, ...] = ()
     error: str = field(default="", compare=False)
@@ -157,7 +164,7 @@ class Site(Protocol):
 
     def exclude_notes(self) -> None: ...
 
-    def back_up(self, databases: tuple[str, ...] = ()) -> BackupAnswer: ...
+    def back_up(self, databases: tuple[str, ...] = (), job: str = "") -> BackupAnswer: ...
 
     def save_logs(self) -> LogsAnswer: ...
 

@@ -24,6 +24,10 @@ SHORT = [
     (Variant.MYSQL, "failover backup logs reset shop logs"),
 ]
 FURTHER = [
+    (Variant.MARIADB, "backup named logs wiki logs"),
+    (Variant.MARIADB, "backup logs wiki second-job"),
+    (Variant.MYSQL, "backup logs wiki logs named"),
+    (Variant.MARIADB, "backup shop logs empty restore-backup"),
     (Variant.MARIADB, "backup shop logs shop backup blog partial"),
     (Variant.MARIADB, "backup shop damage backup shop logs"),
     (Variant.MARIADB, "backup logs damage backup exclude shop backup"),

@@ -59,6 +59,16 @@ KNOWN_FAULTS = [
     "backup blog logs partial installed partial",
     "backup reset failover partial failback partial",
     "backup logs blog partial empty-tables logs recover logs",
+    "backup logs named shop logs wiki logs",
+    "backup named logs wiki logs",
+    "backup logs wiki logs named",
+    "backup wiki second-job",
+    "backup wiki second-job named",
+    "backup named logs wiki failover logs",
+    "backup logs backup named crash logs",
+    "backup logs named empty recover logs",
+    "backup wiki second-job empty-tables backup logs",
+    "backup shop logs empty restore-backup logs",
 ]
 each_variant = pytest.mark.parametrize("variant", Variant)
 

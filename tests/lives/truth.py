@@ -32,6 +32,10 @@ class Data:
         """Return whether `commits` are this state or a later one, and not a state from before a restore."""
         return self.commits <= commits and self.discarded.isdisjoint(commits)
 
+    def only(self, databases: tuple[str, ...]) -> Data:
+        """Return the data of these databases; all of it if none is named."""
+        return Data(of_databases(self.commits, databases), of_databases(self.discarded, databases))
+
     def replaced_by(self, commits: frozenset[Commit]) -> Data:
         return Data(commits, (self.discarded | self.commits) - commits)
 
@@ -72,8 +76,6 @@ class Truth:
     server: int = 0
 
     def note_saved(self, kind: Kind, time: datetime, data: Data, gtids: Mapping[str, int]) -> None:
-        if kind is Kind.PARTIAL_BACKUP:
-            data = Data(_of_blog(data.commits), _of_blog(data.discarded))
         if data.commits:
             self.saved.append(Saved(kind, time, data, gtids, self.server, gtids))
 
@@ -141,11 +143,18 @@ class Truth:
     def newest(self, *kinds: Kind) -> Saved | None:
         return next((saved for saved in reversed(self.saved) if saved.kind in kinds), None)
 
-    def was_saved(self, commits: frozenset[Commit], time: datetime) -> bool:
-        """Return whether a state with just these commits was saved at about this time."""
+    def still_wanted(self, state: Saved) -> Data:
+        """Return a saved state without the commits that a later backup of some databases shows discarded."""
+        later = self.saved[self.saved.index(state) + 1 :]
+        partial = (saved.data.discarded for saved in later if saved.kind is Kind.PARTIAL_BACKUP)
+        return replace(state.data, commits=state.data.commits.difference(*partial))
+
+    def was_saved(self, commits: frozenset[Commit], time: datetime, databases: tuple[str, ...]) -> bool:
+        """Return whether a state with just these commits in the `databases` was saved at about this time."""
         states = (*self.saved, *self.copied)
         return any(
-            saved.data.commits == commits and abs(saved.time - time) < _LONGEST_RUN for saved in states
+            saved.data.only(databases).commits == commits and abs(saved.time - time) < _LONGEST_RUN
+            for saved in states
         )
 
     def owed(self) -> frozenset[Commit]:
@@ -170,5 +179,5 @@ def _has_reached(gtids: Mapping[str, int], others: Mapping[str, int]) -> bool:
     return all(gtids.get(origin, 0) >= number for origin, number in others.items())
 
 
-def _of_blog(commits: frozenset[Commit]) -> frozenset[Commit]:
-    return frozenset(commit for commit in commits if commit.database == "blog")
+def of_databases(commits: frozenset[Commit], databases: tuple[str, ...]) -> frozenset[Commit]:
+    return frozenset(commit for commit in commits if not databases or commit.database in databases)

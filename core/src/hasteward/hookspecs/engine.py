@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from hasteward.domain.restore.kept_data import KeptData
     from hasteward.domain.snapshots.identity import Identity
     from hasteward.domain.snapshots.manifest import Manifest
+    from hasteward.domain.snapshots.selection import Selection
     from hasteward.ports.comparison import CompareOptions, RowComparison
     from hasteward.ports.context import (
         Captures,
@@ -42,7 +43,7 @@ if TYPE_CHECKING:
     )
     from hasteward.ports.discovery import FoundCluster, LocalCluster
     from hasteward.ports.drill import DrillOptions, ScratchServer
-    from hasteward.ports.logs import LogSource
+    from hasteward.ports.logs import LogSource, SavedChain
     from hasteward.ports.recovery import LoggedChange, PlannedRecovery, RecoveryOptions, RecoveryWindow
 
 
@@ -320,6 +321,25 @@ class EngineSpec(PluginSpec):
         to the saved logs.
 
         MUST NOT change anything, and MUST NOT give out the content of a row. Optional.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def later_commits(
+        self,
+        context: EngineContext,
+        cluster: ClusterRef,
+        logs: SavedChain,
+        backup: RestoreSource | None,
+        selection: Selection,
+    ) -> bool:
+        """Return whether the server replaces the one that wrote the saved `logs`, and can get more from them.
+
+        That is so if it can replay them, and they have a commit after `backup` in a database of `selection`
+        in which the server has no data. A plain restore then refuses. `backup` is None if it is older than
+        the logs, or of another server.
+
+        MUST NOT change anything. Optional: without it, any later logs count if the server is empty.
         """
         raise NotImplementedError
 

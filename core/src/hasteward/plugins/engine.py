@@ -43,6 +43,7 @@ OptionalHook = (
         "discard",
         "recovery_window",
         "changes",
+        "later_commits",
         "logs",
         "compare_live",
         "compare_rows",

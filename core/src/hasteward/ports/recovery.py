@@ -51,6 +51,9 @@ class RecoveryOptions:
     `chains` returns the logs in the repository that may lead to the target, newest first. If there are any,
     `only_saved` means that the server's own logs are not used.
 
+    `known_databases` are all that the cluster's backups hold of `selection`, or None. A backup that selects
+    these can serve as a base, although `selection` also has the databases that the logs create.
+
     The logs have every database of the server. The engine MUST NOT show names or rows of those outside
     `EngineContext.share`, or with `is_for_tenant`, outside `selection`.
     """
@@ -70,6 +73,7 @@ class RecoveryOptions:
     chains: Callable[[], Iterable[SavedChain]] = field(default=tuple, compare=False)
     only_saved: bool = False
     is_for_tenant: bool = False
+    known_databases: tuple[str, ...] | None = None
 
     @property
     def saves(self) -> bool:
@@ -139,6 +143,9 @@ class PlannedRecovery:
     without_rows: tuple[tuple[str, str], ...] = ()
     #: all databases of users at the target, selected or not; None if that is not known. They are never shown.
     databases: tuple[str, ...] | None = None
+    #: The last replayed transaction, if the logs cannot tell that it was committed before the target's time.
+    #: Its `action` may be a statement, and MUST NOT have any of its values.
+    last_kept: LoggedChange | None = None
 
 
 @dataclass(frozen=True, slots=True)

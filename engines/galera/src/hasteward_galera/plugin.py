@@ -50,7 +50,9 @@ if TYPE_CHECKING:
         RestoreOutcome,
         RestoreSource,
         RowComparison,
+        SavedChain,
         ScratchServer,
+        Selection,
         Target,
         TriageReport,
     )
@@ -282,6 +284,20 @@ class GaleraEngine(EngineSpec):
         from hasteward_galera.recover.run import changes
 
         return changes(context, cluster, since, rows, options)
+
+    @hookimpl
+    def later_commits(
+        self,
+        context: EngineContext,
+        cluster: ClusterRef,
+        logs: SavedChain,
+        backup: RestoreSource | None,
+        selection: Selection,
+    ) -> bool:
+        """Return whether the saved binary logs have commits that a restore of `backup` would leave out."""
+        from hasteward_galera.recover.run import later_commits
+
+        return later_commits(context, cluster, logs, backup, selection)
 
     @hookimpl
     def compare_rows(

@@ -36,6 +36,8 @@ if TYPE_CHECKING:
         RestoreOutcome,
         RestoreSource,
         RowComparison,
+        SavedChain,
+        Selection,
         ServerKind,
     )
     from hasteward_standalone.facts import StandaloneSettings
@@ -134,6 +136,11 @@ class DatabaseOperations(ABC):
         """List the logged drops `since` then, and the changes of `rows` rows or more."""
         del since, rows, options
         raise self._no_recovery()
+
+    def later_commits(self, logs: SavedChain, backup: RestoreSource | None, selection: Selection) -> bool:
+        """Return whether the saved `logs` have commits that a restore of `backup` would leave out."""
+        del logs, backup, selection
+        return False
 
     def logs(self, where: Place, identifiers: Mapping[str, str]) -> LogSource:
         """Log in at `where`, and list the logs to save. The server has these `identifiers` beside its own."""

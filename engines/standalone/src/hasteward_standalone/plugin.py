@@ -66,7 +66,9 @@ if TYPE_CHECKING:
         RestoreOutcome,
         RestoreSource,
         RowComparison,
+        SavedChain,
         ScratchServer,
+        Selection,
         Value,
     )
 
@@ -233,6 +235,20 @@ class StandaloneEngine(EngineSpec):
         from hasteward_standalone.recover import changes
 
         return changes(context, cluster, since, rows, options)
+
+    @hookimpl
+    def later_commits(
+        self,
+        context: EngineContext,
+        cluster: ClusterRef,
+        logs: SavedChain,
+        backup: RestoreSource | None,
+        selection: Selection,
+    ) -> bool:
+        """Return whether the saved binary logs have commits that a restore of `backup` would leave out."""
+        from hasteward_standalone.recover import later_commits
+
+        return later_commits(context, cluster, logs, backup, selection)
 
     @hookimpl
     def logs(self, context: EngineContext, cluster: ClusterRef, member: str) -> LogSource:

@@ -12,6 +12,9 @@ from hasteward import (
     PlannedRecovery,
     RecoveryOptions,
     RecoveryWindow,
+    RestoreSource,
+    SavedChain,
+    Selection,
 )
 from hasteward_standalone.facts import parse_settings
 from hasteward_standalone.identity import owner_identifiers
@@ -37,6 +40,18 @@ def changes(
 ) -> tuple[LoggedChange, ...]:
     """List possible accidents in the binary logs `since` then: drops, and changes of `rows` rows or more."""
     return operations_on(context, cluster, parse_settings(context.options)).changes(since, rows, options)
+
+
+def later_commits(
+    context: EngineContext,
+    cluster: ClusterRef,
+    logs: SavedChain,
+    backup: RestoreSource | None,
+    selection: Selection,
+) -> bool:
+    """Return whether the saved binary logs have commits that a restore of `backup` would leave out."""
+    operations = operations_on(context, cluster, parse_settings(context.options))
+    return operations.later_commits(logs, backup, selection)
 
 
 def logs(context: EngineContext, cluster: ClusterRef) -> LogSource:

@@ -89,7 +89,7 @@ def _no_longer_saved(backups: Sequence[SnapshotEntry], wanted: SnapshotFilter) -
         newer = by_selection(candidates[: candidates.index(complete[0])]).values()
         count = len(given_up)
         for later in newer:
-            given_up.update(_lacking_in_both(complete[0], later[0].snapshot, wanted))
+            given_up.update(lacking_in_both(complete[0], later[0].snapshot, wanted))
         # If a narrower series has replaced the last complete backup, what that series lacks is given up.
         if successor := successor_of(complete[0], candidates):
             given_up.update(wanted.misses(successor))
@@ -108,7 +108,7 @@ def _never_saved(newest_of_series: Sequence[Snapshot], wanted: SnapshotFilter) -
     return set(next(map(wanted.misses, whole), ()))
 
 
-def _lacking_in_both(older: SnapshotEntry, newer: Snapshot, wanted: SnapshotFilter) -> Iterator[str]:
+def lacking_in_both(older: SnapshotEntry, newer: Snapshot, wanted: SnapshotFilter) -> Iterator[str]:
     """Yield what `newer` leaves out, and `older` does not hold although it was selected."""
     selection = Selection.of(newer.selection)
     unread = [gap.subject for gap in older.gaps if gap.code == UNREAD_TABLE]

@@ -12,6 +12,7 @@ from datetime import timedelta
 from hasteward.domain.backups.history import by_selection, has_ended
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.snapshots.tags import selection_of
 
 #: An exclusion that lasts longer is permanent, and not just for the nights between two weekly full backups.
 _LASTING = timedelta(days=8)
@@ -33,6 +34,22 @@ def cluster_selection(backups: Sequence[SnapshotEntry]) -> Selection:
     excluded = {name for selection in selections for name in selection.exclude_databases}
     unsaved = (name for name in excluded if not any(selection.holds(name) for selection in selections))
     return Selection(exclude_databases=tuple(sorted(unsaved)))
+
+
+def is_extra(entry: SnapshotEntry, backups: Sequence[SnapshotEntry]) -> bool:
+    """Return whether a backup names its databases, although current backups of that time select all."""
+    if not Selection.of(entry.snapshot.selection).databases:
+        return False
+    return any(
+        entry.snapshot.time - other.snapshot.time <= _LASTING
+        for other in current_backups(backups)
+        if not Selection.of(other.snapshot.selection).databases
+    )
+
+
+def databases_in(entry: SnapshotEntry) -> tuple[str, ...] | None:
+    """Return the databases that a backup holds, or None if the listing does not tell."""
+    return selection_of(entry.databases_tag) or Selection.of(entry.snapshot.selection).databases or None
 
 
 def successor_of(last: SnapshotEntry, backups: Sequence[SnapshotEntry]) -> Snapshot | None:

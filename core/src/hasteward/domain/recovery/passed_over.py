@@ -36,6 +36,8 @@ from hasteward.domain.snapshots.selection import Selection
 #: the code of the warning that a newer backup lacks what is wanted
 OLDER_SNAPSHOT = "snapshot.older"
 NEWER_LOGS = "snapshot.newer_logs"
+#: a database of the cluster is only in a backup with another selection
+OTHER_SERIES = "snapshot.other_series"
 #: the codes of the lines about data that the taken server never had, or has lost
 OF_OTHER_HISTORY = frozenset(
     {"recovery.earlier_logs", "snapshot.before_break", "snapshot.forked", "snapshot.passed_over"}

@@ -10,15 +10,25 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
+from hasteward.domain.backups.history import by_selection
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.recovery.backup_choice import choose_backup, incomplete_databases
-from hasteward.domain.recovery.completeness import may_lack_rows, most_complete
+from hasteward.domain.recovery.completeness import lacking_in_both, may_lack_rows, most_complete
+from hasteward.domain.recovery.current_series import cluster_selection, current_backups, databases_in
 from hasteward.domain.recovery.named import describe_wanted, named_snapshot, noun_for
-from hasteward.domain.recovery.passed_over import PassedBackups, before_breaks, passing_over
+from hasteward.domain.recovery.other_series import (
+    common_part,
+    databases_of,
+    held_elsewhere,
+    known_databases,
+    remainder,
+)
+from hasteward.domain.recovery.passed_over import OTHER_SERIES, PassedBackups, before_breaks, passing_over
 from hasteward.domain.recovery.request import (
     LATEST_VERIFIED,
     Holdings,
+    LaterLogs,
     LogUse,
     PassedOver,
     Recipient,
@@ -32,14 +42,15 @@ from hasteward.domain.snapshots.descriptions import (
     describe_succession,
 )
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE
-from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, newest_proven
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, newest_proven, on_branch
 from hasteward.domain.snapshots.log_chains import LogChain, furthest_chain
 from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW
 from hasteward.domain.snapshots.origins import DataOrigin
 from hasteward.domain.snapshots.relation import Relation, is_ahead, is_same_server, relate
-from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.domain.suggestion import Hint, Suggestion, with_flags
+from hasteward.domain.units import some_of
 
 #: the code of the warning that a snapshot is not of the live server's branch
 OTHER_BRANCH = "snapshot.other_branch"
@@ -87,7 +98,7 @@ class _Search:
         if self._wish.logs is not LogUse.NONE:
             chain = next((chain for chain in self._holdings.chains if chain.base_of(snapshot)), None)
             if chain:
-                point = replace(point, chains=(chain,), selection=self._selection_of(chain, entry))
+                point = self._with_selection(replace(point, chains=(chain,)))
                 taken = self._timeline.end_of(chain) or taken
             elif self._wish.logs is LogUse.TO_END and (outdated := self._chain_replaced_by(taken)):
                 point = replace(point, outdated=outdated)
@@ -117,7 +128,10 @@ class _Search:
         warnings = self._about_latest(entry, candidates)
         taken = self._timeline.backup_data(entry)
         logs = self._logs_after(entry)
-        point = RecoveryPoint(entry, warnings=warnings)
+        selected = common_part(self._wanted.selected, Selection.of(entry.snapshot.selection))
+        own_logs = [LaterLogs(logs, entry, selected)] if logs and selected is not None else []
+        later_logs = (*own_logs, *self._logs_of_other_databases(entry))
+        point = RecoveryPoint(entry, warnings=warnings, later_logs=later_logs)
         return self._with_passed_over(point, taken, candidates, logs)
 
     def newest_logs(self) -> RecoveryPoint:
@@ -134,11 +148,19 @@ class _Search:
             return RecoveryPoint(None)
         if is_to_end:
             self._refuse_successor(entry)
+        point = self._logs_from(entry, candidates)
+        if is_to_end and not point.chains and (other := next(self._logs_of_other_databases(entry), None)):
+            return replace(
+                self._logs_from(other.backup, candidates), newer_part=self.with_end(point, has_all=True)
+            )
+        return point
+
+    def _logs_from(self, entry: SnapshotEntry, candidates: Sequence[SnapshotEntry]) -> RecoveryPoint:
+        """Return the saved logs that lead from the time of this backup to the moment."""
+        is_to_end = self._wish.logs is LogUse.TO_END
         taken = self._timeline.backup_data(entry)
         chains = self._chains_for(entry)
-        point = RecoveryPoint(
-            entry, tuple(chains), selection=self._selection_of(chains[0] if chains else None, entry)
-        )
+        point = self._with_selection(RecoveryPoint(entry, tuple(chains)))
         if chains and not chains[0].precedes(entry.snapshot):
             taken = self._timeline.end_of(chains[0]) or taken
         elif is_to_end:
@@ -147,17 +169,20 @@ class _Search:
             )
         if is_to_end:
             return self._with_passed_over(point, taken, candidates)
-        passed_over = before_breaks(self._timeline, taken, self._wish.until)
-        return replace(point, passed_over=tuple(passed_over), earlier=self._earlier_logs(taken))
+        others = (line for line in self._other_series(taken) if not line.routine)
+        passed_over = (*before_breaks(self._timeline, taken, self._wish.until), *others)
+        return replace(point, passed_over=passed_over, earlier=self._earlier_logs(taken))
 
-    def with_end(self, point: RecoveryPoint) -> RecoveryPoint:
-        """Return the point with the last state of its logs."""
+    def with_end(self, point: RecoveryPoint, *, has_all: bool = False) -> RecoveryPoint:
+        """Return the point with the last state of its logs. `has_all`: its backup has all their databases."""
         chain = point.outdated or next(iter(point.chains), None)
         end = self._timeline.end_of(chain) if chain else None
         if not (end and point.outdated):
             return replace(point, end=end)
         taken = self._timeline.backup_data(point.entry)
-        if not taken.has_databases_of(end):
+        if self._logs_after(end.entry) is None and (held := databases_in(end.entry)):
+            has_all |= all(map(Selection.of(taken.entry.snapshot.selection).holds, held))
+        if not (has_all or taken.has_databases_of(end)):
             return replace(point, end=end)
         is_in_doubt = any(doubt.data is end for doubt in self._timeline.doubts(taken.state))
         may_lack_end = is_in_doubt or is_ahead(end.state, taken.state)
@@ -203,9 +228,11 @@ class _Search:
             lines.setdefault(line.command(""), line)
         warnings = point.warnings
         snapshot = taken.entry.snapshot
-        if missing := self._wanted.misses(snapshot):
+        missing = self._wanted.misses(snapshot)
+        fuller = self._last_full_backup(taken, candidates) if missing else None
+        if missing := self._worth_naming(missing, taken.entry, fuller):
             text = f"the newest backup, {snapshot.short_id}, leaves out {', '.join(missing)}"
-            if fuller := self._last_full_backup(taken, candidates):
+            if fuller:
                 reason = f"{text}, which an older one has"
                 for data in filter(None, (self._timeline.backup_data(fuller), self._logs_after(fuller))):
                     line = passing_over(data, "snapshot.partial", reason)
@@ -213,7 +240,27 @@ class _Search:
                         lines.setdefault(line.command(""), line)
             else:
                 warnings += (Warned("snapshot.partial", text),)
+        for line in self._other_series(taken):
+            if Selection.of(line.backup.selection).databases == line.databases:
+                lines.pop(replace(line, databases=()).command(""), None)
+            lines[line.command("")] = line
         return replace(point, passed_over=tuple(lines.values()), warnings=warnings)
+
+    def _worth_naming(
+        self, missing: Sequence[str], taken: SnapshotEntry, fuller: SnapshotEntry | None
+    ) -> list[str]:
+        """Return what is `missing` from the selection of `taken`, without what no backup holds either."""
+        if not missing or taken.snapshot.empty:
+            return list(missing)
+        if fuller:
+            absent = set(lacking_in_both(fuller, taken.snapshot, self._wanted))
+        else:
+            # `_other_series` names the databases of other backups, if they are known.
+            named = Selection(Selection.of(taken.snapshot.selection).databases)
+            is_known = known_databases(self._matching, WHOLE) is not None
+            is_alone = self._backups_of_cluster(taken) == self._matching
+            absent = set(named.lacks(WHOLE) if is_known and is_alone else ())
+        return [item for item in missing if item not in absent]
 
     def _last_full_backup(
         self, taken: RestorableData, candidates: Sequence[SnapshotEntry]
@@ -339,11 +386,81 @@ class _Search:
         last = max(ends, key=lambda end: end.time, default=None)
         return passing_over(last, "recovery.earlier_logs", "earlier logs have ended") if last else None
 
-    def _selection_of(self, chain: LogChain | None, entry: SnapshotEntry) -> Selection:
-        """Return the databases that a replay brings back: those of the backup that ``latest`` would mean."""
-        bases = [base for _, base in chain.bases(self._matching)] if chain else []
-        best = most_complete(bases, self._wanted, as_one_cluster=True) or [entry]
-        return replace(Selection.of(best[0].snapshot.selection), exclude_table_data=())
+    def _with_selection(self, point: RecoveryPoint) -> RecoveryPoint:
+        """Return the point with the databases that a replay brings back: those that the cluster holds.
+
+        It is fewer only if no base has them all, or the jobs have selected others since the moment.
+        """
+        bases = [base for _, base in point.chains[0].bases(self._matching)] if point.chains else []
+        best = (most_complete(bases, self._wanted, as_one_cluster=True) or [point.entry])[0]
+        own = databases_of(Selection.of(best.snapshot.selection))
+        backups = self._backups_of_cluster(best)
+        held = cluster_selection(backups)
+        wanted = common_part(held, self._wanted.selected)
+        known = known_databases(backups, held if wanted is None else wanted)
+        has_all = not own.lacks(held) or (known is not None and all(map(own.holds, known)))
+        is_unchanged = held == cluster_selection(self._backups_of_cluster(best, self._candidates()))
+        if has_all and is_unchanged:
+            return replace(point, selection=held, databases=known)
+        return replace(point, selection=own)
+
+    def _backups_of_cluster(
+        self, entry: SnapshotEntry, among: Sequence[SnapshotEntry] | None = None
+    ) -> list[SnapshotEntry]:
+        """Return the usable backups of the entry's server, and of the servers that are not its namesakes."""
+        state = self._timeline.backup_data(entry).state
+        backups = on_branch(self._matching if among is None else among, entry.fork)
+        servers = {other.snapshot.tags.identity: other.snapshot for other in backups}
+        namesakes = {
+            identity
+            for identity, backup in servers.items()
+            if identity != entry.snapshot.tags.identity
+            if self._timeline.is_namesake(backup.identifiers, state)
+        }
+        return [
+            other
+            for other in backups
+            if not (other.damaged or other.snapshot.empty or other.snapshot.tags.identity in namesakes)
+        ]
+
+    def _wanted_of(self, backups: Sequence[SnapshotEntry]) -> Selection | None:
+        """Return the wanted databases among those that the cluster with these backups holds."""
+        return common_part(self._wanted.selected, cluster_selection(backups))
+
+    def _logs_of_other_databases(self, entry: SnapshotEntry) -> Iterator[LaterLogs]:
+        """Yield the saved logs that may have databases which a backup of only some does not select."""
+        selection = Selection.of(entry.snapshot.selection)
+        if not (self._holdings.chains and databases_of(selection).lacks(self._wanted.selected)):
+            return
+        backups = self._backups_of_cluster(entry)
+        wanted = self._wanted_of(backups)
+        others = None if wanted is None else remainder(wanted, selection)
+        if others is None:
+            return
+        for backup in current_backups(backups):
+            selected = common_part(others, Selection.of(backup.snapshot.selection))
+            if selected is not None and (end := self._logs_after(backup)):
+                yield LaterLogs(end, backup, selected)
+
+    def _other_series(self, taken: RestorableData) -> Iterator[PassedOver]:
+        """Yield a line for each other current series that holds wanted databases which `taken` does not."""
+        if self._wanted.required or len(by_selection(self._matching)) == 1:
+            return
+        wanted = self._wanted_of(self._backups_of_cluster(taken.entry))
+        if wanted is None:
+            return
+        backups = self._backups_of_cluster(taken.entry, self._candidates())
+        for entry, names in held_elsewhere(taken.entry, backups, wanted):
+            is_selected = all(map(Selection.of(taken.entry.snapshot.selection).holds, names))
+            is_in_logs = taken.chain and not (
+                taken.entry.snapshot.empty or taken.chain.precedes(entry.snapshot)
+            )
+            if is_selected and is_in_logs:
+                continue  # The logs create it.
+            reason = f"backup {taken.entry.snapshot.short_id} does not hold database {some_of(names)}"
+            has_logs = taken.chain and taken.chain.base_of(entry.snapshot)
+            until = taken.chain.until if taken.chain and has_logs else None
+            yield PassedOver(OTHER_SERIES, reason, entry.snapshot, until, is_selected, databases=names)
 
     # Warnings and errors about the data that is taken
 

@@ -96,6 +96,7 @@ class PassedOver:
 
     That is the `backup`, or the saved logs that continue it up to `logs_until`. `code` is that of the
     warning; what is `routine` is only a note. Accepting the id `gap`, if there is one, ends the warning.
+    `databases` are set if only these are of interest, because the backup that is taken does not hold them.
     """
 
     code: str
@@ -104,6 +105,7 @@ class PassedOver:
     logs_until: datetime | None = None
     routine: bool = False
     gap: str = ""
+    databases: tuple[str, ...] = ()
 
     @property
     def time(self) -> datetime:
@@ -112,7 +114,8 @@ class PassedOver:
 
     def command(self, restore: str) -> str:
         """Return the user's command `restore` with the flags that take this data."""
-        return with_flags(restore, at=LATEST if self.logs_until else None, snapshot=self.backup.short_id)
+        at = LATEST if self.logs_until else None
+        return with_flags(restore, database=self.databases, at=at, snapshot=self.backup.short_id)
 
     def line(self, restore: str, repository: Sequence[str] = ()) -> str:
         """Return the reason, the time and the command as one line. `repository` are flags for that."""
@@ -129,6 +132,18 @@ class PassedOver:
 
 
 @dataclass(frozen=True, slots=True)
+class LaterLogs:
+    """Saved logs up to `end`, whose commits in the databases of `selection` a plain restore leaves out.
+
+    Those are the commits after `backup`.
+    """
+
+    end: RestorableData
+    backup: SnapshotEntry
+    selection: Selection
+
+
+@dataclass(frozen=True, slots=True)
 class RecoveryPoint:
     """A `backup`, and the saved logs after it.
 
@@ -139,7 +154,11 @@ class RecoveryPoint:
     first of the `chains`, can bring back.
 
     `earlier` are the logs before the `chains`, for a transaction that these lack. `warnings` are about the
-    data that is taken.
+    data that is taken. `later_logs` are left out, because no logs were asked for.
+
+    `databases` are all that the cluster's current backups hold of `selection`, if that is known.
+    `newer_part` is a backup of some databases that has followed the `chains`. It takes their place if they
+    have no others.
     """
 
     backup: SnapshotEntry | None
@@ -151,6 +170,9 @@ class RecoveryPoint:
     earlier: PassedOver | None = None
     end: RestorableData | None = None
     states: tuple[str, ...] = ()
+    later_logs: tuple[LaterLogs, ...] = ()
+    databases: tuple[str, ...] | None = None
+    newer_part: RecoveryPoint | None = None
 
     @property
     def entry(self) -> SnapshotEntry:

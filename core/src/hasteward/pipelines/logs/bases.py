@@ -11,6 +11,7 @@ from typing import NamedTuple
 from hasteward.domain.backups.history import has_ended
 from hasteward.domain.errors import Refused
 from hasteward.domain.recovery.break_verdict import BreakVerdict
+from hasteward.domain.recovery.current_series import is_extra
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import LogChain, made_at
 from hasteward.domain.snapshots.log_pieces import ChainBase
@@ -75,7 +76,7 @@ class BaseSearch:
         last_run = made_at(chain.last_snapshot)
         if verdict is None:
             unseen = _newer_than(self.backups, {chain.last.seen})
-            candidates = [entry for entry in candidates if entry in unseen]
+            candidates = [entry for entry in candidates if entry in unseen and not self._is_extra(entry)]
         elif not verdict.has_data and chain.last_snapshot.time <= self.context.clock.now():
             # An earlier backup may fit what is left of the log. Its chain would hide the lost transactions.
             candidates = [entry for entry in candidates if made_at(entry.snapshot) > last_run]
@@ -87,7 +88,8 @@ class BaseSearch:
 
     def _newest_base(self, candidates: Sequence[SnapshotEntry], source: LogSource) -> FoundBase | None:
         unspoiled = _newer_than(self.backups, self.spoiled)
-        fit = (entry for entry in candidates if entry in unspoiled and not self._unallowed(entry, source))
+        ordered = sorted(candidates, key=self._is_extra)
+        fit = (entry for entry in ordered if entry in unspoiled and not self._unallowed(entry, source))
         for entry in islice(fit, _MAX_EXAMINED):
             flaw = self._flaw(entry)
             if not flaw:
@@ -97,6 +99,10 @@ class BaseSearch:
                     flaw = refusal.message
             self.reason = self.reason or f"backup {entry.snapshot.short_id} {flaw}"
         return None
+
+    def _is_extra(self, entry: SnapshotEntry) -> bool:
+        """Return whether a backup is a base only as a last resort, because it selects no new database."""
+        return is_extra(entry, self.backups)
 
     def _unallowed(self, entry: SnapshotEntry, source: LogSource) -> list[str]:
         return unallowed(Selection.of(entry.snapshot.selection), self.allowed, source.databases)

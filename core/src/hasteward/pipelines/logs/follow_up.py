@@ -5,10 +5,11 @@ Whether the server may be backed up at all is decided by `domain.recovery.break_
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 
 from hasteward.domain.reading import Known
+from hasteward.domain.recovery.current_series import is_extra
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN
@@ -44,9 +45,13 @@ def holds_data(identity: Identity | None) -> bool:
 
 
 def base_selection(
-    bases: Iterable[ChainBase], backups: Iterable[SnapshotEntry], default: Selection
+    bases: Iterable[ChainBase], backups: Sequence[SnapshotEntry], default: Selection
 ) -> Selection:
-    """Return what the first of the `bases` holds that is among the `backups`, or `default` if none is."""
-    selections = {entry.snapshot.tags.run: entry.snapshot.selection for entry in backups}
-    found = (Selection.of(selections[base.run]) for base in bases if base.run in selections)
-    return next(found, default)
+    """Return what the first of the `bases` holds that is among the `backups`, or `default` if none is.
+
+    An extra backup of some databases does not narrow the backups that follow it.
+    """
+    by_run = {entry.snapshot.tags.run: entry for entry in backups}
+    found = (by_run[base.run] for base in bases if base.run in by_run)
+    regular = (Selection.of(entry.snapshot.selection) for entry in found if not is_extra(entry, backups))
+    return next(regular, default)

@@ -12,6 +12,7 @@ from hasteward.domain.moment import format_moment
 from hasteward.domain.recovery.request import LATEST, Holdings, Recipient, Wish
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import SnapshotEntry
+from hasteward.domain.snapshots.log_chains import log_chains
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.suggestion import Flags, Hint, with_flags
 from hasteward.pipelines.recover.history import ClusterHistory
@@ -101,11 +102,21 @@ def _suggest_nearest_backup(
             if not earlier:
                 error.message += ", which is after that moment"
             # A restore that names no snapshot also says what it passes over.
-            named = Flags(snapshot=None if options.target.latest else entry.snapshot.short_id)
+            is_named = not options.target.latest or _may_refuse_plain(history, entry)
+            named = Flags(snapshot=entry.snapshot.short_id if is_named else None)
             error.add_hint(Hint(f"to {verb} that backup: ", with_flags(command, named)))
             return
     nearest = describe_snapshot(candidates[0].snapshot)
     error.message += f"; the nearest backup, {nearest}, lacks that database or table"
+
+
+def _may_refuse_plain(history: ClusterHistory, entry: SnapshotEntry) -> bool:
+    """Return whether a restore that does not name this backup may be refused because of the logs after it."""
+    if entry.predecessor or (history.look and not history.look.empty):
+        return False
+    holdings = Holdings(history.listing, log_chains(history.snapshots, str(history.saved_as)))
+    point = find_point(history.repository, holdings, Wish((history.wanted,)), Recipient(history.look))
+    return bool(point.later_logs) and point.entry is entry
 
 
 def _latest_of(

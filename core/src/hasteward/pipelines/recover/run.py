@@ -56,6 +56,7 @@ from hasteward.ports.lineage import Lineage
 from hasteward.ports.recovery import (
     KeptServer,
     LastCommit,
+    LoggedChange,
     PlannedRecovery,
     RecoveredServer,
     RecoveryOptions,
@@ -119,6 +120,9 @@ def recover(
         return _restore_newer_backup(history, request, route.point)
     if planned.base:
         request.require_allowed(snapshot_by_id(history.listing, planned.base).snapshot)
+    newer_part = route.point.newer_part
+    if newer_part and not options.keep and _has_all_of(newer_part.entry, planned, options.selection):
+        return _restore_newer_backup(history, request, newer_part)
     replayed = recovery.replay(planned, spare)
     if replayed is None:
         outcome = RestoreOutcome(planned_only=True)
@@ -135,6 +139,13 @@ def recover(
     return RecoveryResult(
         result, replayed.last_commit, replayed.expires, replayed.server, planned.saved_until
     )
+
+
+def _has_all_of(backup: SnapshotEntry, planned: PlannedRecovery, wanted: Selection) -> bool:
+    """Return whether a backup selects all `wanted` databases that exist at the end of the saved logs."""
+    if planned.saved_until is None or planned.databases is None:
+        return False
+    return all(map(Selection.of(backup.snapshot.selection).holds, filter(wanted.holds, planned.databases)))
 
 
 def _restore_newer_backup(
@@ -242,21 +253,38 @@ class _Recovery:
         self.passed_over = point.passed_over
         if planned.saved_until is None:
             # The server's own logs reach the present, so no backup of that server has more.
-            self.passed_over = tuple(data for data in point.passed_over if data.code in OF_OTHER_HISTORY)
+            self.passed_over = tuple(
+                data
+                for data in point.passed_over
+                if data.code in OF_OTHER_HISTORY or (data.databases and not data.routine)
+            )
         lines = list(report_passed_over(reporter, self.passed_over, self._request))
         for warning in point.warnings:
             reporter.emit(warning)
         if self._asked.target.latest:
             for database, change in planned.dropped.items():
-                flags = target_flags(replace(self._asked, target=RecoveryTarget(before=change)))
-                chain = Flags(snapshot=planned.base[:8] if planned.saved_until else None)
                 text = Hint(
                     f"the logs drop database {database}; to stop before that, and lose what followed: ",
-                    with_flags(self._command, flags, chain),
+                    self._stopping_before(change, planned),
                 )
                 reporter.emit(Warned("recovery.dropped", text))
                 lines.append(text)
         return lines
+
+    def _stopping_before(self, change: str, planned: PlannedRecovery) -> str:
+        """Return the user's command with the target just before a transaction of the planned logs."""
+        flags = target_flags(replace(self._asked, target=RecoveryTarget(before=change)))
+        names_chain = planned.saved_until and not self._asked.compares
+        return with_flags(self._command, flags, snapshot=planned.base[:8] if names_chain else None)
+
+    def _last_kept_note(self, last: LoggedChange, planned: PlannedRecovery) -> str:
+        """Return the line about a transaction that may have been committed after the moment."""
+        statement = f", with the statement {last.action}" if last.action else ""
+        return Hint(
+            f"the last transaction that is kept is {last.id} of {format_moment(last.time)}{statement};"
+            " if it ran long, it was committed after the moment; to leave it out: ",
+            self._stopping_before(last.id, planned),
+        )
 
     def _states_in(self, planned: PlannedRecovery) -> frozenset[str]:
         """Return the name of the chain's end, if the recovered dump has all of its databases up to there."""
@@ -304,6 +332,8 @@ class _Recovery:
             command = with_flags(self._command, target_flags(asked), self._named)
             request = replace(self._request, options=asked.restore, command=command)
             plan = _with_lacks(history, planned, plan, request)
+        if planned.last_kept:
+            plan = replace(plan, notes=(self._last_kept_note(planned.last_kept, planned), *plan.notes))
         if plan.gives_up and (newer := self._newer_data_note(planned)):
             plan = replace(plan, notes=(newer, *plan.notes))
         if planned.saved_until and asked.target.latest:
@@ -358,6 +388,7 @@ def _with_backups(history: ClusterHistory, asked: RecoveryOptions, route: SavedR
         flag_later=history.later.add,
         chains=lambda: route.saved_chains,
         only_saved=route.only_saved,
+        known_databases=route.point.databases if asked.saves and not asked.selection.databases else None,
     )
 
 

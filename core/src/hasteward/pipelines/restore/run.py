@@ -16,6 +16,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan
+from hasteward.domain.recovery.other_series import lacking_databases
 from hasteward.domain.recovery.owner import SnapshotOwner
 from hasteward.domain.recovery.point import OTHER_BRANCH
 from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, PassedOver, Recipient, RecoveryPoint
@@ -267,6 +268,14 @@ class _RestoreRun:
             holdings=holdings,
         )
         request.require_allowed(point.entry.snapshot)
+        if point.later_logs and request.snapshot == LATEST and not (options.is_copy or options.only_adds):
+            from hasteward.pipelines.recover.history import ClusterHistory
+            from hasteward.pipelines.restore.later_logs import require_no_later_commits
+
+            history = ClusterHistory(
+                self.engine, context, self.cluster, self.repository, source=options.from_cluster
+            )
+            require_no_later_commits(history, point, self.look, request.command)
         self._report(point)
         if not self.by_id:
             self._check_size(point.entry)
@@ -419,7 +428,9 @@ class _RestoreRun:
         """Return what the backup lacks, and keep that and the lacks of the engine's plan for the result."""
         request = self.request
         unread = [table for table in self._tables_without_rows(entry, manifest) if table.is_unread]
-        rows = self._missing_rows(entry, unread).lacks()
+        rows = list(self._missing_rows(entry, unread).lacks())
+        if self.look and self.look.empty:
+            rows += lacking_databases(self.passed_over, entry, request.command)
         self.backup_lacks = BackupLacks(entry.gaps, rows, request.options, request.command, request.base_gaps)
         self.planned_lacks = plan.lacks
         return self.backup_lacks

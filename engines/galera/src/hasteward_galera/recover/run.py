@@ -15,6 +15,9 @@ from hasteward import (
     PlannedRecovery,
     RecoveryOptions,
     Refused,
+    RestoreSource,
+    SavedChain,
+    Selection,
     Warned,
 )
 from hasteward_galera.collect.scratch_pod import describe_scratch_pod
@@ -96,6 +99,22 @@ def changes(
         )
         context.reporter.emit(Warned("changes.member", text))
     return found
+
+
+def later_commits(
+    context: EngineContext,
+    cluster: ClusterRef,
+    logs: SavedChain,
+    backup: RestoreSource | None,
+    selection: Selection,
+) -> bool:
+    """Return whether the saved binary logs have commits that a restore of `backup` would leave out."""
+    members = LogMembers(context, cluster)
+    try:
+        member = members.connect(logs.member)
+    except Refused:  # The cluster has no such member, or it is away.
+        member = members.connect()
+    return mysql.has_later_commits(context, member.server, logs, backup, selection, member=member.name)
 
 
 def _connect_if_needed(members: LogMembers, name: str, options: RecoveryOptions) -> LogMember | None:

@@ -47,6 +47,7 @@ from .recovery.accidents import list_changes as list_changes
 from .recovery.binlog.log_events import gtids_by_domain as gtids_by_domain
 from .recovery.binlog.logs import find_logs as find_logs
 from .recovery.binlog.logs import list_logs as list_logs
+from .recovery.later_commits import has_later_commits as has_later_commits
 from .recovery.log_source import BinlogSource as BinlogSource
 from .recovery.log_source import log_source as log_source
 from .recovery.scratch_site import ScratchSite as ScratchSite

@@ -32,6 +32,8 @@ if TYPE_CHECKING:
         RestoreOutcome,
         RestoreSource,
         RowComparison,
+        SavedChain,
+        Selection,
         ServerKind,
     )
     from hasteward_sql.mysql import ScratchSite, Server
@@ -185,6 +187,12 @@ class Operations(DatabaseOperations):
 
         server = self._server_if_needed(options) if options else self._server(self.place())
         return mysql.list_changes(self.context, server, since, rows, options)
+
+    def later_commits(self, logs: SavedChain, backup: RestoreSource | None, selection: Selection) -> bool:
+        """Return whether the saved binary logs have commits that a restore of `backup` would leave out."""
+        from hasteward_sql import mysql
+
+        return mysql.has_later_commits(self.context, self._server(self.place()), logs, backup, selection)
 
     def logs(self, where: Place, identifiers: Mapping[str, str]) -> LogSource:
         """List the binary logs."""

@@ -223,6 +223,7 @@ def _catalog(context: EngineContext, server: Server, attempts: DumpAttempts) -> 
         "servers": list(attempts.opening.servers),
         "excluded": attempts.source.excluded,
         "galera": server.galera,
+        "has_all_schemas": len(attempts.source.schemas) == len(attempts.source.available),
         "tablespaces": read_tablespaces(context, server),
         "setup": read_setup(context, server),
     }

@@ -131,6 +131,8 @@ class Catalog(TypedDict):
     #: the schemas of earlier restores, which were not dumped
     excluded: list[str]
     galera: bool
+    #: whether the server had no other schemas of users, whatever was selected
+    has_all_schemas: NotRequired[bool]
     lower_case_table_names: NotRequired[int]
     time_zone: NotRequired[str]
     crossings: NotRequired[list[CrossingEntry]]

@@ -20,9 +20,11 @@ from hasteward import (
     ClusterRef,
     DependencyError,
     EngineContext,
+    Flags,
     HostRef,
     InvalidInput,
     LastCommit,
+    LoggedChange,
     PhaseStarted,
     Plan,
     PlannedRecovery,
@@ -40,7 +42,7 @@ from hasteward import (
     rounded_size,
 )
 from hasteward_sql.mysql.collect.binlog_status import OLDEST
-from hasteward_sql.mysql.collect.catalog import is_ours
+from hasteward_sql.mysql.collect.catalog import SYSTEM, is_ours
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.facts.doubtful_tables import check_doubts, describe_doubt, skipped_objects
 from hasteward_sql.mysql.facts.manifest import catalog_of, dump_time, position_of
@@ -179,6 +181,7 @@ def recover(
     route.doubts += check_left_out(route, force=restore.explicit_force if restore else force)
     plan = Plan("", ())
     if options.saves:
+        _require_wanted_schemas(base, route, options)
         names = _schemas_at_target(base, route, options)
     if server and not preview_restore:
         preview_restore = partial(preview, context, cluster, server)
@@ -224,7 +227,33 @@ def recover(
         dropped=route.dropped_schemas(options.selection),
         without_rows=route.tables_without_rows(options.selection),
         databases=tuple(_user_schemas(base, route)),
+        last_kept=_last_kept(route) if target.time and logs.flavour is Flavour.MARIADB else None,
     )
+
+
+def _last_kept(route: ReplayRoute) -> LoggedChange | None:
+    """Return the last transaction of the route. MariaDB dates it by the start of its last statement."""
+    if not route.gtid:
+        return None
+    statement = route.last_change.describe(route.visibility)
+    return LoggedChange(route.gtid, datetime.fromtimestamp(route.time, UTC), statement, subject="")
+
+
+def _require_wanted_schemas(base: RestoreSource, route: ReplayRoute, options: RecoveryOptions) -> None:
+    """Raise Refused if the logs change a schema that is to be dumped, and that the backup has left out."""
+    changed = {table.schema for table in route.left_out}.difference(SYSTEM)
+    lacking = [
+        name
+        for name in changed
+        if options.selection.holds(name)
+        if not (base.manifest.selected.holds(name) or route.scope.holds_schema(name))
+    ]
+    if lacking:
+        raise Refused(
+            f"the logs change {route.visibility.schemas(lacking)}, which backup {base.snapshot_id[:8]} lacks",
+            hint=f"to recover the others, add {Flags(database=_user_schemas(base, route))}",
+            code="recovery.no_base",
+        )
 
 
 def _first_route(

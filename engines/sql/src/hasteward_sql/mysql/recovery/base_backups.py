@@ -139,8 +139,11 @@ def describe_partial(manifest: Manifest) -> list[str]:
 
 
 def _holds_wanted(manifest: Manifest, options: RecoveryOptions) -> bool:
-    """Return whether the backup has all schemas that are dumped after the recovery."""
-    return not options.saves or not _lacking_schemas(manifest, options.selection)
+    """Return whether the backup has all schemas that are dumped after the recovery, but for later ones."""
+    if not options.saves or not _lacking_schemas(manifest, options.selection):
+        return True
+    known = options.known_databases
+    return known is not None and not options.selection.databases and all(map(manifest.selected.holds, known))
 
 
 def _lacking_schemas(manifest: Manifest, wanted: Selection) -> tuple[str, ...]:

@@ -12,6 +12,7 @@ from hasteward import (
     RecoveryOptions,
     Refused,
     RestoreSource,
+    Selection,
     SkippedObject,
 )
 from hasteward_sql.mysql.collect.catalog import SYSTEM
@@ -236,7 +237,7 @@ def _first_scope(logs: LogReader, base: RestoreSource) -> ReplayScope:
         tables=set() if has_own_zones else set(TIME_ZONE_TABLES),
         parents={crossing["target"].lower() for crossing in catalog.get("crossings", ())},
         unread=unread,
-        selection=base.manifest.selected,
+        selection=Selection() if catalog.get("has_all_schemas") else base.manifest.selected,
     )
 
 

@@ -20,7 +20,6 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
     GTID,
     INCIDENT,
     ROTATE,
-    ROWS,
     STATEMENTS,
     STOP,
     TABLE_MAP,
@@ -32,6 +31,7 @@ from hasteward_sql.mysql.recovery.binlog.reader import incomplete_logs_error
 from hasteward_sql.mysql.recovery.binlog.row_counts import mapped_table
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
 from hasteward_sql.mysql.recovery.failures import restated
+from hasteward_sql.mysql.recovery.last_change import LastChange
 from hasteward_sql.mysql.recovery.parsing.statements import effects, outline
 from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
 from hasteward_sql.mysql.recovery.parsing.table_changes import is_write
@@ -71,8 +71,6 @@ class LogCursor:
     open: bool = False
     #: whether the transaction is a single statement without a commit
     single: bool = False
-    #: whether the last change is logged as rows, which do not tell how long it ran
-    by_rows: bool = False
     exact: bool = False
 
     def take(self, event: LogEvent) -> bool:
@@ -91,14 +89,9 @@ class LogCursor:
         elif kind in STATEMENTS:
             time += event.seconds
             ends = self.single or event.statement()[2] in {b"COMMIT", b"ROLLBACK"}
-            # Only a closing COMMIT or ROLLBACK leaves row events as the transaction's last change.
-            self.by_rows &= ends and not self.single
-        elif kind in ROWS:
-            self.by_rows = True
         # MySQL logs the exact time of the commit.
         if event.transaction:
             time = event.transaction.committed
-            self.by_rows = False
         if self.own < time <= self.now + _CLOCK_SLACK:
             self.own = time
             self.time = max(self.time, time)
@@ -146,6 +139,8 @@ class ReplayRoute:
     temporary_tables: TemporaryTables | None = None
     #: whether to call `KeyIndexes.make_again` before the replay
     remakes_indexes: bool = False
+    #: that of transaction `gtid`
+    last_change: LastChange = field(default_factory=LastChange)
 
     def dropped_schemas(self, selection: Selection) -> dict[str, str]:
         """Return the visible schemas of `selection` that the replay drops for good, with that transaction."""
@@ -210,7 +205,7 @@ def find_route(
     cursor = LogCursor(now, exact=exact)
     limit = target.time.timestamp() if target.time else 2**32
     length = checksum = 0
-    by_rows = False
+    change = LastChange()
     previous = None
     try:
         for event in events:
@@ -225,6 +220,7 @@ def find_route(
             if is_accident or (may_stop and cursor.is_after(cursor.time, limit)):
                 break
             _track_event(event, cursor, route, scope)
+            change = change.after(event)
             length += len(event.data)
             checksum = zlib.crc32(event.data, checksum)
             if ends:
@@ -232,7 +228,7 @@ def find_route(
                 route.length, route.checksum = length, checksum
                 route.transactions += 1
                 route.tables = tracker.doubts
-                by_rows = cursor.by_rows
+                route.last_change = change
     except Refused as error:
         if route.gtid:
             error.message += f"; they are complete up to transaction {route.gtid} of {format_utc(route.time)}"
@@ -240,7 +236,7 @@ def find_route(
     if target.before and cursor.gtid != target.before:
         raise no_such_change(target.before)
     if target.time:
-        route.doubts += _timing_warnings(events, cursor, limit, route.gtid if by_rows else "")
+        route.doubts += _timing_warnings(events, cursor, limit)
     return route
 
 
@@ -368,18 +364,8 @@ def _track_schemas(statement: bytes, transaction: str, route: ReplayRoute) -> No
             route.drops.take_drop(name, transaction)
 
 
-def _timing_warnings(
-    events: Iterator[LogEvent], cursor: LogCursor, limit: float, row_gtid: str
-) -> Iterator[str]:
-    """Yield warnings about transactions that may have fallen on the wrong side of the target time `limit`.
-
-    `events` follow the stop. `row_gtid` is the last replayed transaction if it is logged as rows, else "".
-    """
-    if row_gtid:
-        yield (
-            f"{row_gtid} is logged as rows, and dated by the start of its last statement: if that ran long or"
-            " under SET TIMESTAMP, it was committed after the moment; --before is exact"
-        )
+def _timing_warnings(events: Iterator[LogEvent], cursor: LogCursor, limit: float) -> Iterator[str]:
+    """Yield a warning if some of the `events`, which follow the stop, are dated before the time `limit`."""
     first = cursor.gtid
     earlier = 0
     with contextlib.suppress(Refused):  # what follows the stop need not be whole

@@ -206,6 +206,29 @@ class ReplayScope:
         return routine not in self._routines and not if_exists
 
 
+def schemas_changed_by(selected: bytes, text: bytes) -> set[str]:
+    """Return the schemas in which a logged statement writes or defines something. A dropped one has neither.
+
+    `selected` is its default schema.
+    """
+    schema = selected.decode(errors="replace")
+    statement = normalised(text, lower_case=False)
+    if of_schema := _OF_SCHEMA.match(statement):
+        verb, if_exists, word = of_schema[1].upper(), of_schema[2], of_schema[3]
+        if verb == b"DROP" or if_exists:
+            return set()
+        return {schema if verb == b"ALTER" and word.upper() in _SCHEMA_OPTIONS else unquoted(word)}
+    change = read_change(schema, statement)
+    if change.is_temporary:
+        return set()
+    names = [*change.access.written, *change.tables, *(name for pair in change.renames for name in pair)]
+    if first := _FIRST_WRITTEN.match(text):
+        names = names or [object_name(schema, first[1])]
+    elif not change.verb and (of_program := _OF_PROGRAM.match(statement)):
+        names.append(object_name(schema, of_program[4]))
+    return {name.schema for name in names}
+
+
 def within_scope(events: Iterable[LogEvent], scope: ReplayScope) -> Iterator[LogEvent]:
     """Yield the events without the changes that `scope` leaves out. Every transaction remains."""
     standalone = False
