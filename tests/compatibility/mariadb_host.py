@@ -126,6 +126,10 @@ class MariadbHost(Machine):
         """Restore into an empty server, and return the exit status, the codes of the errors and the rows."""
         with self.server(server_id=99):
             answer = self.answer("restore", "-c", "shop", *options, "--yes")
+            if [error["code"] for error in answer["errors"]] == ["snapshot.newer_logs"]:
+                # Earlier releases took the backup, which the refusal offers last.
+                backup = answer["errors"][0]["hint"].rpartition("--snapshot ")[2][:8]
+                answer = self.answer("restore", "-c", "shop", *options, "--snapshot", backup, "--yes")
             rows = self.rows()
         self.lose_server()
         errors = [error["code"] for error in answer["errors"]]

@@ -18,6 +18,7 @@ from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.pipelines.logs.run import BrokenChain
+from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.testing import Killed, KillNth, load_engine
 from hasteward.testing.faults import no_fault
 from hasteward.testing.toy.log_source import ToyLogSource
@@ -217,7 +218,9 @@ def test_an_empty_replacement_starts_no_chain_even_after_a_backup() -> None:
 def test_the_restore_of_a_plain_backup_does_not_give_up_the_saved_logs() -> None:
     site = started()
     site.logs.replace()
-    site.world.restore(site.world.engine)
+    world = site.world
+    request = RestoreParameters(site.stored(SnapshotType.BACKUP)[0].id)
+    restore(world.engine, world.context(), world.cluster, site.repository, request)
     assert not unanswered_break(site).has_data
 
 

@@ -143,8 +143,11 @@ def test_the_log_job_leaves_a_lost_backup_to_its_retry(
 def test_a_plain_restore_names_the_command_for_the_newer_logs(cli: Cli, saving: ToyLogs) -> None:
     saved_rows = saving.servers.live
     saving.replace()
-    hint = re.search(r"--at latest --snapshot \w+", cli("restore", *THERE, "--dry-run").out)
+    refusal = cli("restore", *THERE, "--yes", "--force")
+    hint = re.search(r"--at latest (--snapshot \w+)", refusal.err)
+    assert (refusal.code, bool(hint)) == (21, True)
     assert hint
+    assert cli("restore", *THERE, *hint[1].split(), "--dry-run").code == 0
     assert cli("restore", *THERE, *hint[0].split(), "--yes").code == 0
     assert saving.servers.live == saved_rows
 

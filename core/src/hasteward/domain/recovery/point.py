@@ -228,9 +228,9 @@ class _Search:
             lines.setdefault(line.command(""), line)
         warnings = point.warnings
         snapshot = taken.entry.snapshot
-        missing = self._wanted.misses(snapshot)
-        fuller = self._last_full_backup(taken, candidates) if missing else None
-        if missing := self._worth_naming(missing, taken.entry, fuller):
+        unselected = self._wanted.misses(snapshot)
+        fuller = self._last_full_backup(taken, candidates) if unselected else None
+        if missing := self._worth_naming(unselected, taken.entry, fuller):
             text = f"the newest backup, {snapshot.short_id}, leaves out {', '.join(missing)}"
             if fuller:
                 reason = f"{text}, which an older one has"

@@ -48,7 +48,7 @@ def test_an_empty_replacement_gets_the_last_saved_transaction(mysql: bool) -> No
             text = site.save_logs("--restart-chain", status=5)
             assert re.search("the saved logs end at .* another server.* --at latest", text)
         assert len(site.backups()) == 1
-        assert "the saved logs have newer data" in site.said("restore", "--dry-run")
+        assert "the saved logs have commits that backup" in site.said("restore", "--dry-run", status=21)
         # The application creates its tables again, and the nightly job does not know of the loss.
         site.sql("CREATE DATABASE a; CREATE TABLE a.t (n INT PRIMARY KEY, x TEXT)")
         site.said("backup")

@@ -76,5 +76,7 @@ def test_a_restore_gets_a_backup_only_if_the_backups_leave_its_database_out() ->
         site.sql("INSERT INTO a.t VALUES (2, '')")
         site.save_logs(*allowed)
         site.replace_server()
-        assert "matches nothing" not in site.said("restore", "--at", "latest", "--yes")
+        text = site.said("restore", "--at", "latest", "--yes", status=5)
+        assert "matches nothing" not in text
+        assert f"--database b --snapshot {of_b[:8]}" in text
         assert site.numbers() == "1,2"

@@ -1,0 +1,103 @@
+"""A backup of some databases narrows no recovery, and what only another series holds is named."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from hasteward.domain.recovery.other_series import common_part, lacking_databases, remainder
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotType
+from hasteward.domain.snapshots.selection import WHOLE, Selection
+from hasteward.domain.snapshots.tags import selection_tag
+
+from tests.core.domain.recovery.servers import NO_AUDIT, SHOP, Server, naming, passed
+
+AUDIT = Selection(("audit",))
+
+
+def dump(server: Server, day: float, only: Selection, *databases: str) -> Snapshot:
+    """Make a backup whose manifest lists the `databases` that it holds."""
+    backup = server.dump(day, only)
+    server.listing[:] = [
+        replace(saved, tags=replace(saved.tags, databases=selection_tag(databases)))
+        if (saved.tags.type, saved.tags.run) == (SnapshotType.MANIFEST, backup.tags.run)
+        else saved
+        for saved in server.listing
+    ]
+    return backup
+
+
+def test_a_backup_by_name_of_the_only_database_narrows_nothing_and_causes_no_warning() -> None:
+    server = Server()
+    dump(server, 1, WHOLE, "shop")
+    of_shop = dump(server, 2, SHOP, "shop")
+
+    plain = server.find()
+
+    assert (plain.entry.snapshot, plain.all_warnings()) == (of_shop, [])
+    assert (server.at_moment(3).selection, server.at_moment(3).databases) == (WHOLE, ("shop",))
+
+
+def test_the_only_series_causes_no_warning_about_what_was_never_saved() -> None:
+    server = Server()
+    dump(server, 1, SHOP, "shop")
+
+    assert server.find().all_warnings() == []
+
+
+def test_logs_may_have_databases_that_a_newer_backup_by_name_does_not_select() -> None:
+    server = Server()
+    whole = dump(server, 1, WHOLE, "shop")
+    server.save_logs(1.5)
+    of_shop = dump(server, 2, SHOP, "shop")
+
+    (logs,) = server.find().later_logs
+    point = server.at_latest()
+
+    assert (logs.backup.snapshot, logs.selection) == (whole, Selection(exclude_databases=("shop",)))
+    assert (point.chains, point.selection) == ((server.chain,), WHOLE)
+    assert point.newer_part
+    assert point.newer_part.entry.snapshot == of_shop
+    assert point.newer_part.states
+
+
+def test_a_database_that_only_a_second_job_saves_is_named_with_its_restore() -> None:
+    server = Server()
+    of_audit = dump(server, 1, AUDIT, "audit")
+    dump(server, 2, SHOP, "shop")
+
+    point = server.find()
+    (lack,) = lacking_databases(point.passed_over, point.entry, "restore")
+
+    assert passed(point) == [("snapshot.other_series", f"--database audit {naming(of_audit)}")]
+    assert (lack.name, lack.remedy) == (
+        "database audit",
+        f"to restore it: restore --database audit {naming(of_audit)}",
+    )
+    assert (server.at_moment(3).selection, passed(server.at_moment(3))) == (SHOP, passed(point))
+    assert passed(server.find(selected=SHOP)) == []
+
+
+def test_a_database_that_a_later_whole_backup_lacks_was_dropped() -> None:
+    server = Server()
+    dump(server, 1, AUDIT, "audit")
+    dump(server, 2, WHOLE, "shop")
+
+    assert passed(server.find()) == []
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "common", "rest"),
+    [
+        (WHOLE, WHOLE, WHOLE, None),
+        (WHOLE, NO_AUDIT, NO_AUDIT, AUDIT),
+        (WHOLE, AUDIT, AUDIT, NO_AUDIT),
+        (AUDIT, NO_AUDIT, None, AUDIT),
+        (SHOP, SHOP, SHOP, None),
+    ],
+)
+def test_one_selection_splits_another(
+    first: Selection, second: Selection, common: Selection | None, rest: Selection | None
+) -> None:
+    assert (common_part(first, second), remainder(first, second)) == (common, rest)

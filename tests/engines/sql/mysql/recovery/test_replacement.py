@@ -1,0 +1,57 @@
+"""A restore into a replacement brings back all that was saved, or asks which data is meant."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.engines.sql.mysql.support.binlog_kit import LOGGING, logged_site, moment
+
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
+
+
+def test_a_plain_restore_refuses_only_for_the_databases_that_have_later_commits() -> None:
+    with logged_site() as site:
+        site.sql("INSERT INTO b.t VALUES (1, '')")
+        backup = site.json("backup")["snapshot"][:8]
+        site.sql("INSERT INTO a.t VALUES (2, 'canary'); FLUSH BINARY LOGS; FLUSH PRIVILEGES")
+        site.save_logs()
+        site.replace_server(*LOGGING)
+
+        assert f"--at latest --snapshot {backup}" in site.refusal("--force")
+        site.said("restore", "--database", "b", "--yes")
+        text = site.refusal("--database", "a")
+        assert re.search(f"--at latest --snapshot {backup} .*only the backup.* --snapshot {backup}", text)
+        site.said("restore", "--database", "a", "--as", "copy", "--dry-run")
+        site.said("restore", "--database", "a", "--snapshot", backup, "--yes")
+        assert site.numbers() == "1"
+
+
+def test_logs_that_start_from_a_backup_by_name_bring_back_a_later_database() -> None:
+    with logged_site() as site:
+        site.said("backup")
+        site.sql("RESET MASTER")
+        site.said("backup", "--database", "a", "--database", "b")
+        site.save_logs()
+        site.sql("CREATE DATABASE IF NOT EXISTS c; CREATE TABLE c.t SELECT * FROM a.t")
+        site.save_logs()
+        site.replace_server()
+
+        assert "the saved logs have commits" in site.refusal("--force")
+        assert "leaves out" not in site.said("restore", "--at", "latest", "--yes").split("Plan:")[0]
+        assert site.numbers("c.t") == "1"
+
+
+def test_the_plan_shows_the_last_transaction_that_is_kept_without_its_values() -> None:
+    with logged_site("--binlog-format=ROW") as site:
+        site.said("backup")
+        site.sql("UPDATE a.t SET x = 'canary' WHERE n = 1")
+        update = site.gtid
+
+        text = site.said("restore", "--at", moment(), "--dry-run")
+
+        assert re.search(
+            rf"kept is {update} .* UPDATE a.t SET x = \? WHERE n = \?;.* --before {update}", text
+        )
+        assert "replay 0 transactions" in site.said("restore", "--before", update, "--dry-run")
