@@ -237,7 +237,7 @@ class Model:
             elif restores_it and within(past.changed, [database]):
                 stopped_runs.clear()
             elif past.command.verb == "undo":
-                stopped_runs.discard(past.run.data["run"])
+                stopped_runs -= {past.run.data["run"], *past.run.data["tries"]}
         return bool(stopped_runs)
 
     def swaps_in_cluster(self, command: Command) -> list[Attempt]:
@@ -251,11 +251,14 @@ class Model:
             return command.selected(command.scope)
         named_run = command.after("undo")
         places: set[str] = set()
+        is_found = False
         for past in reversed(self.swaps_in_cluster(command)):
-            if named_run in {"", past.run.id}:
+            has_ended = past.command.verb == "restore" and past.run.status == 0
+            if is_found and has_ended:
+                break
+            if is_found or named_run in {"", past.run.id}:  # its unfinished tries are undone with it
                 places |= past.places
-                if past.command.verb == "restore" and past.run.status == 0:
-                    break
+                is_found = is_found or has_ended or bool(named_run)
         return command.selected(places)
 
     def may_destroy(self, attempt: Attempt, row: Row) -> bool:
@@ -398,11 +401,16 @@ def undo_gives_the_state_before(model: Model, undo: Attempt) -> None:
     assert undone, "rule 3: it has undone a run that was no restore of its cluster"
     unfinished = model.unfinished(undo)
     if asked := undo.command.after("undo"):
-        assert undone.run.id == asked, "rule 3: it has undone another run than the one named"
+        is_its_try = undone.command.verb == "restore" and undone.run.status != 0
+        assert undone.run.id == asked or is_its_try, "rule 3: it has undone another run than the one named"
     elif not any(past.command.after("undo") == undone.run.id for past in unfinished):
         for later in earlier[earlier.index(undone) + 1 :]:
             counts = later.command.verb == "restore" and (later.changed or later.run.status == 0)
+            counts = counts and undone.run.status == 0  # the undo of a later try may have stopped
             assert not counts or later.beside is undo, f"rule 3: the last restore was {later.run.id}"
+    tries = [past for past in earlier if past.run.id in undo.run.data["tries"]]
+    assert all(past.run.status != 0 for past in tries), "rule 3: it has undone a finished restore too"
+    undone = next(iter(tries), undone)
     wrong = live(undone.before ^ undo.after) - undone.unsure - (undo.unsure if undo.disturbed else set())
     wrong = {row for row in wrong if row.table or row.database not in _filled_meanwhile(undo)}
     for past in unfinished:

@@ -232,6 +232,20 @@ def test_undoing_an_undo_leaves_no_empty_database(game: Game) -> None:
     assert game.play(Command(f"undo {undo.run.id} --yes")).changed == undo.changed != set()
 
 
+@on("files", long=("postgres", "mariadb"))
+@pytest.mark.parametrize("is_missing", [False, True])
+def test_undo_goes_back_through_killed_tries(game: Game, is_missing: bool) -> None:
+    (moves.drop if is_missing else moves.write)(game, "shop")
+    first = game.play(RESTORE, Pause(when=game.differs, kill=True))
+    moves.write(game, "shop")
+    assert game.play(RESTORE, Pause(3, kill=True)).run.status == first.run.status == -9
+    last = game.play(RESTORE)
+
+    undo = game.play(Command(f"undo {last.run.id} --yes"))
+
+    assert (undo.run.status, undo.run.data["tries"]) == (0, [first.run.id])
+
+
 @on(long=("mariadb",))
 @pytest.mark.sweep(3)
 @pytest.mark.parametrize("at", range(0, 63, 3))

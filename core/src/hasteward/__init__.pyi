@@ -156,6 +156,7 @@ from .domain.backups.contents import Item as Item
 from .ports.context import PutBack as PutBack
 from .domain.restore.history import Restores as Restores
 from .domain.restore.history import KeptBy as KeptBy
+from .domain.plan import EarlierRestores as EarlierRestores
 from .domain.restore.history import last_restore as last_restore
 from .domain.restore.server_share import ServerShare as ServerShare
 from .domain.restore.server_share import RunSubject as RunSubject

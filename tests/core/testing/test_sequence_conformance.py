@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from hasteward import hookimpl
+from hasteward import EarlierRestores, hookimpl
 from hasteward.testing import HEALTHY, ToyEngine, ToyWorld
 from hasteward.testing.conformance import SequenceConformance
 from hasteward.testing.toy.heal import tell
@@ -45,6 +45,15 @@ class KeepsNoRecord(ToyEngine):
         return outcome
 
 
+class UndoesOnlyTheLastTry(ToyEngine):
+    @hookimpl
+    def put_back(self, context: Any, cluster: Any, run: str) -> Any:
+        forgetful = replace(
+            context, approve=lambda plan: context.approve(replace(plan, earlier=EarlierRestores()))
+        )
+        return super().put_back(forgetful, cluster, run)
+
+
 class ClaimsToLock(ToyEngine):
     @hookimpl
     def info(self) -> Any:
@@ -68,6 +77,7 @@ class DiscardsTheLiveData(ToyEngine):
     [
         (UndoesTheNewestKept, "undo_never_takes_an_older_restore_for_the_last"),
         (UndoesTheNewestKept, "the_last_restore_is_the_last_whatever_its_clock_said"),
+        (UndoesOnlyTheLastTry, "undo_goes_back_to_before_the_first_try"),
         (KeepsNoRecord, "a_token_dies_with_the_next_restore"),
         (KeepsNoRecord, "a_plan_is_not_carried_out_after_another_restore"),
         (ClaimsToLock, "a_running_restore_is_not_taken_for_a_dead_one"),

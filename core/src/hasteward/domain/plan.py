@@ -28,6 +28,19 @@ class Step:
 
 
 @dataclass(frozen=True, slots=True)
+class EarlierRestores:
+    """The restores of the same data that came before `run`, as `Restores.earlier` finds them for an undo.
+
+    `tries` did not end, and `run` took their place; the newest is first. `further` is the restore before
+    these that can still be undone, or "".
+    """
+
+    run: str = ""
+    tries: tuple[str, ...] = ()
+    further: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Plan:
     """The steps of a run, as they are shown for confirmation.
 
@@ -43,6 +56,8 @@ class Plan:
 
     `lacks` is what a restore is certain not to bring back. Core shows it, and repeats it in the result.
     `picks_files` is set if only some files are restored, which `RestoreOutcome.paths` will name.
+
+    `earlier` is for the plan of an undo. Core then undoes the earlier tries too.
     """
 
     title: str
@@ -55,6 +70,7 @@ class Plan:
     alternatives: tuple[tuple[str, str], ...] = ()
     lacks: tuple[Lack, ...] = ()
     picks_files: bool = False
+    earlier: EarlierRestores = field(default=EarlierRestores(), compare=False)
 
     @property
     def replaced(self) -> tuple[str, ...]:

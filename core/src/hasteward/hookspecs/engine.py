@@ -440,6 +440,9 @@ class EngineSpec(PluginSpec):
         not what that restore loaded. Returns an empty `PutBack` if `run` is "" and there is nothing to undo.
         MUST be safe to repeat after a kill. The plan's title names the run that is undone, and nothing that
         differs from one call to the next: ``--confirm`` is bound to it.
+
+        So that an undo goes back through the tries of an interrupted restore, an engine SHOULD record
+        `Restores.ended`, set `Plan.earlier`, and undo `Restores.remaining_try` in place of `run`.
         """
         raise NotImplementedError
 
@@ -460,7 +463,8 @@ class EngineSpec(PluginSpec):
 
         Returns a reason by name, such as "it is open in sqlite3 (process 812)". ``hasteward discard`` asks
         before and after its plan is confirmed, and skips that data unless it is forced. MUST NOT change
-        anything, and MUST NOT report data that was merely read. Optional.
+        anything, and MUST NOT report data that was merely read. If a check fails, that
+        is a reason too. Optional.
         """
         raise NotImplementedError
 

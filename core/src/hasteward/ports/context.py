@@ -118,11 +118,18 @@ def _no_lease() -> None:
 class SaveLiveData(Protocol):
     """Stores a pre-restore copy in the repository, with the engine's `dump`, and prints the way back."""
 
-    def __call__(self, *, check: Callable[[RestoreSource], None] | None = None, last_whole: str = "") -> str:
+    def __call__(
+        self,
+        *,
+        check: Callable[[RestoreSource], None] | None = None,
+        last_whole: str = "",
+        is_whole: bool = True,
+    ) -> str:
         """Save the live data, and return the id of the snapshot.
 
-        `check` reads the stored copy, and raises if it could not be restored. If the live data is half
-        loaded, `last_whole` is the snapshot from before that load, and the way back leads there.
+        `check` reads the stored copy, and raises if it could not be restored. After an interrupted load,
+        `last_whole` is the snapshot from before that load, and the way back leads there. Live data that is
+        half loaded, and so not `is_whole`, is never offered as the way back.
         """
 
 
@@ -137,6 +144,9 @@ class Shells(Protocol):
         Yields a function that waits for the proven reply, of at most the given number of bytes. `what` names
         the command in its errors. Yields None if no shell can run the command, which then has not run.
         """
+
+    def close(self) -> None:
+        """End the shells. A later command starts a new one."""
 
 
 def _no_live_copy(**_arguments: object) -> str:

@@ -124,8 +124,9 @@ def _save_live_data(
 ) -> str:
     """Back up the live data, check that copy like any dump, and return its short id."""
     context = target.context
+    first_copy = last_load.copy_before_tries(context.run.job)
     if last_load.is_unfinished:
-        return context.save_live_data(last_whole=last_load.copy)[:8]
+        return context.save_live_data(last_whole=first_copy, is_whole=False)[:8]
 
     def check(copy: RestoreSource) -> None:
         script = script_for(engine, context, engine.check_command, with_secrets=False)
@@ -138,22 +139,22 @@ def _save_live_data(
         if end.status:
             context.reporter.emit(Warned("restore.unchecked", f"the live data may be lost: {problem}"))
 
-    return context.save_live_data(check=check if engine.check_command else None)[:8]
+    return context.save_live_data(check=check if engine.check_command else None, last_whole=first_copy)[:8]
 
 
 def _load(
     engine: EngineDefinition, target: SimpleTarget, planned: TargetState, snapshot: str, copy: str
 ) -> None:
-    """Run `load_command`. If it is not atomic, the target is marked as loading until it has succeeded."""
+    """Run `load_command`. The target's record says that it has begun, until it has succeeded."""
     context = target.context
     previous = planned.last_load
     if target.look_when_idle().last_load != previous:
         raise outdated("another restore has run")
     # After an unfinished load, the last whole data is in the copy that was made before it.
-    whole_copy = previous.copy if previous.is_unfinished else copy
+    whole_copy = previous.copy_before_tries(context.run.job) or ("" if previous.is_unfinished else copy)
     load = LastLoad(context.run.id, context.run.job, snapshot, whole_copy)
     context.check_lease()
-    target.record(replace(load, is_unfinished=not engine.is_atomic))
+    target.record(replace(load, is_unfinished=not engine.is_atomic, is_in_doubt=engine.is_atomic))
     context.reporter.emit(PhaseStarted("restore", "running load_command"))
     state = "either the old or the new data is live" if engine.is_atomic else "the data may be half loaded"
     try:
@@ -169,5 +170,4 @@ def _load(
         error.message += f"; {state}"
         error.hint = error.hint or "remove the cause, and run the same command again"
         raise
-    if not engine.is_atomic:
-        target.record(load)
+    target.record(load)

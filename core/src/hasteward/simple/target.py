@@ -19,6 +19,7 @@ from hasteward.domain.errors import (
     Refused,
     RunFailed,
 )
+from hasteward.domain.restore.history import is_soon_after
 from hasteward.domain.units import size
 from hasteward.kit.kubernetes.lease import annotate_lease, lease_annotation
 from hasteward.kit.processes.questions import Captured, capture
@@ -36,7 +37,7 @@ from hasteward.simple.place import find_place
 from hasteward.streams.proof import Algorithm
 
 _ANNOTATION = "hasteward.prplanit.com/last-load"
-_RECORD = re.compile(r"(\S+) (\S+) (\w+) (\w*) (loading|whole)")
+_RECORD = re.compile(r"(\S+) (\S+) (\w+) (\w*) (loading|begun|whole)")
 #: Begins every script. $1 identifies the cluster, and $2 is --upload-dir. It sets $home to the folder of the
 #: record and the lock, and $uploads to that of the dumps; "" if there can be none. $home ignores TMPDIR and
 #: prefers the usual places, because a timer must find what a run in a terminal has recorded.
@@ -140,7 +141,7 @@ class LastLoad:
     """The record of the last restore that began to load; empty if there was none.
 
     `copy` is the snapshot of the data that it replaced, if any. `is_unfinished` stays set if a load that is
-    not atomic fails or is killed.
+    not atomic fails or is killed, and `is_in_doubt` if an atomic one does.
     """
 
     run: str = ""
@@ -148,6 +149,7 @@ class LastLoad:
     snapshot: str = ""
     copy: str = ""
     is_unfinished: bool = False
+    is_in_doubt: bool = False
 
     @classmethod
     def read(cls, text: str) -> LastLoad:
@@ -157,14 +159,18 @@ class LastLoad:
         found = _RECORD.fullmatch(text)
         if found is None:
             return cls("unknown", "unknown", "unknown", is_unfinished=True)
-        return cls(found[1], found[2], found[3], found[4], found[5] == "loading")
+        return cls(found[1], found[2], found[3], found[4], found[5] == "loading", found[5] == "begun")
 
     @property
     def text(self) -> str:
         """The record as it is stored."""
-        return " ".join(
-            (self.run, self.job, self.snapshot, self.copy, "loading" if self.is_unfinished else "whole")
-        )
+        state = "loading" if self.is_unfinished else "begun" if self.is_in_doubt else "whole"
+        return f"{self.run} {self.job} {self.snapshot} {self.copy} {state}"
+
+    def copy_before_tries(self, job: str) -> str:
+        """Return the copy from before this load, if the restore that starts at `job` is its next try."""
+        is_retry = self.is_unfinished or (self.is_in_doubt and is_soon_after(job, self.job))
+        return self.copy if is_retry else ""
 
     @property
     def problem(self) -> str:

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import json
+from dataclasses import replace
+
 import pytest
 
 from hasteward.domain.errors import Refused
+from hasteward.domain.plan import EarlierRestores
 from hasteward.domain.restore.history import KeptBy, Restores, last_restore
 from hasteward.domain.restore.server_share import RunSubject, ServerShare
 from hasteward.domain.snapshots.selection import Selection
@@ -197,3 +201,91 @@ def test_the_origin_of_each_restore_is_stored_apart_from_the_history() -> None:
 @pytest.mark.parametrize("text", ["", "{", "[]"])
 def test_damaged_origins_are_unknown(text: str) -> None:
     assert Restores().with_origins(text).origins == {}
+
+
+# --- the tries of an interrupted restore ---------------------------------------------------------------
+
+NOON, NEXT_NOON, LATER = "20260101T120000Z", "20260102T120000Z", "20260102T120001Z"
+
+
+def history(runs: str, kept: str, **changed: dict[str, str]) -> Restores:
+    """`runs` are words such as ``killed:a``. `changed` gives a run another `job`, `part` or `database`."""
+    restores = Restores()
+    for word in runs.split():
+        fate, run = word.split(":")
+        fields = {"job": NOON, "part": "", "database": "shop", **changed.get(run, {})}
+        restores = restores.begun(run, fields["job"]).about(
+            run, RunSubject(tuple(fields["database"].split()))
+        )
+        if fate != "loading":
+            restores = restores.swapped(
+                run, fields["job"], undo=fate == "undo", ends_later=fate != "undo", part=fields["part"]
+            )
+        if fate == "done":
+            restores = restores.ended(run)
+    return replace(Restores.read(restores.text), undoable=frozenset(kept), subjects=restores.subjects)
+
+
+@pytest.mark.parametrize(
+    ("restores", "tries", "further"),
+    [
+        (history("done:z", "z"), "", ""),
+        (history("done:a done:z", "az"), "", "a"),
+        (history("killed:a done:b done:z", "az"), "", ""),
+        (history("killed:a done:z", "az"), "a", ""),
+        (history("done:a killed:b loading:c undo:u killed:d done:z", "abduz"), "db", "a"),
+        (history("killed:a killed:b done:z", "az"), "a", ""),
+        (history("loading:a done:z", "az", z={"part": "t"}), "a", ""),
+        (history("killed:a loading:z", "a", a={"part": "t"}), "a", ""),
+        (history("killed:a undo:z", "az"), "", ""),
+        (history("killed:a", "a"), "", ""),
+        (history("killed:a done:z", "az", z={"job": NEXT_NOON}), "a", ""),
+        (history("killed:a done:z", "az", z={"job": LATER}), "", "a"),
+        (history("killed:a done:z", "az", a={"job": LATER}), "", "a"),
+        (history("killed:a killed:b done:z", "abz", b={"job": NEXT_NOON}, z={"job": LATER}), "ba", ""),
+        (history("killed:a done:z", "az", a={"job": "an unknown time"}), "", "a"),
+        (history("killed:a done:z", "az", a={"part": "t"}, z={"part": "t"}), "a", ""),
+        (history("killed:a done:z", "az", a={"part": "t"}, z={"part": "u"}), "", "a"),
+        (history("killed:a done:z", "az", a={"database": "blog"}), "", ""),
+        (history("killed:a done:z", "az", a={"database": ""}), "a", ""),
+        (history("killed:a done:b done:z", "abz", b={"database": "blog"}), "a", ""),
+        (history("killed:a killed:b done:z", "abz", a={"database": "x"}, b={"database": "x shop"}), "ba", ""),
+    ],
+)
+def test_only_unfinished_restores_of_the_same_data_are_tries(
+    restores: Restores, tries: str, further: str
+) -> None:
+    assert restores.earlier("z") == EarlierRestores("z", tuple(tries), further)
+
+
+@pytest.mark.parametrize(
+    ("restores", "remaining"),
+    [
+        (history("", ""), ""),
+        (history("killed:a done:z", "az"), ""),
+        (history("killed:a done:z", "a"), ""),
+        (history("killed:a undo:u done:z", "au"), ""),
+        (history("killed:a done:z undo:u", "au", u={"database": "blog"}), ""),
+        (history("killed:a done:z undo:u", "au"), "a"),
+        (history("killed:a killed:b done:z undo:u", "abu"), "b"),
+        (history("killed:a killed:b done:z undo:u undo:v", "auv"), "a"),
+        (history("killed:a done:z undo:u undo:v", "uv"), ""),
+        (history("killed:a loading:z", "a"), "a"),
+        (history("done:a loading:z", "a"), ""),
+    ],
+)
+def test_an_undo_goes_on_with_the_try_that_is_left(restores: Restores, remaining: str) -> None:
+    assert restores.remaining_try() == restores.remaining_try("z") == remaining
+    assert restores.remaining_try("unknown") == ""
+
+
+def test_only_the_copy_of_a_repeated_try_has_a_caution() -> None:
+    restores = history("done:a killed:b killed:c loading:d undo:u done:e", "", e={"database": "blog"})
+
+    assert [run for run in "abcduex" if restores.caution(run)] == ["b"]
+
+
+def test_an_unfinished_try_is_stored_in_the_four_fields_that_earlier_releases_read() -> None:
+    rows = json.loads(history("killed:a done:b loading:c", "").text)
+
+    assert [(run, bool(live)) for _, run, _, live in rows] == [("a", True), ("b", True), ("c", False)]

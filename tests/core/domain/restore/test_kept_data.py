@@ -107,11 +107,11 @@ def test_skipped_data_is_named_with_the_command_that_removes_it() -> None:
 
     assert error.code == "discard.in_use"
     assert error.message == (
-        "a pre-restore copy may contain new writes, so my shop is not discarded: it is open;"
+        "a copy may have data that exists nowhere else, so my shop is not discarded: it is open;"
         " wiki is not discarded: it has changed"
     )
     assert error.hint == (
-        "stop what uses it, and save what was written to it; to remove it anyway:"
+        "stop what uses it, and save what you need from it; to remove it anyway:"
         " hasteward discard 'my shop' wiki --force"
     )
 

@@ -88,6 +88,8 @@ def test_the_last_restore_is_undone_when_no_repair_is_unfinished(cli: Any, resto
     del done.data["plan"]
     assert {**done.data, "plan": None} == {
         "untriaged": False,
+        "tries": [],
+        "further": "",
         "cluster": {"engine": "toy", "namespace": "db", "name": "box"},
         "run": restored,
         "undone": ["box is what it was before"],

@@ -2,22 +2,29 @@
 
 Kept data alone cannot show which restore was the last: a restore that replaced nothing keeps nothing, and a
 clock can be wrong. So every restore and undo appends an entry, and only the order of the entries counts.
+
+A restore that is killed or fails after it has replaced data is usually run again. The second try then keeps
+the backup's data, and only the first has kept the user's. So an undo goes back through all tries.
 """
 
 from __future__ import annotations
 
 import json
+import zlib
 from collections.abc import Iterable, Mapping
 from dataclasses import astuple, dataclass, field, replace
+from datetime import datetime, timedelta
 from itertools import takewhile
 
 from hasteward.domain.errors import Refused
-from hasteward.domain.plan import outdated
+from hasteward.domain.plan import EarlierRestores, outdated
 from hasteward.domain.restore.server_share import RunSubject, ServerShare
 from hasteward.domain.suggestion import Hint, Suggestion
 
 #: this many of the newest entries are stored even if they have no kept data
 _RECENT_ENTRIES = 10
+#: after a longer pause, the user has gone on with the data of the unfinished restore
+_LONGEST_PAUSE = timedelta(days=1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,12 +41,48 @@ class KeptBy:
 
 @dataclass(frozen=True, slots=True)
 class _HistoryEntry:
-    """One restore or undo in the history. `live` means that it has changed live data."""
+    """One restore or undo in the history. `live` means that it has changed live data.
+
+    `part` is a checksum of the table or the files that it was limited to. `unended` means that it has changed
+    live data, and has not recorded its end.
+    """
 
     when: str
     run: str
     undo: bool
     live: bool
+    part: str = ""
+    unended: bool = False
+
+    @classmethod
+    def of(cls, when: object, run: object, undo: object, live: object) -> _HistoryEntry:
+        """Parse the fields of a stored `row`."""
+        more = live if isinstance(live, dict) else {}
+        part = str(more.get("part", ""))
+        return cls(str(when), str(run), bool(undo), bool(live), part, bool(more.get("unended")))
+
+    @property
+    def row(self) -> tuple[object, ...]:
+        """The stored fields. Earlier releases accept only four, and take any content of the last for true."""
+        more = {"part": self.part, "unended": self.unended}
+        return (self.when, self.run, self.undo, more if any(more.values()) else self.live)
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether the run has changed live data and come to its end."""
+        return self.live and not self.unended
+
+
+def is_soon_after(job: str, earlier_job: str) -> bool:
+    """Return whether a run began soon enough after an unfinished restore to be its next try.
+
+    This keeps an undo from going back by weeks, to a restore that was killed when its work was done.
+    """
+    try:
+        later, earlier = (datetime.strptime(text, "%Y%m%dT%H%M%S%z") for text in (job, earlier_job))
+    except ValueError:
+        return False
+    return abs(later - earlier) <= _LONGEST_PAUSE
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,8 +90,8 @@ class Restores:
     """The history of the restores and undos of one target, oldest first.
 
     A restore stores the result of `begun` before it loads anything, and the result of `swapped` with or right
-    before its first change of live data. An undo stores `swapped` with or after its change, so that a killed
-    undo can be repeated.
+    before its first change of live data, and that of `ended` last. An undo stores `swapped` with or after its
+    change, so that a killed undo can be repeated.
 
     `undoable` are the runs that can be undone. Where clusters can share the target, `subjects` maps each run
     to the databases that it worked on. `origins` maps each restore to its `EngineContext.origin`.
@@ -69,9 +112,7 @@ class Restores:
         by_run = {keeper.run: keeper for keeper in sorted(kept, key=lambda keeper: keeper.when)}
         try:
             rows = json.loads(text or "[]")
-            stored = [
-                _HistoryEntry(str(when), str(run), bool(undo), bool(live)) for when, run, undo, live in rows
-            ]
+            stored = [_HistoryEntry.of(*row) for row in rows]
         except (ValueError, TypeError):
             # A damaged history must not stop a restore. A placeholder is recorded as the last run, so that
             # a plain undo refuses instead of guessing which restore was the last.
@@ -90,7 +131,7 @@ class Restores:
         needed.
         """
         needed = self._needed_runs()
-        rows = [astuple(entry) for entry in self.entries if entry.run in needed]
+        rows = [entry.row for entry in self.entries if entry.run in needed]
         return json.dumps(rows, separators=(",", ":"))
 
     @property
@@ -185,12 +226,21 @@ class Restores:
         """
         return self._with_entry(_HistoryEntry(job, run, undo=False, live=False))
 
-    def swapped(self, run: str, job: str, *, undo: bool = False) -> Restores:
+    def swapped(
+        self, run: str, job: str, *, undo: bool = False, ends_later: bool = False, part: str = ""
+    ) -> Restores:
         """Return a copy that records `run` as the latest restore, or `undo`, that changes live data.
 
-        `job` is the run's start time, `Run.job`.
+        `job` is the run's start time, `Run.job`. With `ends_later`, the restore counts as an unfinished try
+        until `ended` is stored. `part` names the table or the files that the restore is limited to.
         """
-        return self._with_entry(_HistoryEntry(job, run, undo, live=True))
+        checksum = f"{zlib.crc32(ascii(part).encode()):x}" if part else ""
+        return self._with_entry(_HistoryEntry(job, run, undo, live=True, part=checksum, unended=ends_later))
+
+    def ended(self, run: str) -> Restores:
+        """Return a copy that records the end of the restore `run`, so that the next is no second try."""
+        entries = (replace(entry, unended=False) if entry.run == run else entry for entry in self.entries)
+        return replace(self, entries=tuple(entries))
 
     def _with_entry(self, new: _HistoryEntry) -> Restores:
         """Return a copy with `new` as the last entry, replacing any earlier entry of the same run."""
@@ -201,6 +251,72 @@ class Restores:
         """Return the runs that came after `run`, or all runs if `run` is not recorded."""
         runs = [entry.run for entry in self.entries]
         return tuple(runs[runs.index(run) + 1 :] if run in runs else runs)
+
+    def earlier(self, run: str) -> EarlierRestores:
+        """Return what lies before the restore `run`, for the `Plan.earlier` of its undo.
+
+        A try is an unfinished restore of the same data, soon before the next. Without undoing the tries too,
+        the undo would end on the backup's data.
+        """
+        last = self._entry(run)
+        if last is None or last.undo:
+            return EarlierRestores(run)
+        tries: list[str] = []
+        newer = last
+        for entry in reversed(self.entries[: self.entries.index(last)]):
+            if entry.undo or not any(self._overlap(entry.run, other) for other in (run, *tries)):
+                continue
+            can_undo = entry.run in self.undoable
+            # A run that has changed nothing has not recorded its part.
+            is_same_part = entry.part == newer.part or not (entry.live and newer.live)
+            if entry.has_ended or not is_same_part or not is_soon_after(newer.when, entry.when):
+                return EarlierRestores(run, tuple(tries), entry.run if can_undo else "")
+            if can_undo:
+                tries.append(entry.run)
+                newer = entry
+        return EarlierRestores(run, tuple(tries))
+
+    def remaining_try(self, run: str = "") -> str:
+        """Return the earlier try with which the undo of `run`, by default the last restore, goes on; or "".
+
+        There is one if `run` has nothing to put back: it is undone already, or it did not get that far.
+        """
+        restores = [entry for entry in self.entries if not entry.undo and run in {"", entry.run}]
+        if not restores or restores[-1].run in self.undoable:
+            return ""
+        last = restores[-1]
+        later_runs = self.after(last.run)
+        is_undone = any(
+            entry.undo and entry.run in later_runs and self._overlap(entry.run, last.run)
+            for entry in self.entries
+        )
+        if last.has_ended and not is_undone:
+            return ""  # Its copy was discarded, or it made none.
+        return next(iter(self.earlier(last.run).tries), "")
+
+    def caution(self, run: str) -> str:
+        """Return the `KeptData.caution` of what `run` has kept; "" unless it is a try that was run again.
+
+        Such a copy looks like the leftover of a failure, but the next try has kept only restored data.
+        """
+        first = self._entry(run)
+        later_runs = self.after(run)
+        is_repeated = any(
+            entry.live and not entry.undo and entry.run in later_runs and self._overlap(entry.run, run)
+            for entry in self.entries
+        )
+        if first is None or not first.unended or not is_repeated:
+            return ""
+        return "it has the data from before a restore that was interrupted and run again"
+
+    def _entry(self, run: str) -> _HistoryEntry | None:
+        return next((entry for entry in self.entries if entry.run == run), None)
+
+    def _overlap(self, run: str, other: str) -> bool:
+        """Return whether two runs have worked on a common database, or it is not recorded on which."""
+        subjects = (self.subjects.get(run), self.subjects.get(other))
+        first, second = (set(subject.databases) if subject else set() for subject in subjects)
+        return not first or not second or bool(first & second)
 
     def to_undo(self) -> str:
         """Return the run that a plain ``hasteward undo`` reverts: the last one, or "" if nothing is to undo.

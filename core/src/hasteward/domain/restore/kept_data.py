@@ -35,7 +35,8 @@ class KeptData:
 
     `of` says whose data it is (``database shop``). `run` and `job` are those of the run that left it, "" if
     they are not known. `size` is in bytes, None if it could not be measured. An engine without `put_back`
-    gives in `way_back` the command that makes the data live again.
+    gives in `way_back` the command that makes the data live again. `caution` is a reason why ``discard``
+    removes the data only if the user names it.
     """
 
     name: str
@@ -45,6 +46,7 @@ class KeptData:
     kind: KeptKind = KeptKind.REPLACED
     size: int | None = field(default=None, compare=False)
     way_back: str = field(default="", compare=False, repr=False)
+    caution: str = field(default="", compare=False, repr=False)
 
     @property
     def database(self) -> str:
@@ -114,11 +116,24 @@ class Unwanted:
             candidates = [data for data in candidates if data.kind is not KeptKind.RECOVERED]
         return tuple(data for data in candidates if self._is_old_enough(data.age(now)))
 
+    def spared(self, chosen: Iterable[KeptData]) -> dict[str, str]:
+        """Return, by name, why some of the `chosen` data is not removed unless the user names it."""
+        if self.names:
+            return {}
+        cautions = {data.name: _caution(data) for data in chosen}
+        return {name: caution for name, caution in cautions.items() if caution}
+
     def _is_old_enough(self, age: int | None) -> bool:
         """Return whether an `age` in seconds satisfies ``--older-than``. An unknown age (None) does not."""
         if self.older_than is None:
             return True
         return age is not None and age >= self.older_than * _SECONDS_PER_DAY
+
+
+def _caution(data: KeptData) -> str:
+    return (
+        "it is a whole server, which may be in service" if data.kind is KeptKind.RECOVERED else data.caution
+    )
 
 
 def _names_of(data: KeptData) -> set[str]:
@@ -160,6 +175,7 @@ def discard_plan(cluster: ClusterRef, chosen: Sequence[KeptData], listed: Sequen
             since = f", since {data.time:%Y-%m-%d %H:%M:%S} UTC" if data.time else ""
             subject = data.name
             detail = f"{data.kind} data of {data.of}, {size(data.size)}{since}"
+            detail += f"; {data.caution}" if data.caution else ""
         steps.append(Step(f"remove {subject}", Reversal.FORWARD_ONLY))
         gives_up.append(f"{subject} ({detail})")
     runs = sorted({data.run for data in chosen if data.kind is KeptKind.REPLACED and data.run})
@@ -184,9 +200,9 @@ def still_in_use(reasons: Mapping[str, str]) -> Refused:
     """Return the error for the kept data that a discard has skipped. `reasons` are by name."""
     skipped = "; ".join(f"{name} is not discarded: {reason}" for name, reason in reasons.items())
     return Refused(
-        f"a pre-restore copy may contain new writes, so {skipped}",
+        f"a copy may have data that exists nowhere else, so {skipped}",
         hint=Hint(
-            "stop what uses it, and save what was written to it; to remove it anyway: ",
+            "stop what uses it, and save what you need from it; to remove it anyway: ",
             Suggestion("discard", arguments=reasons, force=True),
         ),
         code="discard.in_use",

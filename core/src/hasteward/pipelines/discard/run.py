@@ -37,14 +37,14 @@ def discard(
     """Remove what is `unwanted`, if the plan is approved.
 
     Data that is open or was written to may be the only copy of new work, so it is skipped without `force`.
-    Raises Refused if that leaves nothing to remove.
+    So is data that must be named. Raises Refused if that leaves nothing to remove.
     """
     _require_hook(engine, "discard")
     listed = list_kept(engine, context, cluster)
     chosen = unwanted.choose(listed, context.clock.now())
     if not chosen:
         return DiscardResult((), {})
-    used = _in_use(engine, context, cluster, chosen)
+    used = unwanted.spared(chosen) | _in_use(engine, context, cluster, chosen)
     result = _skip_used(chosen, {} if force else used)
     plan = discard_plan(cluster, result.removed, listed)
     fate = "is removed although" if force else "is skipped, because"

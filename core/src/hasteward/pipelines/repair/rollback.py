@@ -26,7 +26,8 @@ class UndoResult:
     `run` is the run that was undone, and `undone` describes its acts; both are empty if there was nothing to
     undo. `kept` names where the data is that was live until then. `unseen` is the reason if it could not be
     determined whether there is a restore to undo. `untriaged` means that the engine does not triage this
-    cluster, so no triage is suggested.
+    cluster, so no triage is suggested. `tries` are the unfinished restores before `run` that were undone with
+    it, and `further` is an older restore of the same data that can be undone next.
     """
 
     run: str
@@ -35,6 +36,8 @@ class UndoResult:
     dry_run: bool = False
     unseen: Refused | None = field(default=None, compare=False)
     untriaged: bool = False
+    tries: tuple[str, ...] = ()
+    further: str = ""
 
 
 def undo(

@@ -49,7 +49,13 @@ class LiveCopy:
     #: the command that restores the copy; "" until that is saved
     way_back: str = ""
 
-    def save(self, *, check: Callable[[RestoreSource], None] | None = None, last_whole: str = "") -> str:
+    def save(
+        self,
+        *,
+        check: Callable[[RestoreSource], None] | None = None,
+        last_whole: str = "",
+        is_whole: bool = True,
+    ) -> str:
         """Dump the cluster under the restore's lock, and return the id of the proven snapshot."""
         context = self.context
         context.check_lease()
@@ -78,6 +84,8 @@ class LiveCopy:
                 Hint("to restore without a copy of it: ", with_flags(self.command, no_keep_old=True))
             )
             raise
+        if not (is_whole or last_whole):
+            return saved.snapshot
         self.way_back = with_flags(self.plain_command, snapshot=(last_whole or saved.snapshot)[:8])
         # Said now, because a run that is killed during the load prints nothing more.
         context.reporter.emit(StepDone("restore", Hint("the way back: ", self.way_back)))

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import hashlib
+from dataclasses import replace
+from datetime import timedelta
+
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import Refused
+from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.events import Warned
-from hasteward.domain.plan import Plan
+from hasteward.domain.plan import EarlierRestores, Plan, Reversal, Step, outdated
 from hasteward.domain.restore.history import nothing_kept
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.kit.repair.journal import load_journal
@@ -14,7 +18,7 @@ from hasteward.pipelines.common.approval import guarded, with_shared_host
 from hasteward.pipelines.repair.rollback import UndoResult
 from hasteward.pipelines.repair.rollback import undo as undo_repair
 from hasteward.plugins import Engine
-from hasteward.ports.context import EngineContext
+from hasteward.ports.context import EngineContext, PutBack
 from hasteward.ports.kubernetes import ApiForbidden
 
 
@@ -73,14 +77,16 @@ def undo(
         if result.run:
             return result
     has_plan = False
+    earlier = EarlierRestores()
 
     def confirm(plan: Plan) -> bool:
-        nonlocal has_plan
+        nonlocal has_plan, earlier
         has_plan = True
+        earlier = plan.earlier
         # The cluster is only part of its server, and the engine does not check whose restore it undoes.
         if not (engine.info.shares or context.share.is_whole):
             _require_selected(engine, context, cluster, plan)
-        return context.approve(plan)
+        return context.approve(_with_tries(plan))
 
     try:
         with guarded(with_shared_host(engine, context, cluster), confirm=confirm, lock=cluster) as leased:
@@ -94,9 +100,69 @@ def undo(
         return UndoResult("", (), unseen=error)
     if run and not outcome.run:
         raise nothing_kept(run)
+    undone = list(outcome.undone)
+    kept = list(outcome.kept)
+    for number, try_run in enumerate(() if outcome.planned_only else earlier.tries, 1):
+        step = _undo_try(engine, _of_step(context, number), cluster, try_run, after=outcome.run)
+        undone += [line for line in step.undone if line not in undone]
+        kept += [f"{name} (with what was written between the tries)" for name in step.kept]
     return UndoResult(
-        outcome.run, outcome.undone, outcome.kept, dry_run=outcome.planned_only, untriaged=outcome.untriaged
+        outcome.run,
+        tuple(undone),
+        tuple(kept),
+        dry_run=outcome.planned_only,
+        untriaged=outcome.untriaged,
+        tries=earlier.tries,
+        further=earlier.further,
     )
+
+
+def _with_tries(plan: Plan) -> Plan:
+    """Return the plan of an undo, with a step for each earlier try of its restore."""
+    tries = plan.earlier.tries
+    if not tries:
+        return plan
+    steps = (Step(f"undo run {run} too, an unfinished try before it", Reversal.REVERSIBLE) for run in tries)
+    live = f"the data that run {tries[-1]} has restored (kept, with what was written between the tries)"
+    return replace(plan, steps=(*plan.steps, *steps), gives_up=(*plan.gives_up, live))
+
+
+def _of_step(context: EngineContext, number: int) -> EngineContext:
+    """Return the context of a further step. Engines name and record what they keep by its id and time."""
+    run = context.run
+    step_id = hashlib.sha256(f"{run.id} {number}".encode()).hexdigest()[:16]
+    step = replace(run, id=step_id, started=run.started + timedelta(seconds=number))
+    return replace(context, run=step)
+
+
+def _undo_try(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, run: str, *, after: str
+) -> PutBack:
+    """Undo the try `run`, which was confirmed with the undo of the restore `after`.
+
+    The engine is asked for that restore again, and goes on with `Restores.remaining_try`. So the checks that
+    a user overrides by naming a run still apply, and the same command resumes after a kill.
+    """
+
+    def is_confirmed(plan: Plan) -> bool:
+        if plan.earlier.run != run:
+            raise outdated("another restore or undo has run")
+        return True
+
+    spec = engine.require(Capability.RESTORE)
+    if context.shells:
+        context.shells.close()  # They have the id of the previous step, and would be taken for orphans.
+    try:
+        with guarded(
+            with_shared_host(engine, context, cluster), confirm=is_confirmed, lock=cluster
+        ) as leased:
+            return spec.put_back(context=leased, cluster=cluster, run=after)
+    except HastewardError as error:
+        raise RunFailed(
+            f"run {after} is undone, but not its earlier try {run}: {error.message}",
+            hint=Hint(Suggestion("undo", arguments=[run]), "   # with the same options; does the rest"),
+            code="undo.partly",
+        ) from error
 
 
 def _require_selected(engine: Engine, context: EngineContext, cluster: ClusterRef, plan: Plan) -> None:

@@ -149,7 +149,7 @@ class SequenceConformance(Conformance):
         """Data that applications write after a restore was killed is never lost.
 
         The restore is killed before every call. No run without a confirmation touches the new data, and the
-        next restore keeps it for its undo.
+        next restore keeps it. Its undo brings that data back, or keeps it and goes back to the first try.
         """
         engine = self._engine_with("put_back")
 
@@ -170,8 +170,30 @@ class SequenceConformance(Conformance):
                 assert world.content() == live, f"{attempt.fault}: {command.__name__} has changed live data"
             world.approval = Approval()
             world.restore(engine)
-            world.undo(engine)
-            assert world.content() == live, f"{attempt.fault}: the next restore has not kept it"
+            result = world.undo(engine)
+            is_kept = len(result.kept) > len(result.tries) if result.tries else world.content() == live
+            assert is_kept, f"{attempt.fault}: the next restore has not kept it"
+
+    def test_undo_goes_back_to_before_the_first_try(self) -> None:
+        """A restore is killed before every call, and run again. The undo brings back the data from before.
+
+        If the first try had recorded its end, the undo names it as the next to undo.
+        """
+        engine = self._engine_with("put_back")
+        before = []
+
+        def prepared() -> World:
+            world = self._written_after_backup()
+            before.append(world.content())
+            return world
+
+        for attempt in kills(prepared, lambda world: world.restore(engine), self.stride):
+            world = attempt.world
+            world.next_run()
+            world.restore(engine)
+            if further := world.undo(engine).further:
+                undo(engine, world.context(), world.cluster, further)
+            assert world.content() == before[-1], f"{attempt.fault}: the undo has stopped short"
 
     def test_kept_data_is_listed_until_it_is_discarded(self) -> None:
         """Listing the kept data changes nothing, and discarding it leaves the live data as it is."""

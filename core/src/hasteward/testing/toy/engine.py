@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import fnmatch
 from collections.abc import Callable, Collection, Mapping
 from contextlib import AbstractContextManager, nullcontext
@@ -246,10 +247,13 @@ class ToyEngine(EngineSpec):
             upload(context, place, ["toyload", "new"], pieces, what="the load", algorithm=algorithm)
         context.check_lease()
         kept = f"kept.{run.id}.restore"
-        tell(context, place, "toyrecord", restores.swapped(run.id, run.job).text)
+        restores = restores.swapped(run.id, run.job, ends_later=True)
+        tell(context, place, "toyrecord", restores.text)
         tell(context, place, "toyswap", "new", kept)
         if not options.keep_old:
             tell(context, place, "toydrop", kept)
+        with contextlib.suppress(HastewardError):  # the data is live
+            tell(context, place, "toyrecord", restores.ended(run.id).text)
         kept_files = (kept,) if options.keep_old else ()
         return RestoreOutcome(("box",), kept_files, ("the digest was compared in the pod",))
 
@@ -289,12 +293,12 @@ class ToyEngine(EngineSpec):
             return self.clear(context, place)
         files_by_run = undoable(context, place)
         restores = read_restores(context, place)
-        chosen = run or restores.to_undo()
+        chosen = restores.remaining_try(run) or run or restores.to_undo()
         if chosen not in files_by_run:
             return PutBack()
         steps = (Step("swap it back", Reversal.REVERSIBLE),)
         plan = Plan(f"undo the restore of run {chosen} in {cluster}", steps, self.gives_up)
-        if not approved(context, place, plan, restores):
+        if not approved(context, place, replace(plan, earlier=restores.earlier(chosen)), restores):
             return PutBack(chosen, planned_only=True)
         self._inject_trouble()
         context.check_lease()

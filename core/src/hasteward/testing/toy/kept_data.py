@@ -44,9 +44,13 @@ def approved(context: EngineContext, place: Place, plan: Plan, planned: Restores
 def list_kept(context: EngineContext, place: Place) -> tuple[KeptData, ...]:
     """List the files that restores and undos have kept, and the file ``new`` of an unfinished load."""
     names = tell(context, place, "toylist").split()
-    jobs = {entry.run: entry.when for entry in read_restores(context, place).entries}
+    restores = read_restores(context, place)
+    jobs = {entry.run: entry.when for entry in restores.entries}
     runs = {name: _run_of(name) for name in names if name.endswith((".restore", ".undo"))}
-    kept = [KeptData(name, "box", run, jobs.get(run, "")) for name, run in runs.items()]
+    kept = [
+        KeptData(name, "box", run, jobs.get(run, ""), caution=restores.caution(run))
+        for name, run in runs.items()
+    ]
     if "new" in names:
         kept.append(KeptData("new", "box", "", "", KeptKind.LEFTOVER))
     return tuple(kept)

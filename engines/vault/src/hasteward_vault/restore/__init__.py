@@ -39,7 +39,7 @@ from hasteward_vault.collect.spool import temporary_spool
 from hasteward_vault.facts.archive import Archive, unproven_if_damaged
 from hasteward_vault.facts.shell import KEEP, RESTORE
 from hasteward_vault.restore.health import wait_until_healthy
-from hasteward_vault.restore.kept_data import delete_file
+from hasteward_vault.restore.kept_data import delete_file, kept_by_first_try
 from hasteward_vault.restore.preconditions import RestoreTarget, prepare
 
 _SECTION = "raft"
@@ -66,12 +66,17 @@ def restore(
         if (target.leader, target.differences) != (planned.leader, planned.differences):
             raise outdated(f"leader, id or seal of {cluster} have changed")
         kept = _keep_live_data(context, target)
-        record_on_lease(context, cluster, restores.swapped(context.run.id, context.run.job))
+        restores = restores.swapped(context.run.id, context.run.job, ends_later=True)
+        record_on_lease(context, cluster, restores)
         context.check_lease()
         context.reporter.emit(PhaseStarted("restore", f"installing the snapshot through {target.leader}"))
         _install(context, target, snapshot)
     context.reporter.emit(StepDone("restore", "the server has installed the snapshot"))
     check = wait_until_healthy(context, cluster, target)
+    with contextlib.suppress(HastewardError):  # the data is live
+        record_on_lease(context, cluster, restores.ended(context.run.id))
+        if any(map(restores.caution, restores.after(""))):
+            kept += kept_by_first_try(context, cluster)
     return RestoreOutcome(
         restored=(f"Raft entry {target.index}",),
         kept=kept,

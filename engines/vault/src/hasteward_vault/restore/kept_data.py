@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 from hasteward import (
     ClusterRef,
@@ -11,6 +12,7 @@ from hasteward import (
     KeptKind,
     Known,
     PodRef,
+    Restores,
     RunFailed,
     Suggestion,
     require_listed,
@@ -36,7 +38,8 @@ def find_kept(context: EngineContext, cluster: ClusterRef) -> dict[KeptData, Pod
     """
     evidence = collect(context, cluster)
     kept = {}
-    runs = {entry.when: entry.run for entry in reversed(restores_on_lease(context, cluster).entries)}
+    restores = restores_on_lease(context, cluster)
+    runs = {entry.when: entry.run for entry in reversed(restores.entries)}
     for member in evidence.members:
         if not isinstance(member.volume, Known):
             raise RunFailed(
@@ -55,7 +58,22 @@ def find_kept(context: EngineContext, cluster: ClusterRef) -> dict[KeptData, Pod
             size = int(file["size"])
             data = KeptData(name, f"cluster {cluster.name}", run, file["job"], kind, size, way_back=way_back)
             kept[data] = pod_of(cluster, member.name, evidence.stateful_set.container)
-    return kept
+    restores = replace(restores, undoable=frozenset(data.run for data in kept if data.way_back))
+    return {_with_history(data, restores): pod for data, pod in kept.items()}
+
+
+def _with_history(data: KeptData, restores: Restores) -> KeptData:
+    """Return `data` without its way back if a second try has kept it, as that may be the backup's data."""
+    is_retry = bool(restores.earlier(data.run).tries)
+    return replace(data, way_back="" if is_retry else data.way_back, caution=restores.caution(data.run))
+
+
+def kept_by_first_try(context: EngineContext, cluster: ClusterRef) -> tuple[str, ...]:
+    """Name the snapshot from before the first try of this restore, for its result; none after one try."""
+    names = {data.run: data.name for data in find_kept(context, cluster) if data.kind is KeptKind.REPLACED}
+    restores = replace(restores_on_lease(context, cluster), undoable=frozenset(names))
+    tries = restores.earlier(context.run.id).tries
+    return tuple(f"{names[run]} (the data from before the first try)" for run in tries[-1:])
 
 
 def discard(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:

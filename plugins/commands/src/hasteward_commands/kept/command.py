@@ -31,7 +31,7 @@ _MARK = per_run(
 )
 #: HASTEWARD_FORCE may be set for repairs, and must not delete what an application has written
 _FORCE = replace(
-    FORCE, env=(), help="Also delete copies that are in use, or were modified after the restore."
+    FORCE, env=(), help="Also delete copies that are in use, or may have been modified since the restore."
 )
 SERVER_SETTINGS = (ENGINE, NAME, NAMESPACE, VIA, *ACCESS, STALL_TIMEOUT)
 _CLUSTER = (*SERVER_SETTINGS, *SHARE)
@@ -79,8 +79,9 @@ GET = Command(
 DISCARD = Command(
     _discard_work,
     "Deletion is permanent: the data may be in no backup, and the restore can no longer be undone. NAME is a"
-    " name or a run id from `hasteward get kept`. Without NAME, all pre-restore copies of the cluster are"
-    " deleted. Copies that are in use or were modified after the restore are skipped. Live data is never"
+    " name or a run id from `hasteward get kept`. Without NAME, the cluster's pre-restore copies are"
+    " deleted, except those that `get kept` says must be named, and a recovered server. Copies that are in"
+    " use, or may have been modified after the restore, are skipped. Live data is never"
     " deleted.",
     settings=(_OLDER_THAN, _MARK, _FORCE, YES, CONFIRM, DRY_RUN, *_CLUSTER),
     ignores=REPOSITORY_FLAGS,

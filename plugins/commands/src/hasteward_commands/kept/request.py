@@ -26,7 +26,8 @@ class KeptRow(Result):
     """Data that the run `run` has set aside at `time`.
 
     `of` names the data that it came from. `size` is in bytes. Unknown values are null. `way_back` is the
-    command that makes the data live again, if `undo` cannot.
+    command that makes the data live again, if `undo` cannot. `caution` is a reason why `discard` removes it
+    only if it is named.
     """
 
     name: str
@@ -37,11 +38,22 @@ class KeptRow(Result):
     age_seconds: int | None
     size: int | None
     way_back: str = ""
+    caution: str = ""
 
 
 def _rows(kept: Iterable[KeptData], now: datetime) -> tuple[KeptRow, ...]:
     return tuple(
-        KeptRow(data.name, data.of, data.kind, data.run, data.time, data.age(now), data.size, data.way_back)
+        KeptRow(
+            data.name,
+            data.of,
+            data.kind,
+            data.run,
+            data.time,
+            data.age(now),
+            data.size,
+            data.way_back,
+            data.caution,
+        )
         for data in kept
     )
 
@@ -56,7 +68,7 @@ class KeptListData(Result):
 
 @dataclass(frozen=True, slots=True)
 class SkippedRow(Result):
-    """Kept data that was not discarded, because it is open or was written to."""
+    """Kept data that was not discarded, because it is open, was written to, or has to be named."""
 
     name: str
     reason: str

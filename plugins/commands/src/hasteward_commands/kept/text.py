@@ -42,6 +42,8 @@ def listing(
         yield "Only if you have completed the data by hand:"
         yield Hint("next: ", cluster.command("discard", "--mark", row.name))
     for row in data.kept:
+        if row.caution:
+            yield f"{row.name} is discarded only if you name it: {row.caution}."
         if row.way_back:
             yield f"To replace all live data by {row.name}, without keeping it:"
             yield Hint("next: ", row.way_back)
@@ -71,5 +73,5 @@ def discarded(data: DiscardData, paint: Paint, *, cluster: ClusterRequest) -> It
             yield f"{paint.warn('Skipped')} {skipped.name}: {skipped.reason}"
         if data.skipped:
             names = [skipped.name for skipped in data.skipped]
-            yield "Stop what uses it, and save what was written to it. To remove it anyway:"
+            yield "Stop what uses it, and save what you need from it. To remove it anyway:"
             yield Hint("next: ", cluster.command("discard", *names, "--force"))

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 class UndoData(Result):
     """What was undone. `run` is the run that was undone, empty if there was none. `kept` says where the data
     is that was live until then. `untriaged` means that the engine triages other clusters, but not this one.
+    `tries` are the unfinished restores before `run` that are undone with it. `further` is the command that
+    undoes the restore before these, if that is still possible.
     """
 
     cluster: ClusterData
@@ -31,6 +33,8 @@ class UndoData(Result):
     dry_run: bool
     plan: PlanData | None
     untriaged: bool = False
+    tries: tuple[str, ...] = ()
+    further: str = ""
 
     def summarize(self) -> dict[str, Any]:
         """Return the summary of this result that a Job reports to the operator."""
@@ -84,4 +88,6 @@ class UndoRequest:
             dry_run=result.dry_run,
             plan=run.recorder.plan,
             untriaged=result.untriaged,
+            tries=result.tries,
+            further=self.cluster.command("undo", result.further) if result.further else "",
         )

@@ -29,8 +29,11 @@ def undo(data: UndoData, paint: Paint, *, has_triage: bool = True, can_undo: boo
     elif not data.run:
         yield "There is nothing to undo: no repair is unfinished, and there is no pre-restore copy."
     else:
-        yield f"{paint.good('Undone')}: all changes of run {data.run}"
+        tries = "".join(f", and of its earlier try {run}" for run in data.tries)
+        yield f"{paint.good('Undone')}: all changes of run {data.run}{tries}"
         yield from (f"  {text}" for text in data.undone)
         yield from (f"  kept: {text}" for text in data.kept)
+        if data.further:
+            yield Hint("This data is from an earlier restore. To undo that too: ", data.further)
     if has_triage and not (data.dry_run or data.untriaged):
         yield Hint("Look at it: ", Suggestion("triage", flags(data.cluster)))

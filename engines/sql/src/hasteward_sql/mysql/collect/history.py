@@ -224,12 +224,18 @@ def may_record(server: Server) -> bool:
 class Recorder:
     """Adds the current run, which works on `schemas`, to the server's record of runs.
 
-    `survey` must have been read while the lock was held.
+    `survey` must have been read while the lock was held. `table` is the one table that a restore works on.
     """
 
     def __init__(
-        self, context: EngineContext, server: Server, survey: Survey, schemas: Iterable[str] = ()
+        self,
+        context: EngineContext,
+        server: Server,
+        survey: Survey,
+        schemas: Iterable[str] = (),
+        table: str = "",
     ) -> None:
+        self._table = table
         self._context = context
         self._server = server
         self._restores = survey.restores.about(context.run.id, survey.share.subject(schemas), context.origin)
@@ -238,6 +244,7 @@ class Recorder:
         self._versions = _versions(survey.schemas)
         # Whether this run has announced a change of live data, which a failure may have to retract.
         self._swapped = False
+        self._new: Sequence[KeptSchema] = ()
 
     def begun(self) -> None:
         """Record that this restore is about to load. It has not changed live data yet."""
@@ -256,7 +263,17 @@ class Recorder:
         """
         run = self._context.run
         self._swapped = True
-        self._store(self._restores.swapped(run.id, run.job, undo=undo), [*self._filled, *new])
+        restores = self._restores.swapped(run.id, run.job, undo=undo, ends_later=not undo, part=self._table)
+        self._new = new
+        self._store(restores, [*self._filled, *new])
+
+    def ended(self) -> None:
+        """Record that this restore has done all its work. A failure is ignored, as the data is live."""
+        run = self._context.run
+        with contextlib.suppress(HastewardError):
+            self._store(
+                self._restores.swapped(run.id, run.job, part=self._table), [*self._filled, *self._new]
+            )
 
     def undone(self, run: str) -> None:
         """Record that an undo has set aside the once missing or empty schemas that `run` had filled.

@@ -188,6 +188,12 @@ def _refuse_half_swapped(marks: Mapping[str, Mapping[str, bytes]]) -> None:
         state = f"some schemas are those that run {run} restored, the others are older"
     else:
         return
+    if any(entry.of == run for entry in kept):
+        raise Refused(
+            f"the undo of run {run} was interrupted: {state}",
+            hint=Hint("to finish it: ", Suggestion("undo", arguments=[run])),
+            code="dump.half_restored",
+        )
     raise Refused(
         f"a restore was interrupted: {state}",
         hint=Hint(

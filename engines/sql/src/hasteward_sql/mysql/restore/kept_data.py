@@ -54,7 +54,9 @@ def _kept_data(survey: Survey) -> tuple[KeptData, ...]:
             continue
         origin = _describe_origin(live, mark_text(marks, "table"))
         size = sum(schema.sizes[table] for table in schema.content)
-        listed.append(KeptData(name, origin, mark_text(marks, "run"), mark_text(marks, "job"), kind, size))
+        run = mark_text(marks, "run")
+        caution = survey.restores.caution(run) if kind is KeptKind.REPLACED else ""
+        listed.append(KeptData(name, origin, run, mark_text(marks, "job"), kind, size, caution=caution))
     return tuple(listed)
 
 
@@ -111,11 +113,10 @@ def check_unneeded(
     for run in interrupted_runs(survey.kept, survey.loading):
         runs = {run} | {kept.run for kept in survey.kept if kept.of == run}
         if needed := [data.name for data in chosen if data.run in runs]:
+            other_way = "" if len(runs) > 1 else "; or restore again"  # not after an interrupted undo
             raise Refused(
                 f"an interrupted swap still needs {', '.join(needed)}; nothing was discarded",
-                hint=Hint(
-                    Suggestion("undo", arguments=[run]), "   # with the same options; or restore again"
-                ),
+                hint=Hint(Suggestion("undo", arguments=[run]), f"   # with the same options{other_way}"),
                 code="discard.needed",
             )
     dropped = {data.name for data in chosen if data.kind is not KeptKind.INCOMPLETE}

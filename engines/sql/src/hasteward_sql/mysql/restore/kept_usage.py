@@ -2,15 +2,17 @@
 """Tells whether a kept schema has sessions, or was written to after it was set aside.
 
 The server knows in which second a table was last changed, but InnoDB forgets that at a restart. So the marker
-table also gets the number of rows of each small table.
+table also gets the number of rows and the checksum of each small table. After a restart, a schema with other
+InnoDB tables cannot be checked.
 """
 
 from __future__ import annotations
 
 import json
+import re
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 
 from hasteward import EngineContext, HastewardError, KeptData, RunFailed, Warned, counted, some_of
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, Schema, read_schemas
@@ -27,6 +29,7 @@ _BASELINE = "baseline"
 #: limits for counting rows, which must not delay a restore
 _COUNTED_TABLES = 200
 _COUNTED_ROWS = 100_000
+_CHECKSUM_BYTES = 16 * 2**20
 _TABLES_IN_A_QUERY = 25
 #: a query has to fit into the URL of an exec
 _SCHEMAS_IN_A_QUERY = 20
@@ -35,10 +38,11 @@ _IN_UTC = "SET time_zone = '+00:00';"
 
 @dataclass(frozen=True, slots=True)
 class _Baseline:
-    """When each table was last `changed`, and how many `rows` it had, right after the swap."""
+    """When each table was last `changed`, and its `rows` and checksum, right after the swap."""
 
     changed: Mapping[str, str]
     rows: Mapping[str, int]
+    checksums: Mapping[str, str] = field(default_factory=dict)
 
 
 def record_baselines(context: EngineContext, server: Server, names: Sequence[str]) -> None:
@@ -74,16 +78,29 @@ def _record_together(context: EngineContext, server: Server, names: Sequence[str
         tables = [table for table in schema.content if schema.tables[table] == "InnoDB"]
         smallest[schema.name] = sorted(tables, key=schema.sizes.__getitem__)[:_COUNTED_TABLES]
     rows = _count_rows(context, server, smallest)
+    checksums = _checksums(context, server, _small_tables(schemas, rows))
     changed = _change_times(context, server, list(smallest))
     statements = []
     for name in smallest:
-        baseline = _Baseline(changed[name], rows[name])
+        baseline = _Baseline(changed[name], rows[name], checksums[name])
         statements.append(set_mark_sql(name, _BASELINE, json.dumps(asdict(baseline)).encode()))
     server.run(context, *statements, what="marking the replaced schemas")
 
 
+def _small_tables(schemas: Sequence[Schema], rows: Mapping[str, Mapping[str, int]]) -> dict[str, list[str]]:
+    """Return the tables that are quickly read whole, by schema. `rows` are their counts, smallest first."""
+    small: dict[str, list[str]] = {schema.name: [] for schema in schemas}
+    total = 0
+    for schema in schemas:
+        for table, count in rows[schema.name].items():
+            if count < _COUNTED_ROWS and total + schema.sizes[table] <= _CHECKSUM_BYTES:
+                total += schema.sizes[table]
+                small[schema.name].append(table)
+    return small
+
+
 def in_use(context: EngineContext, server: Server, chosen: Sequence[KeptData]) -> dict[str, str]:
-    """Return a reason for each chosen schema that has sessions or new writes, and so needs --force."""
+    """Return a reason for each chosen schema that has sessions or may have new writes."""
     survey = read_survey(context, server)
     session_counts = count_sessions(context, server)
     used = {}
@@ -96,12 +113,15 @@ def in_use(context: EngineContext, server: Server, chosen: Sequence[KeptData]) -
         try:
             if tables := _written_tables(context, server, survey.schemas[name], survey.marks[name]):
                 used[name] = f"it was written to after it was set aside ({some_of(tables)})"
+            elif tables := _unchecked_tables(context, server, survey.schemas[name], survey.marks[name]):
+                used[name] = (
+                    f"since its restart, the server cannot tell whether {some_of(tables)} has changed"
+                )
         except RunFailed as error:
             if "ERROR 1205" in error.message:
                 used[name] = "a session has locked one of its tables"
             else:
-                text = f"cannot tell whether {name} was written to: {error.message}"
-                context.reporter.emit(Warned("discard.unchecked", text))
+                used[name] = f"it could not be checked for writes ({error.message})"
     if used:
         # The caller skips these schemas and suggests --force. So first raise what no --force overrides.
         check_unneeded(context, server, survey, chosen)
@@ -126,14 +146,59 @@ def _written_tables(
     baseline = _Baseline(**json.loads(marks[_BASELINE]))
     counted_before = [table for table in schema.content if table in baseline.rows]
     rows = _count_rows(context, server, {schema.name: counted_before})[schema.name]
+    summed_before = [table for table in schema.content if table in baseline.checksums]
+    checksums = _checksums(context, server, {schema.name: summed_before})[schema.name]
     written = []
     for table in schema.content:
         is_new = table not in baseline.changed
         time = changed.get(table, "")
         is_later = time >= set_aside and time != baseline.changed.get(table)
-        if is_new or is_later or rows.get(table) != baseline.rows.get(table):
+        differs = (rows.get(table), checksums.get(table)) != (
+            baseline.rows.get(table),
+            baseline.checksums.get(table),
+        )
+        if is_new or is_later or differs:
             written.append(table)
     return written
+
+
+def _unchecked_tables(
+    context: EngineContext, server: Server, schema: Schema, marks: Mapping[str, bytes]
+) -> list[str]:
+    """Return the InnoDB tables without a checksum, if the server has forgotten their change times.
+
+    That is so if it has started after the marker table was made.
+    """
+    checksums = json.loads(marks.get(_BASELINE, b"{}")).get("checksums", {})
+    tables = [
+        table for table in schema.content if schema.tables[table] == "InnoDB" and table not in checksums
+    ]
+    if not tables:
+        return []
+    uptime = int(server.plain(context, "SHOW GLOBAL STATUS LIKE 'Uptime'").split()[-1])
+    older = (
+        f"SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_NAME = {literal(MARKER_TABLE)}"
+        f" AND CAST(TABLE_SCHEMA AS BINARY) = {literal(schema.name)}"
+        f" AND UPDATE_TIME IS NULL AND CREATE_TIME <= NOW() - INTERVAL {uptime} SECOND"
+    )
+    return tables if int(server.plain(context, f"{_IN_UTC} {older}")) else []
+
+
+def _checksums(
+    context: EngineContext, server: Server, tables: Mapping[str, Sequence[str]]
+) -> dict[str, dict[str, str]]:
+    """Return the checksums of `tables`, which are listed by schema."""
+    names = [(schema, table) for schema, schema_tables in tables.items() for table in schema_tables]
+    checksums: dict[str, dict[str, str]] = {schema: {} for schema in tables}
+    for start in range(0, len(names), _TABLES_IN_A_QUERY):
+        batch = names[start : start + _TABLES_IN_A_QUERY]
+        listed = ", ".join(qualified(schema, table) for schema, table in batch)
+        output = server.plain(context, f"SET lock_wait_timeout = 2; CHECKSUM TABLE {listed}")
+        # Each row has a table's name, a tab and its checksum.
+        sums = re.findall(r"\t(\d+|NULL)$", output, re.MULTILINE)
+        for (schema, table), checksum in zip(batch, sums, strict=False):
+            checksums[schema][table] = checksum
+    return checksums
 
 
 def _change_times(

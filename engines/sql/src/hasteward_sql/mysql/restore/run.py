@@ -109,10 +109,13 @@ def restore(
             existing = {account_name(*pair) for pair in read_account_names(locked_context, server)}
             target = replace(target, accounts=tuple(name for name in target.accounts if name not in existing))
         target = replace(target, items=with_barriers(locked_context, server, source, target.items))
-        recorder = Recorder(locked_context, server, survey, restored)
+        recorder = Recorder(
+            locked_context, server, survey, restored, options.table and (options.rename or options.table)
+        )
         counters = CounterRaiser(locked_context, server, is_one_moment=_has_exact_counters(source))
         outcome = _Restore(locked_context, server, source, options, target, recorder, counters).run(group)
         counters.remember(item.names.old for item in target.items)
+        recorder.ended()
     for doubt in doubts:
         context.reporter.emit(Warned("recovery.doubt", doubt))
     for text in move.notes(target.accounts):

@@ -91,13 +91,18 @@ def undo_restore(
     loading = {name: loader for name, loader in survey.loading.items() if survey.concerns(loader)}
     died_in_swap = interrupted_run(own_kept, loading)
     died_in_load = max((loader or "(not known)" for loader in loading.values()), default="")
-    run_to_undo = run or died_in_swap or died_in_load or survey.restores.within(survey.share).to_undo()
+    restores = survey.restores.within(survey.share)
+    asked = run or died_in_swap or died_in_load
+    # The undo of an earlier try also removes what a later try was loading.
+    remaining_try = "" if asked and asked == died_in_swap else restores.remaining_try(asked)
+    run_to_undo = remaining_try or asked or restores.to_undo()
+    named = run_to_undo == run
     if not run_to_undo:
         return PutBack()
     chosen = _swaps_to_undo(context, server, survey, run_to_undo)
     schemas = [kept.live for kept in chosen]
     survey.share.require_undoable(
-        run_to_undo, schemas, survey.restores.subjects.get(run_to_undo), named=bool(run)
+        run_to_undo, schemas, survey.restores.subjects.get(run_to_undo), named=named
     )
     if not chosen and run_to_undo not in {died_in_swap, died_in_load, *loading.values()}:
         survey.restores.require_not_undone(run_to_undo)
@@ -113,14 +118,14 @@ def undo_restore(
     if chosen:  # Otherwise only leftovers are removed.
         check_prepared(context, server)
     _check_order(survey, chosen)
-    notes = [] if run_to_undo == died_in_swap else _check_complete(survey, chosen, named=bool(run))
+    notes = [] if run_to_undo == died_in_swap else _check_complete(survey, chosen, named=named)
     if chosen:
         notes += _check_server(context, server, survey, chosen)
         notes += forecast.undo_notes(context, server, survey, chosen)
     access = _check_access(context, server, survey, chosen)
     taken_out = not_brought_back(survey, run_to_undo, schemas)
     notes = [*access.notes, *taken_out, *notes]
-    plan = _plan(context, server, survey, chosen)
+    plan = replace(_plan(context, server, survey, chosen), earlier=restores.earlier(run_to_undo))
     location = f" in {server.where}" if server.address else ""
     title = f"undo the restore of run {run_to_undo} in {cluster}{location}"
     key_doubts = _key_doubts(context, server, survey, chosen)

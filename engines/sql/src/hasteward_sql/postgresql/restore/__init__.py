@@ -156,6 +156,7 @@ def restore_snapshot(
             if not target.keep_old:
                 outcome = replace(outcome, kept=drop_replaced(locked, target.items))
             record_writes(locked, outcome.kept)
+        locked.end()
 
     access.report(context, destination)
     replica_status = wait_for_standbys(context, destination.login)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from hasteward import EngineContext, KeptData, KeptKind, Refused, Restores, RunFailed, Warned, require_listed
+from hasteward import EngineContext, KeptData, KeptKind, Refused, Restores, RunFailed, require_listed
 from hasteward_sql.postgresql.facts.marks import read_kept, read_mark
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.names import OLD_PREFIX
@@ -60,8 +60,7 @@ def in_use(context: EngineContext, destination: Destination, chosen: Sequence[Ke
             elif database and database.connectable and not (database.sessions or database.strangers):
                 written = database_was_written(context, login, database)
         except RunFailed as error:
-            text = f"cannot tell whether {data.name} was written to: {error.message}"
-            context.reporter.emit(Warned("discard.unchecked", text))
+            reasons[data.name] = f"it could not be checked for writes ({error.message})"
         if written:
             reasons[data.name] = "it was written to after it was set aside"
     return reasons
@@ -166,7 +165,14 @@ def _kept_with_actions(
         if is_set_aside and server.share.owns(table.database, restores.subjects.get(added.run)):
             # It holds either the replaced rows of a table, or a table that an undo has renamed.
             former = added.rows_of.name if added.rows_of else added.former
-            data = KeptData(name, f"table {former}", added.run, added.job, size=table.size)
+            data = KeptData(
+                name,
+                f"table {former}",
+                added.run,
+                added.job,
+                size=table.size,
+                caution=restores.caution(added.run),
+            )
             yield data, partial(_drop_table, table=table)
 
 
@@ -201,7 +207,10 @@ def _kept_databases(
                 job = _job_in(name)
                 _, _, former = name.partition(f"{job}_")
             if job and share.owns(former, subjects.get(run)):
-                yield KeptData(name, f"database {former}", run, job, size=size), drop
+                yield (
+                    KeptData(name, f"database {former}", run, job, size=size, caution=restores.caution(run)),
+                    drop,
+                )
 
 
 def _job_in(text: str) -> str:

@@ -15,6 +15,7 @@ from hasteward import (
     Plan,
     PutBack,
     Refused,
+    Restores,
     Reversal,
     Step,
     StepDone,
@@ -24,6 +25,7 @@ from hasteward import (
 )
 from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.facts.marks import KeptMark, Swap, read_mark
+from hasteward_sql.postgresql.names import OLD_PREFIX
 from hasteward_sql.postgresql.restore import kept_name
 from hasteward_sql.postgresql.restore.gates import check_commits, check_swappable
 from hasteward_sql.postgresql.restore.model import (
@@ -67,7 +69,13 @@ def undo_restore(
     leftover, _ = find_leftovers(server)
     # An undo does not drop the replaced databases that --no-keep-old has failed to drop.
     half_loaded = replace(leftover, unwanted=())
-    own_restores = restores.within(context.share)
+    tables = added_tables(context, destination.login, server)
+    own_restores = replace(restores.within(context.share), undoable=frozenset({*swaps, *tables}))
+    history = _with_kept_loads(own_restores, server)
+    # The undo of an earlier try also removes what a later try was loading.
+    remaining_try = history.remaining_try(run)
+    named = bool(run) and not remaining_try
+    run = remaining_try or run
 
     interrupted = _interrupted_runs(server, half_loaded)
     if run:
@@ -79,7 +87,6 @@ def undo_restore(
     if interrupted and interrupted.isdisjoint(swaps):
         return _undo_interrupted(context, destination, server, half_loaded, max(interrupted))
 
-    tables = added_tables(context, destination.login, server)
     if run and run not in swaps and run not in tables:
         restores.require_not_undone(run)
         raise Refused(
@@ -88,11 +95,15 @@ def undo_restore(
             hint=Hint(Suggestion("get backups"), "   (restore from a backup instead)"),
             code="undo.nothing_kept",
         )
-    chosen_run = run or replace(own_restores, undoable=frozenset({*swaps, *tables})).to_undo()
+    chosen_run = run or own_restores.to_undo()
+    approve = context.approve
+    context = replace(
+        context, approve=lambda plan: approve(replace(plan, earlier=history.earlier(chosen_run)))
+    )
     subject = restores.subjects.get(chosen_run)
     if chosen_run in tables:
         table = tables[chosen_run]
-        context.share.require_undoable(chosen_run, [table.database], subject, named=bool(run))
+        context.share.require_undoable(chosen_run, [table.database], subject, named=named)
         notes_for(())  # The engine may refuse here.
         undo = undo_replacement if table.added.rows_of else undo_table
         return undo(context, destination, server, half_loaded, table)
@@ -102,7 +113,7 @@ def undo_restore(
     swap, kept_databases = swaps[chosen_run]
     exchanges = _reverse_exchanges(context, destination, server, swap, kept_databases)
     names = [exchange.name for exchange in exchanges]
-    context.share.require_undoable(chosen_run, names, subject, named=bool(run))
+    context.share.require_undoable(chosen_run, names, subject, named=named)
     notes = [*notes_for(names), *_check_renamable(destination, server, exchanges), *server.replica_notes]
     access = check_undo(context, destination, server, exchanges)
     plan = _plan(destination, chosen_run, exchanges, [*access.notes, *notes], half_loaded)
@@ -119,6 +130,12 @@ def undo_restore(
     access.report(context, destination)
     wait_for_standbys(context, destination.login)
     return PutBack(chosen_run, undone, kept_names)
+
+
+def _with_kept_loads(restores: Restores, server: ServerSurvey) -> Restores:
+    """Count a try as undoable if the next try has kept its half-loaded database: it is, once that is back."""
+    kept = (database for name, database in server.databases.items() if name.startswith(OLD_PREFIX))
+    return replace(restores, undoable=restores.undoable | {database.loaded_by for database in kept})
 
 
 def _swap_back(

@@ -23,6 +23,7 @@ from hasteward import (
     DumpSink,
     EngineContext,
     Gap,
+    Hint,
     HostRef,
     InvalidInput,
     Place,
@@ -34,6 +35,7 @@ from hasteward import (
     SectionWriter,
     Step,
     StepDone,
+    Suggestion,
     TreeSink,
     Warned,
     download,
@@ -76,7 +78,7 @@ from hasteward_standalone.files.dump.gaps import (
     last_backup,
 )
 from hasteward_standalone.files.plan import SIDECARS, sidecars_of
-from hasteward_standalone.files.plan.undo import all_leftovers
+from hasteward_standalone.files.plan.undo import all_leftovers, interrupted_undo
 
 #: a tar ends with at least two zeroed blocks
 END_MARKER = bytes(512)
@@ -264,6 +266,12 @@ def _finished_runs(context: EngineContext, where: Place, paths: Sequence[str]) -
     """
     overlap = read_traces(context, where, paths)
     overlap.require_free()
+    if undone := interrupted_undo(overlap.at.values()):
+        raise Refused(
+            f"the undo of run {undone} in {where} has not finished moving entries",
+            hint=Hint("to finish it: ", Suggestion("undo", arguments=[undone])),
+            code="dump.half_restored",
+        )
     staging_runs = [folder.run for folder in all_leftovers(overlap.at.values())]
     for path, traces in overlap.all.items():
         # A run that has kept files here and still has staged files has stopped between two directories.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 
-from hasteward import Hint, KeptBy, Refused, Suggestion, last_restore
+from hasteward import EarlierRestores, Hint, KeptBy, Refused, Suggestion, last_restore
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.facts import RestoreFolder, Traces
 from hasteward_standalone.files.plan import SIDECARS, Listing, SwapScope, all_ancestors, parent
@@ -30,6 +30,31 @@ def interrupted_restore(directories: Collection[Traces]) -> str:
         if not folder.undoes and {folder.run, folder.job} & still_staged and folder.run in newest:
             return folder.run
     return ""
+
+
+def interrupted_undo(directories: Collection[Traces]) -> str:
+    """Return the restore whose undo was interrupted; "" if there is none."""
+    run = interrupted_restore(directories)
+    return run if run and any(folder.undoes == run for folder in _complete_kept_folders(directories)) else ""
+
+
+def remaining_try(directories: Collection[Traces], run: str) -> str:
+    """Return `Restores.remaining_try` for all directories: "" while `run` has kept files in any of them."""
+    if any(traces.of(run) for traces in directories):
+        return ""
+    # Without a run, a directory looks at its last one, which may have changed only another directory.
+    newest = set(_newest_runs(directories))
+    if not run and any(
+        folder.run in newest and not folder.undoes for folder in _complete_kept_folders(directories)
+    ):
+        return ""
+    return next(filter(None, (traces.restores.remaining_try(run) for traces in directories)), "")
+
+
+def earlier_restores(directories: Collection[Traces], run: str) -> EarlierRestores:
+    """Return `Restores.earlier` for the directories of `run`. A try may have reached only some of them."""
+    found = [traces.restores.earlier(run) for traces in directories if traces.of(run)]
+    return max(found, key=lambda earlier: (len(earlier.tries), earlier.further), default=EarlierRestores(run))
 
 
 def all_leftovers(directories: Collection[Traces]) -> list[RestoreFolder]:

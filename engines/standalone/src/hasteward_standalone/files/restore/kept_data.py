@@ -86,7 +86,9 @@ def _kept_data(context: EngineContext, site: Site, *, locked: bool = False) -> I
                 continue
             # An unreadable folder may have its own name as a stand-in for its run, which is not to be shown.
             run = folder.run.removeprefix(folder.name) or traces.run_at(folder.job)
-            yield KeptData(f"{path}/{folder.name}", origin, run, folder.job)
+            yield KeptData(
+                f"{path}/{folder.name}", origin, run, folder.job, caution=traces.restores.caution(run)
+            )
         if locked or not traces.running:
             for folder in traces.leftovers:
                 yield KeptData(f"{path}/{folder.name}", origin, folder.run, folder.job, KeptKind.LEFTOVER)

@@ -52,12 +52,19 @@ printf '%s\n' /proc/[0-9]*/maps | $limit xargs grep -HF -m 1 " $real/" 2>/dev/nu
 exit 0"""
 #: Prints some files that are newer than the mark, which a swap writes last. A file whose time is ahead of its
 #: last change was only stamped with the future. Readers of SQLite make a -shm file, and empty logs.
+#: A write that keeps the time (cp -p) shows in the time of the last change, unless a chown -R has changed
+#: that of all files, and so of the mark.
 _WRITTEN = rf"""cd -- "$1" 2>/dev/null && [ -f {PREFIX}run ] || exit 0
-find . -xdev ! -type d -newer {PREFIX}run ! -name '{PREFIX}*' ! -name '*-shm' \
-  ! \( -size 0 \( -name '*-wal' -o -name '*-journal' \) \) -exec stat -c '%Y %Z %n' {{}} + 2>/dev/null |
-  while read -r modified changed path; do
-    [ "$modified" -le "$changed" ] 2>/dev/null && printf '%s\n' "${{path#./}}"
-  done | head -n 3"""
+files() {{
+  find . -xdev ! -type d "$@" ! -name '{PREFIX}*' ! -name '*-shm' \
+    ! \( -size 0 \( -name '*-wal' -o -name '*-journal' \) \) -exec stat -c '%Y %Z %n' {{}} + 2>/dev/null
+}}
+mark=$(stat -c '%Y %Z' {PREFIX}run)
+{{
+  files -newer {PREFIX}run | awk '$1 <= $2'
+  [ "${{mark% *}}" != "${{mark#* }}" ] ||
+    files -links 1 | awk -v mark="${{mark% *}}" '$1 <= mark && $2 > mark'
+}} | cut -d ' ' -f 3- | cut -c 3- | sort -u | head -n 3"""
 _HAS_MOUNT = f'{WIPE}unmounted "$1" 2>/dev/null || echo yes'
 
 

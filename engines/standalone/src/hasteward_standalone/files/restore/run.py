@@ -234,11 +234,15 @@ class _Restore:
             self._clean_up([f"{path}/{RECORD}" for path, record in records.items() if not record.entries])
             raise
         swaps = []
+        ended = {}
         rollback = Rollback(old=f"{self.old}-failed", mark=f"{run.id}-back undo {run.id}")
         for part in _all_parts(arranged):
             record = self.site.traces[part.path].restores
             begun[part.path] = record.begun(run.id, run.job)
-            line = "" if part.path in unrecorded else record_line(context, record.swapped(run.id, run.job))
+            swapped = record.swapped(run.id, run.job, ends_later=True, part=" ".join(sorted(self.include)))
+            line = "" if part.path in unrecorded else record_line(context, swapped)
+            if line:
+                ended[part.path] = swapped.ended(run.id)
             swaps.append(Swap(part, self.stage.name, self.old, f"{run.id} restore", rollback, line))
 
         def reverted() -> None:
@@ -256,6 +260,8 @@ class _Restore:
         in_use = warn_of_holders(context, where, kept)
         if not self.options.keep_old:
             kept = [folder for folder in kept if folder in in_use or not _try_delete(context, where, folder)]
+        with contextlib.suppress(RunFailed):  # the files are live
+            store_records(context, where, ended)
         restored = tuple(files.parts.folder for files in arranged)
         return RestoreOutcome(restored, tuple(kept), tuple(checks), paths=self._saved_paths(arranged))
 

@@ -378,7 +378,7 @@ def _require_success(answer: Captured, doing: str) -> None:
     if answer.exit_status != 0:
         raise RunFailed(
             f"{doing} stopped (status {answer.exit_status}): {answer.stderr.strip()}",
-            hint="run the same command again: it finishes or reverts the interrupted restore",
+            hint="run the same command again: it finishes or reverts the interrupted swap",
             code="restore.files",
         )
 

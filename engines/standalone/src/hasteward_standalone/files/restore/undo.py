@@ -29,8 +29,10 @@ from hasteward_standalone.files.facts import NOT_KNOWN, RestoreFolder
 from hasteward_standalone.files.plan import SwapScope
 from hasteward_standalone.files.plan.undo import (
     all_leftovers,
+    earlier_restores,
     interrupted_restore,
     last_common_restore,
+    remaining_try,
     undo_scope,
 )
 from hasteward_standalone.files.restore.kept_data import is_excluded
@@ -67,6 +69,10 @@ def undo_restore(
     planned = Site.read(context, where, folders, exclude)
     planned.overlap.require_free()
     interrupted_run = interrupted_restore(planned.traces.values())
+    # The undo of an earlier try also removes what a later try was extracting.
+    earlier_try = remaining_try(planned.traces.values(), run or interrupted_run)
+    named = bool(run) and not earlier_try
+    run = earlier_try or run
     staging_runs = [folder.run for folder in all_leftovers(planned.traces.values())]
     if (
         staging_runs
@@ -88,7 +94,7 @@ def undo_restore(
         _require_undoable(planned, run_to_undo, kept)
     missing = _missing_files(context, planned, run_to_undo)
     notes = [f"{path} will lack {files}" for path, files in missing.items()]
-    if missing and not run:
+    if missing and not named:
         raise Refused(
             f"run {run_to_undo} cannot be undone completely: {notes[0]}",
             hint=Hint(
@@ -99,7 +105,8 @@ def undo_restore(
         )
     old = planned.free_name(context.run.job)
     plan = _plan(context, cluster, planned, run_to_undo, old)
-    if not context.approve(replace(plan, notes=(*notes, *plan.notes))):
+    earlier = earlier_restores(planned.traces.values(), run_to_undo)
+    if not context.approve(replace(plan, notes=(*notes, *plan.notes), earlier=earlier)):
         return PutBack(run_to_undo, planned_only=True)
     with planned.locked(context) as (locked, site):
         if _kept_by(site, run_to_undo) != kept or _missing_files(locked, site, run_to_undo) != missing:

@@ -25,7 +25,7 @@ STAGED_OR_KEPT: Final = re.compile(rf"(?P<prefix>{NEW}|{OLD})(?P<job>\d{{8}}T\d{
 #: the collections in admin of Percona Backup, of Atlas's local servers, and of mongorestore itself
 _OF_TOOLS = re.compile(r"pbm[A-Z].*|atlascli|tempusers|temproles")
 #: the fields of a record that are stored beside its JSON
-_LATER_FIELDS = ("copies", "cluster", "claimed", "digests", "unread")
+_LATER_FIELDS = ("copies", "cluster", "claimed", "digests", "unread", "ends_later")
 
 
 class Phase(StrEnum):
@@ -68,6 +68,8 @@ class JournalRecord:
     digests: Mapping[str, str] = field(default_factory=dict)
     #: the UUIDs of the kept collections that the run was about to read, unless it has got through with that
     unread: Sequence[str] = field(default_factory=list)
+    #: whether a further record will say that this restore has done all its work
+    ends_later: bool = False
 
     @property
     def subject(self) -> RunSubject | None:
@@ -159,7 +161,9 @@ class ServerState:
             if record.subject:
                 restores = restores.about(record.run, record.subject)
             if record.phase in {Phase.SWAPPING, Phase.DONE} or record.run in in_place:
-                restores = restores.swapped(record.run, record.job, undo=bool(record.undoes))
+                restores = restores.swapped(
+                    record.run, record.job, undo=bool(record.undoes), ends_later=record.ends_later
+                )
             elif not record.undoes:
                 restores = restores.begun(record.run, record.job)
         return restores

@@ -198,7 +198,7 @@ def _make_live(
     method = "copying" if goal.copies else "renaming"
     session.context.reporter.emit(PhaseStarted("swap", f"{method} the collections"))
     before = session.state
-    record = swap(session, goal)
+    record = swap(session, replace(goal, ends_later=keep_old))
     if not keep_old:
         return _drop_replaced(session, planned, before, record)
     record_digests(session, record.run)

@@ -22,6 +22,7 @@ from hasteward_standalone.mongo.restore.session import exclusive
 
 #: the tools can tell a size only by reading the collection, which must not burden the server for long
 _MEASURE_SECONDS = 15
+_UNCHECKED = "it has no checksum that would show later writes"
 
 
 def list_kept(context: EngineContext, client: Client) -> tuple[KeptData, ...]:
@@ -78,13 +79,19 @@ def _kept_data(state: ServerState) -> Iterator[KeptData]:
         if swap.phase is not Phase.ABANDONED:
             by_uuid.update(dict.fromkeys(swap.outgoing, swap))
     staged = set(state.staged)
+    restores = state.restores
     for collection in state.listing.collections:
         match = STAGED_OR_KEPT.match(collection.name.collection)
         if match and state.owns(collection.name):
             record = by_uuid.get(collection.uuid) or by_job.get(match["job"])
             run, job = (record.run, record.job) if record else ("", match["job"])
             kind = KeptKind.LEFTOVER if collection.name in staged else KeptKind.REPLACED
-            yield KeptData(str(collection.name), f"database {collection.name.database}", run, job, kind)
+            caution = ""
+            if kind is KeptKind.REPLACED:
+                has_digest = record is not None and collection.uuid in record.digests
+                caution = restores.caution(run) or ("" if has_digest else _UNCHECKED)
+            origin = f"database {collection.name.database}"
+            yield KeptData(str(collection.name), origin, run, job, kind, caution=caution)
     incomplete = {name.database: record for name, record in state.incomplete.items()}
     for database, record in incomplete.items():
         if not state.share.owns(database, record.subject):

@@ -56,8 +56,9 @@ class _Digest:
 def record_digests(session: Session, run: str) -> None:
     """Write digests of the collections that `run` has replaced to the journal, to detect later writes.
 
-    Collections beyond the limits of size and time get none. The swap is done, so errors are ignored.
-    A server that has crashed on a collection takes no note of that, so the note is written beforehand.
+    That record also ends the run. Collections beyond the limits of size and time get none. The swap is done,
+    so errors are ignored. A server that has crashed on a collection takes no note of that, so the note is
+    written beforehand.
     """
     context = session.context
     state = session.state
@@ -66,6 +67,9 @@ def record_digests(session: Session, run: str) -> None:
     replaced = [collection for collection in state.listing.collections if collection.uuid in record.outgoing]
     readable = [collection for collection in replaced if collection.name not in maybe_damaged]
     if not readable:
+        if record.ends_later:
+            with contextlib.suppress(HastewardError):
+                session.write(replace(record, ends_later=False))
         return
     with contextlib.suppress(HastewardError):
         session.write(replace(record, unread=[collection.uuid for collection in readable]))
@@ -76,7 +80,7 @@ def record_digests(session: Session, run: str) -> None:
             text = f"{error.message}; the swap is done: start the server; what was replaced is not read again"
             context.reporter.emit(Warned("restore.server_gone", text))
         else:
-            session.write(replace(record, digests=digests))
+            session.write(replace(record, digests=digests, ends_later=False))
 
 
 def _read_digests(context: EngineContext, client: Client, kept: Sequence[Collection]) -> dict[str, str]:
@@ -99,7 +103,7 @@ def in_use(context: EngineContext, client: Client, chosen: Sequence[KeptData]) -
     """Return the `chosen` kept collections that were written to since their swap, each with a reason.
 
     Discarding them would lose these writes. A collection without a recorded digest is not reported, unless
-    a crash has prevented the digest.
+    a crash has prevented the digest: it has a `KeptData.caution`.
     """
     state = read_state(context, client)
     digests = {record.run: record.digests for record in state.runs}

@@ -48,12 +48,18 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
     """
     state = read_idle(context, client)
     interrupted = state.unfinished
-    if interrupted and run not in {"", interrupted.run, interrupted.undoes}:
+    restores = state.restores.within(state.share)
+    remaining_try = restores.remaining_try(run)
+    if interrupted and run and {run, remaining_try}.isdisjoint({interrupted.run, interrupted.undoes} - {""}):
         raise unfinished_run_error(interrupted, client)
-    record = interrupted or _record_to_undo(state, run)
+    record = interrupted or _record_to_undo(state, remaining_try or run)
     if record is None:
         return PutBack()
-    context.share.require_undoable(record.run, record.databases, record.subject, named=bool(run))
+    named = bool(run) and not remaining_try
+    context.share.require_undoable(record.run, record.databases, record.subject, named=named)
+    approve = context.approve
+    earlier = restores.earlier(record.undoes or record.run)
+    context = replace(context, approve=lambda plan: approve(replace(plan, earlier=earlier)))
     rights = MongoPrivileges(context, client, state.listing)
     rights.require(sorted({record.home, *record.databases}))
     if not rights.can_rename:

@@ -345,7 +345,7 @@ def revert_swaps(context: EngineContext, server: Server, swaps: Sequence[SwapNam
             _drop_unused_old_schema(context, server, names.old)
     except HastewardError as error:
         live = ", ".join(names.live for names in swaps)
-        text = f"the swap of {live} could not be reverted: {error.message}; run the restore again"
+        text = f"the swap of {live} could not be reverted: {error.message}; run the same command again"
         context.reporter.emit(Warned("restore.half_swapped", text))
 
 

@@ -12,7 +12,7 @@ import contextlib
 import json
 from collections.abc import Sequence
 
-from hasteward import EngineContext, HastewardError
+from hasteward import EngineContext, HastewardError, RunFailed
 from hasteward_sql.postgresql.collect.client import Login, query, query_each
 from hasteward_sql.postgresql.facts.marks import KEPT_OF_D, read_mark
 from hasteward_sql.postgresql.restore.model import LiveDatabase
@@ -34,13 +34,14 @@ FROM pg_database d WHERE datname = current_database()"""
 _DATABASE_SET_ASIDE = """SELECT coalesce((SELECT s.xmin FROM pg_db_role_setting s WHERE setdatabase = d.oid
   AND setconfig::text ~ 'hasteward.kept=|application_name=[{]' LIMIT 1), d.xmin)
  FROM pg_database d WHERE datname = current_database()"""
-#: Once the transaction ids have wrapped around, an old row can look like a new one.
+#: Once the transaction ids have wrapped around, an old row can look like a new one, so the answer is null.
 _HAS_LATER_ROWS = """WITH tables AS MATERIALIZED (SELECT oid FROM pg_class WHERE oid IN ({tables})
   AND relkind IN ('r', 'm') AND relispopulated AND has_table_privilege(oid, 'SELECT')
   AND has_schema_privilege(relnamespace, 'USAGE') AND NOT row_security_active(oid) ORDER BY relpages)
-SELECT to_json(txid_snapshot_xmax(txid_current_snapshot()) < 2 ^ 32 AND EXISTS (SELECT FROM tables
+SELECT json_build_array(CASE WHEN txid_snapshot_xmax(txid_current_snapshot()) < 2 ^ 32 THEN EXISTS (
+ SELECT FROM tables
  WHERE query_to_xml(format('SELECT 1 FROM ONLY %s WHERE age(xmin) BETWEEN 0 AND %s LIMIT 1',
-  oid::regclass, age(({set_aside})) - 1), false, true, '')::text <> ''))"""
+  oid::regclass, age(({set_aside})) - 1), false, true, '')::text <> '') END)"""
 
 
 def record_writes(locked: LockedServer, databases: Sequence[str]) -> None:
@@ -77,7 +78,7 @@ def database_was_written(context: EngineContext, login: Login, database: LiveDat
         if now["writes"] == before["writes"] and now["started"] == before["started"]:
             return False
     search = _HAS_LATER_ROWS.format(tables=_USER_TABLES, set_aside=_DATABASE_SET_ASIDE)
-    return bool(query(context, login, search, database=database.name, seconds=_SEARCH_SECONDS))
+    return _finds_rows(context, login, search, database.name)
 
 
 def table_was_written(context: EngineContext, login: Login, database: str, oid: int) -> bool:
@@ -89,4 +90,12 @@ def table_was_written(context: EngineContext, login: Login, database: str, oid: 
         tables=f"SELECT {oid}::oid UNION SELECT relid FROM pg_partition_tree({oid})",
         set_aside=f"SELECT xmin FROM pg_type WHERE typrelid = {oid}",
     )
-    return bool(query(context, login, search, database=database, seconds=_SEARCH_SECONDS))
+    return _finds_rows(context, login, search, database)
+
+
+def _finds_rows(context: EngineContext, login: Login, search: str, database: str) -> bool:
+    """Run a `_HAS_LATER_ROWS` search. Raises RunFailed if it cannot tell."""
+    (found,) = query(context, login, search, database=database, seconds=_SEARCH_SECONDS)
+    if found is None:
+        raise RunFailed("the transaction ids have wrapped around")
+    return bool(found)

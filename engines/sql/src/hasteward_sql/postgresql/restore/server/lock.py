@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 
-from hasteward import EngineContext, Restores, RunSubject, end_orphans, outdated
+from hasteward import EngineContext, HastewardError, Restores, RunSubject, end_orphans, outdated
+from hasteward_sql.postgresql.collect.client import query
 from hasteward_sql.postgresql.collect.lock import ServerLock, require_free
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES
-from hasteward_sql.postgresql.facts.marks import Access, RestoreRecord, read_mark
+from hasteward_sql.postgresql.facts.marks import OWN_RECORD, Access, RestoreRecord, read_mark
 from hasteward_sql.postgresql.restore.gates import check_commits
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, Destination, ServerSurvey, SwapContext
 from hasteward_sql.postgresql.restore.scripts.databases import store_record
@@ -31,6 +32,7 @@ class LockedServer:
     record: RestoreRecord
     move_lock: Callable[[str], None]
     subject: RunSubject
+    has_to_end: bool = False
 
     def require_as(self, planned: ServerSurvey, databases: Iterable[str], roles: Iterable[str] = ()) -> None:
         """Raise Refused if the server is no longer as it was when the plan was made.
@@ -83,13 +85,32 @@ class LockedServer:
         begun = self._next_record(restores_of(self.survey).begun(run.id, run.job))
         self.commit(replace(begun, access=access), "", "recording the restore")
 
-    def swapped(self, *, undo: bool = False) -> RestoreRecord:
+    def swapped(self, *, undo: bool = False, ends_later: bool = False, table: str = "") -> RestoreRecord:
         """Return the server's record of restores, updated to say that this run's data is live.
 
         Nothing is stored yet: the transaction that makes the data live does that. `undo` marks an undo.
+        With `ends_later`, `end` has to follow. `table` is the one table that a restore works on.
         """
         run = self.context.run
-        return self._next_record(restores_of(self.survey).swapped(run.id, run.job, undo=undo))
+        self.has_to_end = ends_later
+        restores = restores_of(self.survey)
+        return self._next_record(
+            restores.swapped(run.id, run.job, undo=undo, ends_later=ends_later, part=table)
+        )
+
+    def end(self) -> None:
+        """Record that this restore has done all its work. A failure is ignored, as the data is live."""
+        if not self.has_to_end:
+            return
+        login = self.destination.login
+        with suppress(HastewardError):
+            record = RestoreRecord.of(query(self.context, login, f"SELECT json_build_array({OWN_RECORD})")[0])
+            restores = Restores.read(record.restores)
+            # Every recorded run stays: which of them can be undone was known when the record was written.
+            restores = replace(restores, undoable=frozenset(restores.after("")))
+            ended = replace(record, restores=restores.ended(self.context.run.id).text)
+            stored = store_record(login, self.survey.superuser, ended)
+            self.script(f"{ANY_BYTES}SET synchronous_commit = local;\n{stored}\n", "recording the end")
 
     def swap_context(
         self, renamed: Collection[str], *, undo: bool = False, more: tuple[str, ...] = ()
@@ -100,7 +121,7 @@ class LockedServer:
             session_database=session_database(self.context, self.survey, renamed),
             superuser=self.survey.superuser,
             more=more,
-            record=self.swapped(undo=undo),
+            record=self.swapped(undo=undo, ends_later=not (undo or self.destination.disposable)),
             move_lock=self.move_lock,
             spare_connection=self.survey.connections > 1,
         )

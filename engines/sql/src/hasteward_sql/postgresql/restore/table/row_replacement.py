@@ -221,7 +221,7 @@ class ReplacingLoad(TableLoad):
         """Put the staged rows into the live table and drop the loading role. Return lines for the result."""
         return self.replacement.commit(
             self.locked,
-            self.locked.swapped().without_table(added),
+            self.locked.swapped(ends_later=True, table=str(self.replacement.table)).without_table(added),
             self.build.staged,
             rows_at=_IN_THE_BACKUP,
             expected_rows=self.build.table.rows,

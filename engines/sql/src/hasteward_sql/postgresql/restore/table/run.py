@@ -194,6 +194,7 @@ def restore_table(
                 details = TableLoad(locked, database, work.build, role).run(source)
         parent_doubts.warn(context)
         report_links(context, destination.login, database, work.build.links)
+        locked.end()
 
     table = dumped.table
     checks = [f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}", *details]

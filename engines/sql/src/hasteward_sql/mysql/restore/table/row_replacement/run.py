@@ -113,7 +113,9 @@ def _settle(context: EngineContext, server: Server, table: ReplacedTable, old: s
     except HastewardError as error:
         raise RunFailed(
             f"the replacement of {table} is unfinished, and the table may reject writes: {error.message}",
-            hint=Hint(Suggestion("undo", arguments=[run]), "   # with the same options; or restore again"),
+            hint=Hint(
+                Suggestion("undo", arguments=[run]), "   # with the same options; or repeat this command"
+            ),
             code="restore.partly",
         ) from error
 
