@@ -11,7 +11,7 @@ import pytest
 
 from . import moves, nights
 from .game import Game, Pause
-from .model import KEEP_LAST, Command
+from .model import KEEP_LAST, Command, State, within
 from .moves import BACKUP, PRUNE_TO_ONE, RESTORE, UNDO, of_cluster, restore_of
 from .targets import Target
 
@@ -233,10 +233,16 @@ def test_undoing_an_undo_leaves_no_empty_database(game: Game) -> None:
 
 
 @on("files", long=("postgres", "mariadb"))
-@pytest.mark.parametrize("is_missing", [False, True])
+@pytest.mark.parametrize("is_missing", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_undo_goes_back_through_killed_tries(game: Game, is_missing: bool) -> None:
     (moves.drop if is_missing else moves.write)(game, "shop")
-    first = game.play(RESTORE, Pause(when=game.differs, kill=True))
+    before = within(game.model.state, ["shop"])
+
+    def has_restored_rows(state: State) -> bool:
+        rows = within(state, ["shop"])
+        return rows != before and any(row.table for row in rows)
+
+    first = game.play(RESTORE, Pause(when=has_restored_rows, kill=True))
     moves.write(game, "shop")
     assert game.play(RESTORE, Pause(3, kill=True)).run.status == first.run.status == -9
     last = game.play(RESTORE)

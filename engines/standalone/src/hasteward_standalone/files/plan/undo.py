@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 
-from hasteward import EarlierRestores, Hint, KeptBy, Refused, Suggestion, last_restore
+from hasteward import EarlierRestores, Hint, KeptBy, Refused, Restores, Suggestion, last_restore
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.facts import RestoreFolder, Traces
 from hasteward_standalone.files.plan import SIDECARS, Listing, SwapScope, all_ancestors, parent
@@ -48,13 +48,22 @@ def remaining_try(directories: Collection[Traces], run: str) -> str:
         folder.run in newest and not folder.undoes for folder in _complete_kept_folders(directories)
     ):
         return ""
-    return next(filter(None, (traces.restores.remaining_try(run) for traces in directories)), "")
+    return next(filter(None, (record.remaining_try(run) for record in _histories_of(directories, run))), "")
 
 
 def earlier_restores(directories: Collection[Traces], run: str) -> EarlierRestores:
     """Return `Restores.earlier` for the directories of `run`. A try may have reached only some of them."""
-    found = [traces.restores.earlier(run) for traces in directories if traces.of(run)]
+    found = [record.earlier(run) for record in _histories_of(directories, run)]
     return max(found, key=lambda earlier: (len(earlier.tries), earlier.further), default=EarlierRestores(run))
+
+
+def _histories_of(directories: Collection[Traces], run: str) -> list[Restores]:
+    """Return the histories of the directories that `run` has changed, or all if it has changed none."""
+    histories = [traces.restores for traces in directories]
+    changed = [
+        record for record in histories if any(entry.run == run and entry.live for entry in record.entries)
+    ]
+    return changed or histories
 
 
 def all_leftovers(directories: Collection[Traces]) -> list[RestoreFolder]:
