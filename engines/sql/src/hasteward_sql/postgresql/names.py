@@ -15,12 +15,20 @@ LOAD_ROLE_PREFIX: Final = "hasteward_load_"
 #: the schema and the event triggers that aid a load (a pattern); dropped before the database becomes live
 AIDS_SCHEMA: Final = "hasteward_aids"
 AIDS_TRIGGER: Final = "hasteward_[a-z]+_ddl_command_"
-#: databases that every server has; a restore replaces them only when they are named (for an exception, see
-#: `restore.preflight.selection`)
+#: databases that every server has; `restore.preflight.builtin_databases` decides whether they are restored
 BUILTIN_DATABASES: Final = ("postgres", "template1")
 #: PostgreSQL truncates longer names
 NAME_BYTES: Final = 63
 CRON: Final = "pg_cron"
+#: Extensions whose unmarked tables hold statistics, queues, nodes or lookup data, and nothing of users; each
+#: with the start of its schemas' names.
+EXTENSIONS_WITHOUT_USER_DATA: Final = {
+    "timescaledb": "_timescaledb_",
+    "pg_net": "net",
+    "pglogical": "pglogical",
+    "repmgr": "repmgr",
+    "postgis_tiger_geocoder": "tiger",
+}
 #: Extensions that can be created only in the database of one name, and the second name that they allow for
 #: their own regression tests. With that name they can be created in a database that is not live yet.
 TEST_DATABASE: Final = {CRON: "contrib_regression"}

@@ -41,6 +41,7 @@ from hasteward_sql.postgresql.collect.catalog import read_globals
 from hasteward_sql.postgresql.collect.client import Login, environment, one_line, run_script
 from hasteward_sql.postgresql.collect.server import Server, connect
 from hasteward_sql.postgresql.dump import Source, choose_databases, write
+from hasteward_sql.postgresql.dump.catalog import is_from_standby
 from hasteward_sql.postgresql.dump.create import DatabaseCreation
 from hasteward_sql.postgresql.dump.dump_program import content_argv
 from hasteward_sql.postgresql.facts.configuration import (
@@ -213,7 +214,7 @@ class PostgresScratch:
             choose_databases(server_globals).only(list(stored)),
             excluded=(),
             without_rows=emptied,
-            unlogged_rows=not _is_from_standby(self.manifest),
+            unlogged_rows=not is_from_standby(self.manifest),
         )
         writer, catalog = write(self.context, source, sink, server_globals, choice)
         self._restored_entries = catalog["databases"]
@@ -429,14 +430,6 @@ def _check_started(answer: Captured, major: int) -> list[str]:
         hint = what_to_provide(reason, _TEXTS.setting)
         raise RunFailed(f"the scratch server did not start: {reason}", hint=hint, code="scratch.start")
     return lines
-
-
-def _is_from_standby(manifest: Manifest) -> bool:
-    """Return whether the backup was taken from a standby."""
-    if manifest.catalog.get("standby"):
-        return True
-    # Older backups of a cluster lack the flag, but only a standby's dump has sections of sequences.
-    return any(section.kind == "sequences" for section in manifest.sections)
 
 
 def _superuser_name(manifest: Manifest) -> str:

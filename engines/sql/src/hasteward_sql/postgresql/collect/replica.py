@@ -15,11 +15,17 @@ from hasteward_sql.gaps import LAG_SECONDS
 from hasteward_sql.postgresql.collect.catalog import USER_SCHEMA
 from hasteward_sql.postgresql.collect.client import Login, query, query_each
 from hasteward_sql.postgresql.facts.excluded_rows import Name, shown
+from hasteward_sql.postgresql.facts.quoting import literal
+from hasteward_sql.postgresql.names import EXTENSIONS_WITHOUT_USER_DATA
 
+#: SQL condition: the table `c` is unlogged, and not the internal state of an extension
+IS_UNLOGGED = f"""relpersistence = 'u' AND c.oid NOT IN (SELECT objid FROM pg_depend, pg_extension x
+ WHERE (classid, refclassid, refobjid, deptype) = ('pg_class'::regclass, x.tableoid, x.oid, 'e')
+ AND extname IN ({", ".join(map(literal, EXTENSIONS_WITHOUT_USER_DATA))}))"""  # noqa: S608 - made of constants
 _UNLOGGED = f"""
 SELECT coalesce(json_agg(ARRAY[nspname, relname] ORDER BY nspname, relname), '[]')
   FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
- WHERE c.relpersistence = 'u' AND c.relkind = 'r' AND {USER_SCHEMA}
+ WHERE {IS_UNLOGGED} AND c.relkind = 'r' AND {USER_SCHEMA}
 """  # noqa: S608 - made of constants
 #: Every unlogged table has an "init fork", a file that replicas have too. Files in tablespaces are not looked
 #: for, and a folder that cannot be listed proves nothing.
@@ -101,6 +107,11 @@ def unlogged_tables(
             if not excluded(database, table):
                 labels.append(f"{database}: {shown(table)}")
     return labels
+
+
+def listed_in(database: str, listed: Sequence[str]) -> list[str]:
+    """Return those tables in a result of `unlogged_tables` that are in `database`, as ``schema.table``."""
+    return [label.removeprefix(f"{database}: ") for label in listed if label.startswith(f"{database}: ")]
 
 
 def _unlogged_tables_in(context: EngineContext, login: Login, database: str) -> list[list[str]]:

@@ -27,6 +27,7 @@ from hasteward_sql.parallel import choose_session_count, machine_question, read_
 from hasteward_sql.postgresql.collect.catalog import ServerGlobals, parameters_query
 from hasteward_sql.postgresql.collect.client import Login, Query, environment, json_query, one_line, run_each
 from hasteward_sql.postgresql.collect.programs import without_wrapper
+from hasteward_sql.postgresql.collect.replica import listed_in
 from hasteward_sql.postgresql.dump import gaps
 from hasteward_sql.postgresql.dump.catalog import catalog_entry
 from hasteward_sql.postgresql.dump.databases import DatabaseWriter, Source
@@ -107,6 +108,8 @@ def write(
         _write_globals(writer, found)
         entries = databases.write(choice.databases)
     for database in entries:
+        if source.in_recovery:
+            entries[database]["unlogged"] = listed_in(database, unlogged)
         for damage in databases.damaged.get(database, ()):
             reporter.emit(gaps.unread_table_gap(database, damage))
     parameter_grants = parameters.result() if parameters else []

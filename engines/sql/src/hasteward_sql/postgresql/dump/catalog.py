@@ -20,7 +20,7 @@ JSON::
                           "roles": [role that its content and rights name, ...],
                           "money_locale": lc_monetary of the dump, only if a column can hold money,
                           "incomplete": true, only if it had traces of a load, see `dump.incomplete`,
-                          "unlogged": [SCHEMA.TABLE that has lost its rows, ...], only after a recovery,
+                          "unlogged": [SCHEMA.TABLE without its rows, ...], only of a standby or a recovery,
                           "one_moment": whether all this was read in the snapshot of its dump,
                           "subscriptions": {NAME: whether it is enabled}, only if there are any,
                           "superuser": [what only a superuser can create, ...],
@@ -46,6 +46,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from hasteward import Manifest
 from hasteward_sql.postgresql.collect.catalog import EXTENSION_INDEXES, ServerGlobals
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.excluded_rows import ExcludedRows
@@ -55,6 +56,14 @@ from hasteward_sql.postgresql.facts.ownership import Ownership
 _PROVIDERS = {"c": "libc", "i": "icu", "b": "builtin", "d": "libc"}
 #: since this version a partitioned table can have a foreign key that is NOT VALID
 _NOT_VALID_FROM = 18
+
+
+def is_from_standby(manifest: Manifest) -> bool:
+    """Return whether the backup was taken from a standby."""
+    if manifest.catalog.get("standby"):
+        return True
+    # Older backups of a cluster lack the flag, but only a standby's dump has sections of sequences.
+    return any(section.kind == "sequences" for section in manifest.sections)
 
 
 def database_entry(row: Mapping[str, Any]) -> dict[str, Any]:

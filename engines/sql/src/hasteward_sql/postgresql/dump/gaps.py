@@ -12,6 +12,7 @@ from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.excluded_rows import LARGE_OBJECTS, Name, shown
 from hasteward_sql.postgresql.facts.marks import has_our_name
 from hasteward_sql.postgresql.facts.quoting import identifier
+from hasteward_sql.postgresql.names import EXTENSIONS_WITHOUT_USER_DATA
 
 #: returns the names of the databases that the backup is expected to contain
 Expected = Callable[[], Collection[str]]
@@ -29,8 +30,6 @@ PROVIDER_DATABASES = (
     "_dodb",
     "_supabase",
 )
-#: extensions whose unmarked tables hold statistics, queues, nodes or lookup data, and nothing of users
-_EXTENSIONS_WITHOUT_USER_DATA = ("timescaledb", "pg_net", "pglogical", "repmgr", "postgis_tiger_geocoder")
 _LAG_BYTES = 64 * 1024 * 1024
 
 
@@ -116,7 +115,7 @@ def extension_rows(database: str, table: Name, quoted: str, extension: str) -> W
     """
     subject = ".".join((database, *table))
     text = f"the rows of {subject} are left out: extension {extension} does not mark it as configuration"
-    if extension in _EXTENSIONS_WITHOUT_USER_DATA:
+    if extension in EXTENSIONS_WITHOUT_USER_DATA:
         return Warned("dump.extension_state", f"{text}; this is the extension's internal state")
     hint = or_without_rows(f"ALTER EXTENSION {extension} DROP TABLE {quoted}", database, *table)
     return Gap("dump.extension_rows", text, subject=subject, database=database, hint=hint)

@@ -5,12 +5,14 @@ So nobody waits an hour for a replay only to get a refusal. The restore checks e
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
 from hasteward import EngineContext, HastewardError, Plan, RecoveryOptions, RestoreOptions, Selection, some_of
 from hasteward_sql.comparison.replaced_keys import NOT_CHECKED_YET
 from hasteward_sql.counters import raise_notes
+from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
@@ -22,6 +24,7 @@ from hasteward_sql.postgresql.restore.load.early_rename import vacancy_notes
 from hasteward_sql.postgresql.restore.model import Destination, LiveDatabase, ServerSurvey
 from hasteward_sql.postgresql.restore.plan import DatabaseUsage, Replacement, describe_replaced
 from hasteward_sql.postgresql.restore.preflight.admission import check_admission, check_table_admission
+from hasteward_sql.postgresql.restore.preflight.builtin_databases import expected_in_recovery, user_databases
 from hasteward_sql.postgresql.restore.preflight.counter_forecast import TableForecast
 from hasteward_sql.postgresql.restore.preflight.lost_access import (
     AccessCheck,
@@ -29,14 +32,14 @@ from hasteward_sql.postgresql.restore.preflight.lost_access import (
     check_restore,
     check_without_backup,
 )
+from hasteward_sql.postgresql.restore.preflight.missing_rows import unlogged_lacks
 from hasteward_sql.postgresql.restore.preflight.new_owner import (
     NewOwner,
     check_owner,
     reowned,
     settings_to_keep,
 )
-from hasteward_sql.postgresql.restore.preflight.selection import needed_roles, user_databases
-from hasteward_sql.postgresql.restore.preflight.unlogged_tables import check_unlogged, unlogged_notes
+from hasteward_sql.postgresql.restore.preflight.selection import needed_roles
 from hasteward_sql.postgresql.restore.server.blockers import blocker_notes
 from hasteward_sql.postgresql.restore.server.history import restores_of, with_unique_job
 from hasteward_sql.postgresql.restore.server.survey import survey_server
@@ -71,24 +74,30 @@ def with_restore(
     login = destination.login
     options = asked.restore
     server = survey_server(context, login)
-    databases = _selected_databases(server, asked.selection)
+    builtin = (
+        [] if asked.selection.databases else expected_in_recovery(context, login, server, asked.backups())
+    )
+    databases = _selected_databases(server, asked.selection, builtin)
     unlogged = unlogged_by_database(context, login, [live.name for live in databases if live.connectable])
     notes: list[str] = []
-    for database, tables in unlogged.items():
-        notes += unlogged_notes(database, tables)
     if options is None:
+        notes += [
+            f"unlogged tables of {name} come back EMPTY: {some(tables)}"
+            for name, tables in unlogged.items()
+            if tables
+        ]
         return replace(plan, notes=(*plan.notes, *notes))
 
     _check_destination(context, destination, server, options)
     owner = check_owner(context, destination, server, options.owner) if options.owner else None
     context = with_unique_job(context, server)
     replaced = []
+    lacks = list(plan.lacks)
     replacement = None
     if options.table:
         replacement = _check_table_restore(context, destination, databases, unlogged, options)
         if replacement:
             replaced.append(replacement.gives_up)
-            # The table is logged, so the notes on unlogged tables do not apply.
             notes = [*replacement.notes(), NOT_CHECKED_YET]
     else:
         _check_new_name(destination, server, options.rename)
@@ -102,19 +111,25 @@ def with_restore(
         notes += vacancy_notes(
             check_admission(context, destination, server, options, names, needs_staging=is_renamed)
         )
+        for live in databases:
+            replaced_live = None if options.only_adds else live
+            lacks += unlogged_lacks(context, login, live.name, unlogged.get(live.name, ()), replaced_live)
         if options.only_adds:
             # With --as, only an incomplete database of the new name can be replaced.
             databases = [live for live in server.databases.values() if live.name == options.rename]
         for number, live in enumerate(databases, 1):
             resumed = live.subscriptions if options.original_is_gone else ()
             gates.check_swappable(destination.texts, live, copy=options.is_copy, resumed=resumed)
-            check_unlogged(context, login, live, unlogged.get(live.name, ()), force=options.force)
             notes += blocker_notes(live.lock_holders)
             usage = DatabaseUsage(live.size, live.sessions, live.applications, live.activity)
             item = Replacement(live.name, kept_name(context.run.job, number, live.name), usage)
             replaced.append(describe_replaced(item, usage, keep_old=options.keep_old))
     plan = replace(
-        plan, gives_up=tuple(replaced), notes=(*plan.notes, *notes), after=restores_of(server).last
+        plan,
+        gives_up=tuple(replaced),
+        notes=(*plan.notes, *notes),
+        lacks=tuple(lacks),
+        after=restores_of(server).last,
     )
     if owner:
         plan = replace(plan, notes=(*plan.notes, f"the restored objects belong to {owner.name}"))
@@ -201,7 +216,7 @@ def _counter_notes(
 
 
 def _server_notes(server: ServerSurvey, options: RestoreOptions, asked: RecoveryOptions) -> list[str]:
-    """Return the plan's notes on what a point-in-time restore does to roles, settings and database postgres.
+    """Return the plan's notes on what a point-in-time restore does to roles and settings.
 
     Roles that were dropped since that time come back. They are not known before the replay, so the last
     backup, if there is any, is used to name them.
@@ -216,10 +231,6 @@ def _server_notes(server: ServerSurvey, options: RestoreOptions, asked: Recovery
     notes = [revival_note("roles", options.databases, expected)]
     if not options.databases:
         notes.append("settings for all roles that were removed after this moment come back")
-        if user_databases(server):
-            notes.append(
-                "the database postgres is only restored if it is empty now, or with --database postgres"
-            )
     return notes
 
 
@@ -244,9 +255,11 @@ def _absent_database_note(name: str, server: ServerSurvey, asked: RecoveryOption
     )
 
 
-def _selected_databases(server: ServerSurvey, selection: Selection) -> list[LiveDatabase]:
-    """Return the selected live databases: by default the user databases, or postgres if there are none."""
-    names = selection.databases or user_databases(server) or BUILTIN_DATABASES[:1]
+def _selected_databases(
+    server: ServerSurvey, selection: Selection, builtin: Sequence[str] = ()
+) -> list[LiveDatabase]:
+    """Return the selected live databases: by default the `builtin` ones and the users', or else postgres."""
+    names = selection.databases or [*builtin, *(user_databases(server) or BUILTIN_DATABASES[:1])]
     return [live for name, live in server.databases.items() if name in names and selection.holds(name)]
 
 

@@ -22,7 +22,7 @@ from hasteward import (
 )
 from hasteward_sql.postgresql.collect.catalog import ServerGlobals, read_globals
 from hasteward_sql.postgresql.collect.client import Login, query, run_script
-from hasteward_sql.postgresql.collect.replica import unlogged_tables
+from hasteward_sql.postgresql.collect.replica import listed_in, unlogged_tables
 from hasteward_sql.postgresql.collect.server import Server
 from hasteward_sql.postgresql.dump import Source, choose_databases, select, write
 from hasteward_sql.postgresql.dump.gaps import DROPPING_CONNECTION_LIMIT
@@ -79,10 +79,7 @@ def roll_back_prepared(context: EngineContext, login: Login) -> None:
 def unlogged_by_database(context: EngineContext, login: Login, names: Sequence[str]) -> dict[str, list[str]]:
     """Return the unlogged tables, as ``schema.table``, for each of the databases in `names`."""
     listed = unlogged_tables(context, login, names)
-    return {
-        name: [entry.removeprefix(f"{name}: ") for entry in listed if entry.startswith(f"{name}: ")]
-        for name in names
-    }
+    return {name: listed_in(name, listed) for name in names}
 
 
 @dataclass(frozen=True, slots=True)

@@ -69,14 +69,14 @@ from hasteward_sql.postgresql.restore.plan import (
 )
 from hasteward_sql.postgresql.restore.preflight import counter_forecast
 from hasteward_sql.postgresql.restore.preflight.admission import check_admission, connection_notes
+from hasteward_sql.postgresql.restore.preflight.builtin_databases import select_databases, skipped_data
 from hasteward_sql.postgresql.restore.preflight.lost_access import AccessCheck, Incoming, check_restore
+from hasteward_sql.postgresql.restore.preflight.missing_rows import missing_rows
 from hasteward_sql.postgresql.restore.preflight.new_owner import check_owner, reowned, settings_to_keep
 from hasteward_sql.postgresql.restore.preflight.selection import (
     expected_counts,
-    select_databases,
     select_roles,
 )
-from hasteward_sql.postgresql.restore.preflight.unlogged_tables import check_unlogged, unlogged_notes
 from hasteward_sql.postgresql.restore.preflight.upgrade import for_newer_version
 from hasteward_sql.postgresql.restore.scripts import copies, timescale
 from hasteward_sql.postgresql.restore.scripts.databases import swap_record
@@ -123,7 +123,7 @@ def restore_snapshot(
     owner_notes: list[str] = []
     if options.owner:
         owner = check_owner(context, destination, server, options.owner)
-        wanted = _databases_to_restore(context, destination, server, source.manifest, options)
+        wanted = _databases_to_restore(context, destination, server, source, options)
         kept = {} if options.rename else settings_to_keep(context, destination)
         source, owner_notes = reowned(source, wanted, owner, kept)
     target = prepare(
@@ -189,7 +189,7 @@ def prepare(
     `notes_for` and `check_capacity` are the calling engine's checks, which refuse or return notes.
     """
     manifest = source.manifest
-    wanted = _databases_to_restore(context, destination, server, manifest, options)
+    wanted = _databases_to_restore(context, destination, server, source, options)
     check_version(manifest, destination.server, destination.texts.whole)
     check_name(options.rename)
     leftover, lookalikes = find_leftovers(server)
@@ -210,10 +210,9 @@ def prepare(
     check_commits(destination.texts, server)
     items_to_swap = () if empty else items
     check_live(destination.texts, items_to_swap, server, server.roles | set(snapshot_roles))
-    for item in items:
-        unlogged = item.entry.get("unlogged", ())
-        check_unlogged(context, destination.login, item.live, unlogged, force=options.force)
-        notes += unlogged_notes(item.name, unlogged)
+    lacks = list(skipped_data(context, destination.login, source, server, options, restored=wanted))
+    for item in () if destination.disposable else items:
+        lacks += missing_rows(context, destination.login, source, item)
     notes += check_needs(destination, server, items, options)
     notes += check_capacity(items, server.wal_growth)
 
@@ -257,19 +256,20 @@ def prepare(
     if not destination.disposable:
         notes += counter_forecast.database_notes(source, items)
     notes += [f"role {row['member']} becomes a member of {row['role']}" for row in target.grants]
-    return replace(target, plan=_build_plan(target, source, server, notes + membership_notes + server_notes))
+    plan = _build_plan(target, source, server, notes + membership_notes + server_notes)
+    return replace(target, plan=replace(plan, lacks=tuple(lacks)))
 
 
 def _databases_to_restore(
     context: EngineContext,
     destination: Destination,
     server: ServerSurvey,
-    manifest: Manifest,
+    source: RestoreSource,
     options: RestoreOptions,
 ) -> list[str]:
     """Return the names of the snapshot's databases that the options and the login's privileges select."""
-    selection = select_databases(context, destination.login, manifest, server, options)
-    wanted = check_source(manifest, selection)
+    selection = select_databases(context, destination.login, source, server, options)
+    wanted = check_source(source.manifest, selection)
     if destination.login.superuser:
         return wanted
     return owned_only(server, options, wanted)
@@ -405,6 +405,7 @@ def execute(context: EngineContext, target: PreparedRestore, source: RestoreSour
         checks=tuple(loader.checks),
         switched_off=tuple(loader.switched_off),
         skipped=tuple(loader.skipped),
+        lacks=tuple(loader.lacks),
     )
 
 
@@ -643,7 +644,6 @@ def _omission_notes(catalog: Mapping[str, Any], server: ServerSurvey, wanted: Se
     # What the backup's login could not read.
     if unseen := catalog.get("unseen"):
         notes.append(f"not in the snapshot, which was not made by a superuser: {'; '.join(unseen)}")
-    left_out: list[str] = []
     for name in wanted:
         entry = catalog["databases"][name]
         notes += [
@@ -654,9 +654,6 @@ def _omission_notes(catalog: Mapping[str, Any], server: ServerSurvey, wanted: Se
             f"each partition of {name}.{schema}.{table} gets {key} by itself, and a later partition lacks it"
             for schema, table, key in (moved["key"] for moved in entry.get("on_partitions", ()))
         ]
-        left_out += entry.get("left_out", ())
-    if left_out:
-        notes.append(f"not in the snapshot: the rows of {', '.join(left_out)}, which belong to extensions")
     for name in wanted:
         for row in catalog["databases"][name]["settings"]:
             notes += [

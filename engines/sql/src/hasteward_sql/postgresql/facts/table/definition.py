@@ -275,8 +275,8 @@ def find_table(dump: Chunks, wanted: str, database: str, encoding: str) -> Table
     )
 
 
-def table_names(dump: Chunks, encoding: str) -> list[QualifiedName]:
-    """Return the names of the tables in a dump.
+def table_names(dump: Chunks, encoding: str, *, unlogged: bool = False) -> list[QualifiedName]:
+    """Return the names of the tables in a dump; with `unlogged`, only of the unlogged ones.
 
     The dump is read only up to the first rows, because pg_dump defines all tables before them.
     """
@@ -286,7 +286,7 @@ def table_names(dump: Chunks, encoding: str) -> list[QualifiedName]:
         if part is Part.ROWS:
             break
         created = _CREATE.match(text)
-        if created and created[1] == b"TABLE":
+        if created and created[1] == b"TABLE" and (not unlogged or text.startswith(b"CREATE UNLOGGED ")):
             schema, name = _decode_key(unquoted(created[2]), codec)
             names.append(QualifiedName(schema, name))
     return names

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
+from hasteward import Lack, LackKind
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.quoting import STRING, identifier, literal, unquote
 from hasteward_sql.postgresql.facts.table.names import DOTTED, WORD, QualifiedName
@@ -191,21 +192,20 @@ class Link:
         code = as_owner(scratch, self.table, f"SET LOCAL row_security = off; {detach}")
         return f"DO {literal(f'BEGIN {code} END')};\n"
 
-    def shortfall(self, state: LinkState) -> str:
-        """Return a message on what is wrong with the link in `state`, and how to fix it; "" if nothing."""
-        statement = self.statement.replace("\n    ADD ", " ADD ", 1).strip()
+    def lack(self, state: LinkState, database: str) -> Lack | None:
+        """Return what the link lacks if it is in `state` in `database`; None if nothing."""
+        remedy = self.statement.replace("\n    ADD ", " ADD ", 1).strip()
         match state:
             case LinkState.MADE:
-                return ""
+                return None
             case LinkState.NOT_VALID:
-                return (
-                    f"{self} is NOT VALID: not all of its rows could be matched in {self.other}. New rows are"
-                    f" checked. Correct the old ones, then run: {self._validate_sql}"
-                )
+                reason = f"it is NOT VALID until the rows are corrected that have no match in {self.other}"
+                remedy = self._validate_sql
             case LinkState.MISSING:
-                return f"not restored: {self}. The server refuses this, and says why: {statement}"
+                reason = "the server refuses it"
             case LinkState.NO_TABLE:
-                return f"not restored: {self}, because the other table is missing: {statement}"
+                reason = "the other table is missing"
+        return Lack(LackKind.OBJECT, f"{self} in {database}", reason, printable(remedy))
 
 
 def links_in(statements: Iterable[str]) -> Sequence[Link]:

@@ -11,7 +11,17 @@ from functools import cached_property, partial
 from itertools import chain
 from typing import Any
 
-from hasteward import OBJECT_FAILED, Algorithm, EngineContext, RunFailed, SkippedObject, StepDone, Warned
+from hasteward import (
+    OBJECT_FAILED,
+    Algorithm,
+    EngineContext,
+    Lack,
+    LackKind,
+    RunFailed,
+    SkippedObject,
+    StepDone,
+    Warned,
+)
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.collect.client import (
@@ -161,6 +171,7 @@ class DatabaseLoader:
         #: A line for each sequence that was behind its rows.
         self.advanced: list[str] = []
         self.skipped: list[SkippedObject] = []
+        self.lacks: list[Lack] = []
 
     @cached_property
     def edit(self) -> Edit | None:
@@ -682,7 +693,7 @@ class DatabaseLoader:
     def _refresh_views(self, rights: str) -> None:
         """Run the script `rights`, which restores the owners, and refresh materialized views as those owners.
 
-        A view that stays empty is refreshed again by itself, so that its error can be reported as a warning.
+        A view that stays empty is refreshed again by itself, so that its lack can name the error.
         """
         item = self.item
         name = self.item.loaded_as
@@ -697,8 +708,6 @@ class DatabaseLoader:
             try:
                 self._run_as_load_role(refresh([view]), f"the refresh of {shown}")
             except RunFailed as error:
-                text = (
-                    f"{item.name}: materialized view {shown} is empty: {reason_in(error.message)};"
-                    f" after fixing that, run REFRESH MATERIALIZED VIEW {shown}"
-                )
-                self._context.reporter.emit(Warned("restore.view", text))
+                reason = f"the materialized view could not be filled: {reason_in(error.message)}"
+                remedy = f"REFRESH MATERIALIZED VIEW {shown};"
+                self.lacks.append(Lack(LackKind.ROWS, f"{item.name}.{shown}", reason, remedy))

@@ -8,6 +8,7 @@ from itertools import takewhile
 
 from hasteward import (
     EngineContext,
+    Lack,
     Piece,
     RestoreSource,
     Section,
@@ -100,6 +101,7 @@ class SnapshotLoader:
         self._creations: dict[DatabaseLoader, Piece] = {}
         self.checks: list[str] = []
         self.switched_off: list[str] = []
+        self.lacks: list[Lack] = []
 
     @property
     def skipped(self) -> list[SkippedObject]:
@@ -148,6 +150,7 @@ class SnapshotLoader:
         self.checks += [database.check for database in self._databases if database.check]
         for database in self._databases:
             self.checks += database.advanced
+            self.lacks += database.lacks
             self.switched_off += database.switched_off
         self.checks.append(f"{count} sections verified by digest in {self._destination.texts.where}")
         if names := self._load_role_names():

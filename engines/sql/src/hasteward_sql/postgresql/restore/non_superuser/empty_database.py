@@ -16,7 +16,7 @@ from hasteward_sql.postgresql.collect.catalog import COUNTS, USER_SCHEMA
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, ServerSurvey
-from hasteward_sql.postgresql.restore.preflight.selection import has_content
+from hasteward_sql.postgresql.restore.preflight.builtin_databases import has_content
 from hasteward_sql.postgresql.restore.scripts import copies, timescale
 
 _POSTGRES, _TEMPLATE = BUILTIN_DATABASES

@@ -7,11 +7,10 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from hasteward import EngineContext, HastewardError, Refused, Warned
+from hasteward import EngineContext, HastewardError, Lack, Refused, Warned
 from hasteward_sql.comparison.replaced_keys import dropped_table_notes
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import Login, query, query_all
-from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.statements import Chunks
 from hasteward_sql.postgresql.facts.table.links import Link, LinkState, attempt, execute
@@ -225,18 +224,17 @@ def make_links(context: EngineContext, login: Login, links: Sequence[Link]) -> s
     return "".join(link.make(scratch) for link in links)
 
 
-def report_links(context: EngineContext, login: Login, database: str, links: Sequence[Link]) -> None:
-    """Warn about each foreign key or partition attachment in `links` that has not come back in full.
+def lacking_links(context: EngineContext, login: Login, database: str, links: Sequence[Link]) -> list[Lack]:
+    """Return a lack for each foreign key or partition attachment in `links` that has not come back in full.
 
-    The table is live by now, so a failure to check them is only a warning too.
+    The table is live by now, so a failure to check them is only a warning.
     """
     queries = [f"SELECT to_json({link.state})" for link in links]
     try:
         states = query_all(context, login, queries, database=database) if links else []
-        lines = [link.shortfall(LinkState(state)) for link, state in zip(links, states, strict=True)]
     except HastewardError as error:
-        lines = [f"not known whether these are back ({error.message}): {'; '.join(map(str, links))}"]
-    for line in lines:
-        if not line:
-            continue
-        context.reporter.emit(Warned("restore.left_out", printable(line)))
+        text = f"not known whether these are back ({error.message}): {'; '.join(map(str, links))}"
+        context.reporter.emit(Warned("restore.left_out", text))
+        return []
+    lacks = (link.lack(LinkState(state), database) for link, state in zip(links, states, strict=True))
+    return [lack for lack in lacks if lack]

@@ -9,10 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from hasteward import HastewardError, RestoreSource, RunFailed, Warned
+from hasteward import HastewardError, Lack, LackKind, RestoreSource, RunFailed, Warned
 from hasteward_sql.parallel import with_likely_cause
 from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.collect.client import NO_TRIGGERS, feed_section, query
+from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.errors import is_privilege_error, sqlstate
 from hasteward_sql.postgresql.facts.marks import AddedTable, SetAside
 from hasteward_sql.postgresql.facts.money import read_as_dumped
@@ -79,6 +80,14 @@ class TableBuild:
 
 
 @dataclass(frozen=True, slots=True)
+class LoadedTable:
+    """The result of a load: lines with `details`, and what could not be created with the table."""
+
+    details: Sequence[str]
+    lacks: Sequence[Lack]
+
+
+@dataclass(frozen=True, slots=True)
 class TableLoad:
     """Carries out an approved restore of a table. Without a `role`, the login itself loads the rows."""
 
@@ -87,15 +96,16 @@ class TableLoad:
     build: TableBuild
     role: LoadRole | None
 
-    def run(self, source: RestoreSource) -> list[str]:
-        """Load the table and make it live, or remove what was loaded. Return detail lines for the result."""
+    def run(self, source: RestoreSource) -> LoadedTable:
+        """Load the table and make it live, or remove what was loaded."""
         run = self.locked.context.run
         added = AddedTable(run.id, run.job, self.locked.survey.databases[self.database].oid)
+        lacks: list[Lack] = []
         try:
             self._begin(added)
-            self._fill(source)
+            lacks = self._fill(source)
             self.locked.destination.check_unchanged(self.locked.context)
-            return self._finish(added)
+            return LoadedTable(self._finish(added), lacks)
         except BaseException as error:
             # The commit may have succeeded although its answer was lost.
             is_live = self._revert_unless_live(added)
@@ -103,7 +113,7 @@ class TableLoad:
                 raise
             if not is_live:
                 raise with_likely_cause(error) from error.__cause__
-            return []
+            return LoadedTable([], lacks)
 
     def _begin(self, added: AddedTable) -> None:
         """Create the loading role and the staging schemas, and record the load for a later cleanup."""
@@ -129,8 +139,8 @@ class TableLoad:
         record = self.locked.record.with_table(added)
         self.locked.commit(record, script, f"creating schema {build.schemas[0]}", database=self.database)
 
-    def _fill(self, source: RestoreSource) -> None:
-        """Stream the table from the snapshot into the staging schemas, and warn about what was left out."""
+    def _fill(self, source: RestoreSource) -> list[Lack]:
+        """Stream the table from the snapshot into the staging schemas. Return what could not be created."""
         context = self.locked.context
         destination = self.locked.destination
         if self.role:
@@ -141,6 +151,7 @@ class TableLoad:
             options = [NO_TRIGGERS]
         first = read_as_dumped(source.manifest.catalog["databases"][self.database])
         argv = replay_command(context, destination, login, self.database, options, first=first)
+        lacks = []
         for _, stored in source.read([f"database:{self.database}"]):
             try:
                 # `stored` verifies the section at its end, and the upload verifies what has arrived.
@@ -153,7 +164,16 @@ class TableLoad:
                 raise RunFailed(error.message, hint=hint, code=error.code) from error
             if self.build.whole:
                 for line in parse_report(output, self.build.staged.schema):
-                    context.reporter.emit(Warned("restore.left_out", f"not restored: {line}"))
+                    title, _, reason = line.partition(": ")
+                    lacks.append(
+                        Lack(LackKind.OBJECT, f"{title} in {self.database}", reason, self._sql_of(title))
+                    )
+        return lacks
+
+    def _sql_of(self, title: str) -> str:
+        """Return the dump's statements for the object with this `title`."""
+        statements = (statement for statement in self.build.table.statements if statement.title == title)
+        return printable("".join(statement.text for statement in statements).strip())
 
     def _hint_for(self, message: str) -> str:
         """Return a hint if the error `message` is about a missing privilege or object, otherwise ""."""

@@ -14,6 +14,7 @@ from typing import Any
 from hasteward import (
     EngineContext,
     InvalidInput,
+    Lack,
     Manifest,
     PhaseStarted,
     Plan,
@@ -56,8 +57,8 @@ from hasteward_sql.postgresql.restore.model import (
 from hasteward_sql.postgresql.restore.plan import leftover_steps, replica_steps, restore_title
 from hasteward_sql.postgresql.restore.preflight.admission import check_table_admission
 from hasteward_sql.postgresql.restore.preflight.counter_forecast import TableForecast
+from hasteward_sql.postgresql.restore.preflight.missing_rows import unlogged_lacks
 from hasteward_sql.postgresql.restore.preflight.new_owner import NewOwner, check_owner
-from hasteward_sql.postgresql.restore.preflight.unlogged_tables import unlogged_notes
 from hasteward_sql.postgresql.restore.scripts.maintain_privilege import with_maintain
 from hasteward_sql.postgresql.restore.server.blockers import TableLocks
 from hasteward_sql.postgresql.restore.server.cleanup import drop_leftovers
@@ -68,7 +69,7 @@ from hasteward_sql.postgresql.restore.server.survey import find_leftovers
 from hasteward_sql.postgresql.restore.server.swap import wait_for_standbys
 from hasteward_sql.postgresql.restore.table.dropped_table import (
     DroppedTable,
-    report_links,
+    lacking_links,
     resolve_name_conflicts,
 )
 from hasteward_sql.postgresql.restore.table.existing_table import read_existing
@@ -126,6 +127,7 @@ class _TableWork:
     locks: TableLocks
     size: int
     replacement: RowReplacement | None = None
+    lacks: tuple[Lack, ...] = ()
 
 
 def restore_table(
@@ -189,20 +191,20 @@ def restore_table(
         locked.begin()
         with work.locks.named_on_timeout():
             if work.replacement:
-                details = ReplacingLoad(locked, database, work.build, role, work.replacement).run(source)
+                loaded = ReplacingLoad(locked, database, work.build, role, work.replacement).run(source)
             else:
-                details = TableLoad(locked, database, work.build, role).run(source)
+                loaded = TableLoad(locked, database, work.build, role).run(source)
         parent_doubts.warn(context)
-        report_links(context, destination.login, database, work.build.links)
+        lacks = (*loaded.lacks, *lacking_links(context, destination.login, database, work.build.links))
         locked.end()
 
     table = dumped.table
-    checks = [f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}", *details]
+    checks = [f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}", *loaded.details]
     if replica_status := wait_for_standbys(context, destination.login):
         checks.append(replica_status)
     kept = work.replacement.kept_names if work.replacement else ()
     return RestoreOutcome(
-        (f"{database}.{QualifiedName(table.schema, work.build.name)}",), kept, tuple(checks)
+        (f"{database}.{QualifiedName(table.schema, work.build.name)}",), kept, tuple(checks), lacks=lacks
     )
 
 
@@ -230,7 +232,7 @@ def _table_plan(
     gives_up = (work.replacement.gives_up,) if work.replacement else ()
     recovered = "recovered" in manifest.catalog
     title = restore_title(place, source.snapshot_id, manifest.member, manifest.dated, recovered=recovered)
-    return Plan(title, steps, gives_up, tuple(notes), after=restores_of(server).last)
+    return Plan(title, steps, gives_up, tuple(notes), lacks=work.lacks, after=restores_of(server).last)
 
 
 def no_database(whole: str, database: str) -> InvalidInput:
@@ -327,9 +329,10 @@ def _prepare(
     login = destination.login
     table = dumped.table
     unlogged = source.manifest.catalog["databases"][database].get("unlogged", ())
+    members = sorted(table.decoded(b".".join(member)) for member in table.members)
     replacement = plan_replacement(context, login, table.qualified, options)
     if replacement:
-        check_logged(sorted(table.decoded(b".".join(member)) for member in table.members), unlogged)
+        check_logged(members, unlogged)
         existing = replacement.table
         counter_notes = TableForecast(context, login, database).replacement_notes(source, existing.name)
         build = replacement.build(context, table)
@@ -353,7 +356,10 @@ def _prepare(
     return _TableWork(
         build=build,
         steps=[Step(change, Reversal.REVERSIBLE) for change in changes],
-        notes=[*notes, *unlogged_notes(database, unlogged)],
+        notes=notes,
+        lacks=tuple(
+            unlogged_lacks(context, login, database, [name for name in members if name in unlogged], None)
+        ),
         locks=TableLocks(context, login, database, build.links),
         size=table.size,
     )

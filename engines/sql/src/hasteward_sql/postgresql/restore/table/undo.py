@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from hasteward import EngineContext, Plan, PutBack, Reversal, Step, outdated
+from hasteward import EngineContext, Plan, PutBack, Reversal, Step, Warned, outdated
 from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import printable
@@ -27,7 +27,7 @@ from hasteward_sql.postgresql.restore.server.blockers import TableLocks
 from hasteward_sql.postgresql.restore.server.cleanup import drop_leftovers
 from hasteward_sql.postgresql.restore.server.history import restores_of
 from hasteward_sql.postgresql.restore.server.lock import lock_server
-from hasteward_sql.postgresql.restore.table.dropped_table import make_links, report_links, scratch_schema
+from hasteward_sql.postgresql.restore.table.dropped_table import lacking_links, make_links, scratch_schema
 from hasteward_sql.postgresql.restore.table.raised_sequences import record_raised
 
 #: Describes the recorded tables, by run. A locked table gets no size, because asking for it would wait.
@@ -193,7 +193,10 @@ def undo_table(
             output = locked.commit(record, script, f"renaming {added.name}", database=table.database)
         record_raised(locked, output)
         if table.is_set_aside:
-            report_links(context, login, table.database, links)
+            for lack in lacking_links(context, login, table.database, links):
+                context.reporter.emit(
+                    Warned("restore.left_out", f"{lack.name}: {lack.reason}: {lack.remedy}")
+                )
 
     schema = printable(table.schema)
     kept = (f"{table.database}.{schema}.{name}",) if name.startswith(OLD_PREFIX) else ()
