@@ -89,10 +89,11 @@ def test_rows_that_no_dump_holds_are_named_at_backup_and_before_a_restore(app: P
         " or leave out its rows: --exclude-table-data app.public.jobs"
     }
 
-    keeper.restore()
+    with pytest.raises(Refused, match=r"would replace the rows of app\.public\.jobs with none"):
+        keeper.restore()
+    app.psql("TRUNCATE jobs", "app")
 
-    notes = keeper.approval.plans[-1].notes
-    assert "not in the snapshot: the rows of public.jobs, which belong to extensions" in notes
+    assert [lack.name for lack in keeper.restore().outcome.lacks] == ["app.public.jobs"]
 
 
 def test_settings_for_everybody_come_back_where_there_are_none(app: Postgres, keeper: Any) -> None:

@@ -188,11 +188,11 @@ def test_a_view_that_stays_empty_is_named_without_values(app: Postgres, keeper: 
     )
     keeper.backup()
 
-    keeper.restore()
+    (lack,) = keeper.restore().outcome.lacks
 
-    events = str(keeper.reporter.events)
-    assert 'public.once is empty: could not create unique index "once_w_idx" (SQLSTATE 23505);' in events
-    assert "private" not in events
+    assert (lack.name, lack.remedy) == ("app.public.once", "REFRESH MATERIALIZED VIEW public.once;")
+    assert lack.reason.endswith('could not create unique index "once_w_idx" (SQLSTATE 23505)')
+    assert "private" not in str(keeper.reporter.events)
 
 
 def test_a_check_that_stops_the_rows_is_named_without_them(shop: Postgres, keeper: Any) -> None:

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import re
 from typing import Any
 
 import pytest
@@ -93,9 +94,9 @@ def come_back_and_undo(server: Postgres, keeper: Any, table: str) -> None:
     before = server.content("app")
     server.psql(f"DROP TABLE {table} CASCADE", "app")
 
-    assert keeper.restore("app", table=table).outcome.restored == (f"app.{table}",)
+    outcome = keeper.restore("app", table=table).outcome
 
-    assert (server.content("app"), left_out(keeper)) == (before, [])
+    assert (outcome.restored, outcome.lacks, server.content("app")) == ((f"app.{table}",), (), before)
     keeper.undo()
     keeper.undo(keeper.last)
     assert server.content("app") == before
@@ -159,22 +160,21 @@ def test_what_no_longer_fits_is_named_and_row_security_is_never_weakened(shop: P
             keeper.restore("app", table="orders", force=force)
     assert shop.content("app") == before
     shop.psql("ALTER TABLE gone RENAME TO items", "app")
-    keeper.restore("app", table="orders", force=True)
+    lacks = keeper.restore("app", table="orders", force=True).outcome.lacks
 
     assert [note for note in keeper.approval.plans[-1].notes if note.startswith("not restored")] == [
         "not restored: the privileges of Read'er (no such role)",
         "not restored, though they depended on it: view public.v; view public.w",
     ]
-    lines = left_out(keeper)
-    assert [line.removeprefix("not restored: ").partition(":")[0] for line in lines] == [
-        "trigger public.orders stamp",
-        "trigger public.orders stamp",  # its ENABLE ALWAYS
-        "policy public.orders own",
-        "comment public.POLICY own ON orders",
-        "foreign key of order of public.items is NOT VALID",
-        "foreign key orders_t_fkey of public.orders, because the other table is missing",
+    assert [lack.name for lack in lacks] == [
+        "trigger public.orders stamp in app",
+        "policy public.orders own in app",
+        "comment public.POLICY own ON orders in app",
+        "foreign key of order of public.items in app",
+        "foreign key orders_t_fkey of public.orders in app",
     ]
-    shop.psql("DELETE FROM items WHERE o = 3;" + lines[-2].partition("then run:")[2], "app")
+    assert re.fullmatch("CREATE TRIGGER stamp .* ENABLE ALWAYS TRIGGER stamp;", lacks[0].remedy, re.DOTALL)
+    shop.psql("DELETE FROM items WHERE o = 3;" + lacks[-2].remedy, "app")
     count = "SELECT count(*) FROM orders;"
     assert shop.psql(f"SELECT nextval('shared'); {count} SET ROLE clerk; {count}", "app") == "3\n2\n0"
     # a new order 3 would have got the items of the lost one

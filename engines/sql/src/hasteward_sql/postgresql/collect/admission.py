@@ -11,11 +11,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from hasteward import Captured, EngineContext, HastewardError, Question, capture_each
+from hasteward_sql.login import login_hint
 from hasteward_sql.postgresql.collect.client import LOAD_SETTINGS, Login, one_line, psql
 from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, NEW_PREFIX
 
+_NONE_SUPPLIED = "no password supplied"
 #: libpq may try with and without TLS, and then prints both answers
-_ADMITTED = re.compile(r"no password supplied|password authentication failed|does not exist")
+_ADMITTED = re.compile(rf"{_NONE_SUPPLIED}|password authentication failed|does not exist")
 #: Any other failure proves nothing, and must not refuse a restore.
 _REJECTED = re.compile(
     r"[^:\n]*(?:pg_hba\.conf|(?:Peer|Ident|certificate) authentication failed|valid client certificate"
@@ -60,7 +62,10 @@ def find_rejection(
     for attempt in logins:
         argv = [*psql(context, attempt, database, settings=LOAD_SETTINGS), "-c", "SELECT 1"]
         questions.append(Question(attempt.place, argv, attempt.feed))
-    own_reason, *role_reasons = map(_rejection_reason, capture_each(context, questions))
+    answers = capture_each(context, questions)
+    if isinstance(answers[0], Captured) and _NONE_SUPPLIED in answers[0].stderr:
+        return Rejection(_NONE_SUPPLIED, of_load_role=False)
+    own_reason, *role_reasons = map(_rejection_reason, answers)
     if own_reason:
         return Rejection(own_reason, of_load_role=False)
     if role_reasons and all(role_reasons):
@@ -79,6 +84,8 @@ def _rejection_reason(answer: Captured | HastewardError) -> str:
     return one_line(rejected[0]) if rejected else ""
 
 
-def own_login_remedy(login: Login) -> str:
+def own_login_remedy(login: Login, rejection: Rejection) -> str:
     """Return advice on how to admit `login` to the databases that a restore creates."""
+    if rejection.reason == _NONE_SUPPLIED:
+        return f"put * for the database into its line in .pgpass, or {login_hint(login.place, given=False)}"
     return f"admit {login.user} to the database `all` in pg_hba.conf, and reload the server"

@@ -76,7 +76,7 @@ def _admission_checks(context: EngineContext, login: Login, role_hosts: Sequence
     if rejection is None:
         return
     who = login.user
-    remedy = own_login_remedy(login)
+    remedy = own_login_remedy(login, rejection)
     if rejection.of_load_role:
         who = "the unprivileged role that loads the dump"
         remedy = (

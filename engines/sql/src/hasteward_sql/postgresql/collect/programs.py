@@ -30,8 +30,10 @@ elif [ -n "$2$PGHOST" ] && w psql && w pg_dump; then
 else
   set -- ""
 fi 2>/dev/null
+f=; [ ! -f "${PGPASSFILE:-$HOME/.pgpass}" ] || f=1
 for d do
-  v=$(exec "${d}psql" --version) && printf '%s\t%s\t%s\n' "${d%/}" "$v" "$(exec "${d}pg_dump" --version)"
+  v=$(exec "${d}psql" --version) &&
+    printf '%s\t%s\t%s\t%s\n' "${d%/}" "$v" "$(exec "${d}pg_dump" --version)" "$f"
 done 2>/dev/null
 exit 0"""
 )
@@ -44,6 +46,8 @@ class ClientPrograms(NamedTuple):
     folder: str
     psql: Release
     pg_dump_major: int
+    #: whether they find a password file without being told its name
+    has_password_file: bool = False
 
     @property
     def is_outdated(self) -> bool:
@@ -108,14 +112,15 @@ def without_wrapper(context: EngineContext, login: Login, major: int) -> Login:
 def _find_programs(context: EngineContext, login: Login, *, outside_path: bool) -> list[ClientPrograms]:
     """Return the client programs on the PATH, or with `outside_path` those in the usual folders.
 
-    The script prints lines such as ``FOLDER<tab>psql (PostgreSQL) 17.2<tab>pg_dump (PostgreSQL) 17.2``.
+    The script prints lines such as ``FOLDER<tab>psql (PostgreSQL) 17.2<tab>pg_dump (PostgreSQL) 17.2<tab>``,
+    followed by 1 if there is a password file.
     """
     host = login.host or login.address.host
     scope = "all" if outside_path else ""
     answer = capture(context, login.place, ["sh", "-c", _LIST_SCRIPT, "sh", scope, host])
     installed = []
     for line in answer.stdout.decode("utf-8", "replace").splitlines():
-        folder, psql_output, pg_dump_output = line.split("\t")
+        folder, psql_output, pg_dump_output, password_file = line.split("\t")
         psql_version = _VERSION.search(psql_output)
         if not psql_version:
             continue
@@ -123,5 +128,5 @@ def _find_programs(context: EngineContext, login: Login, *, outside_path: bool) 
         pg_dump_version = _VERSION.search(pg_dump_output) or psql_version
         text, major, minor = psql_version.groups()
         release = Release(text, int(major) * 10000 + int(minor or 0))
-        installed.append(ClientPrograms(folder, release, pg_dump_major=int(pg_dump_version[2])))
+        installed.append(ClientPrograms(folder, release, int(pg_dump_version[2]), bool(password_file)))
     return installed

@@ -11,11 +11,12 @@ from hasteward import EngineContext, HastewardError, Refused, RunFailed, ServerL
 from hasteward_sql.login import connection_hint
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.look import LOOK_FIELDS, parse_look, read_look
+from hasteward_sql.postgresql.collect.password_file import read_lines, with_saved_password
 from hasteward_sql.postgresql.collect.pooler import check_session_pooling
 from hasteward_sql.postgresql.collect.programs import OLDEST, ClientPrograms, choose_programs
 from hasteward_sql.postgresql.facts.look import SYSTEM
 from hasteward_sql.postgresql.facts.release import Release
-from hasteward_sql.postgresql.names import BUILTIN_DATABASES
+from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX
 
 #: `pinned` is false behind a pooler that ignores the settings which a client sends when it connects
 _FACTS_SQL = f"""
@@ -69,6 +70,8 @@ def connect(context: EngineContext, login: Login, programs: ClientPrograms | Non
     programs = programs or choose_programs(context, login)
     # until the version is known, only settings that every version has are sent
     login = replace(login, programs=programs.folder, major=OLDEST)
+    if not login.password and (programs.has_password_file or "PGPASSFILE=" in " ".join(login.variables)):
+        login = _with_password_for_all(context, login)
     login, facts = _log_in_to_any_database(context, login)
     release = Release(str(facts["version"]), int(facts["number"]))
     if release.major < OLDEST:
@@ -100,6 +103,22 @@ def state_of(context: EngineContext, login: Login) -> tuple[bool, str]:
     """Return whether the server of a connected `login` is in recovery now, and its system identifier."""
     look = read_look(context, login)
     return look.role is ServerState.STANDBY, look.identifiers[SYSTEM]
+
+
+def _with_password_for_all(context: EngineContext, login: Login) -> Login:
+    """Return `login` with its password, if the password file has that only for some databases."""
+    lines = read_lines(context, login)
+    if not lines:
+        return login
+    named = {line.database for line in lines}
+    # The server asks for the password before it looks for the database.
+    unnamed = NEW_PREFIX if login.home in named else login.home
+    try:
+        # As if it were pooled, because a pooler may reject the settings that are otherwise sent.
+        query(context, replace(login, home=unnamed, pooled=True), "SELECT 1")
+    except RunFailed as error:
+        return with_saved_password(login, lines, error.message, (login.home, *context.databases)) or login
+    return login
 
 
 def _log_in_to_any_database(context: EngineContext, login: Login) -> tuple[Login, Any]:

@@ -116,7 +116,7 @@ class TableDefinition:
 
         `target` maps the table that a COPY names to the table that should receive its rows.
         """
-        for part, text, key in _with_tables(dump):
+        for part, text, key in with_tables(dump):
             if key not in self.members:
                 continue
             copy = _COPY.match(text) if part is Part.STATEMENT else None
@@ -296,7 +296,7 @@ def _decode_key(key: Key, codec: str) -> list[str]:
     return [part.decode(codec, "surrogateescape") for part in key]
 
 
-def _with_tables(dump: Chunks) -> Iterator[tuple[Part, bytes, Key]]:
+def with_tables(dump: Chunks) -> Iterator[tuple[Part, bytes, Key]]:
     """Yield the parts of a dump, each with the table whose data it holds; () for parts that are not data.
 
     A COPY that loads via the partition root names the root, so the partition is taken from its heading.
@@ -329,7 +329,7 @@ def _scan_dump(dump: Chunks, codec: str) -> tuple[dict[Key, Definition], bytes, 
     definitions: dict[Key, Definition] = {}
     settings = b""
     statements = _StatementCollector()
-    for part, text, key in _with_tables(dump):
+    for part, text, key in with_tables(dump):
         if part is not Part.ROWS:
             statements.add(part, text.decode(codec, "surrogateescape"))
         if key in definitions and part is Part.ROWS:

@@ -28,7 +28,7 @@ def _rejection_error(destination: Destination, rejection: Rejection) -> RunFaile
     return RunFailed(
         f"{destination.texts.server} rejects the login to the database that a restore loads into:"
         f" {rejection.reason}",
-        hint=own_login_remedy(destination.login),
+        hint=own_login_remedy(destination.login, rejection),
         code="restore.login",
     )
 

@@ -7,12 +7,12 @@ The `RestoreRecord` says how far the load has come, so that the next run or an u
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from hasteward import HastewardError, Lack, LackKind, RestoreSource, RunFailed, Warned
 from hasteward_sql.parallel import with_likely_cause
 from hasteward_sql.postgresql import sequences
-from hasteward_sql.postgresql.collect.client import NO_TRIGGERS, feed_section, query
+from hasteward_sql.postgresql.collect.client import NO_TRIGGERS, SETTINGS, feed_section, query
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.errors import is_privilege_error, sqlstate
 from hasteward_sql.postgresql.facts.marks import AddedTable, SetAside
@@ -29,6 +29,7 @@ from hasteward_sql.postgresql.restore.server.history import restores_of
 from hasteward_sql.postgresql.restore.server.load_role import LoadRole, drop_role, log_in
 from hasteward_sql.postgresql.restore.server.lock import LockedServer
 from hasteward_sql.postgresql.restore.server.survey import survey_server
+from hasteward_sql.postgresql.restore.table.large_objects import LargeObjects
 from hasteward_sql.postgresql.restore.table.raised_sequences import record_raised
 
 #: Lets the loading role work in the live database, without a privilege on any table. It may call functions
@@ -77,6 +78,7 @@ class TableBuild:
     #: tagged with the schema of `staged`.
     whole: bool = False
     links: Sequence[Link] = ()
+    large_objects: LargeObjects = field(default_factory=LargeObjects)
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +106,7 @@ class TableLoad:
         try:
             self._begin(added)
             lacks = self._fill(source)
+            self._stage_large_objects(source)
             self.locked.destination.check_unchanged(self.locked.context)
             return LoadedTable(self._finish(added), lacks)
         except BaseException as error:
@@ -151,11 +154,11 @@ class TableLoad:
             options = [NO_TRIGGERS]
         first = read_as_dumped(source.manifest.catalog["databases"][self.database])
         argv = replay_command(context, destination, login, self.database, options, first=first)
-        lacks = []
+        lacks: dict[str, Lack] = {}
         for _, stored in source.read([f"database:{self.database}"]):
             try:
                 # `stored` verifies the section at its end, and the upload verifies what has arrived.
-                script = self.build.script(stored)
+                script = self.build.script(self.build.large_objects.renumbered(stored, self.build.table))
                 output = feed_section(context, login, argv, script, what=f"the load of {self.build.table}")
             except RunFailed as error:
                 hint = self._hint_for(error.message)
@@ -165,10 +168,22 @@ class TableLoad:
             if self.build.whole:
                 for line in parse_report(output, self.build.staged.schema):
                     title, _, reason = line.partition(": ")
-                    lacks.append(
-                        Lack(LackKind.OBJECT, f"{title} in {self.database}", reason, self._sql_of(title))
-                    )
-        return lacks
+                    name = f"{title} in {self.database}"
+                    lacks.setdefault(name, Lack(LackKind.OBJECT, name, reason, self._sql_of(title)))
+        return list(lacks.values())
+
+    def _stage_large_objects(self, source: RestoreSource) -> None:
+        """Stream the table's large objects, if it has any, from the snapshot into their staging schema."""
+        large_objects = self.build.large_objects
+        if not large_objects.sizes:
+            return
+        context = self.locked.context
+        destination = self.locked.destination
+        login = destination.login
+        argv = replay_command(context, destination, login, self.database, [NO_TRIGGERS], settings=SETTINGS)
+        for _, stored in source.read([f"database:{self.database}"]):
+            script = large_objects.staging_script(stored, context.run.job)
+            feed_section(context, login, argv, script, what=f"the large objects of {self.build.table}")
 
     def _sql_of(self, title: str) -> str:
         """Return the dump's statements for the object with this `title`."""
@@ -197,6 +212,7 @@ class TableLoad:
             query(self.locked.context, self.locked.destination.login, oid_query, database=self.database)
         )
         script = f"{build.move}DROP SCHEMA {', '.join(map(identifier, build.schemas))};\n"
+        script += build.large_objects.creation_script(added.job)
         if build.whole:
             script += sequences.for_added_table(added.job, oid, build.links)
         if self.role:

@@ -117,7 +117,7 @@ class RowReplacement:
         return Step(text, Reversal.REVERSIBLE if self.kept else Reversal.FORWARD_ONLY)
 
     def notes(self) -> Iterator[str]:
-        """Yield the plan's notes about keys in doubt, locks, triggers, large objects and subscribers."""
+        """Yield the plan's notes about keys in doubt, locks, triggers and subscribers."""
         table = self.table
         if self.damage:
             yield f"the table is damaged, so it is truncated: {self.damage}"
@@ -130,9 +130,6 @@ class RowReplacement:
         if table.triggers:
             triggers = some(printable(table.triggers))
             yield f"triggers do not fire, so what they maintain in other tables stays as it is: {triggers}"
-        for column in table.columns:
-            if column.type == "oid" or column.type.endswith(".lo"):
-                yield f"large objects are NOT restored, only their numbers in column {printable(column.name)}"
         for publication in printable(table.publications):
             yield f"subscribers of publication {publication} must get a DELETE and an INSERT of all rows"
         if table.publishes_new_tables and self.kept:
@@ -219,13 +216,14 @@ class ReplacingLoad(TableLoad):
 
     def _finish(self, added: AddedTable) -> list[str]:
         """Put the staged rows into the live table and drop the loading role. Return lines for the result."""
+        large_objects = self.build.large_objects.creation_script(added.job)
         return self.replacement.commit(
             self.locked,
             self.locked.swapped(ends_later=True, table=str(self.replacement.table)).without_table(added),
             self.build.staged,
             rows_at=_IN_THE_BACKUP,
             expected_rows=self.build.table.rows,
-            cleanup=drop_role(self.role.name) if self.role else "",
+            cleanup=large_objects + (drop_role(self.role.name) if self.role else ""),
         )
 
 

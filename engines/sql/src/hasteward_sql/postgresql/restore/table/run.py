@@ -74,6 +74,7 @@ from hasteward_sql.postgresql.restore.table.dropped_table import (
 )
 from hasteward_sql.postgresql.restore.table.existing_table import read_existing
 from hasteward_sql.postgresql.restore.table.key_check import doubts_of_parents, doubts_of_restore
+from hasteward_sql.postgresql.restore.table.large_objects import plan_large_objects
 from hasteward_sql.postgresql.restore.table.load import TableBuild, TableLoad
 from hasteward_sql.postgresql.restore.table.row_replacement import ReplacingLoad, RowReplacement, check_logged
 
@@ -162,6 +163,7 @@ def restore_table(
     if owner:
         dumped = _given_to(owner, dumped, manifest, database)
     work = _prepare(context, destination, source, dumped, options)
+    work = _with_large_objects(context, destination.login, source, work, options)
     parent_doubts = doubts_of_parents(context, destination.login, database, dumped.whole, source)
     notes = [*notes_for(()), *parent_doubts.notes, *printable(work.notes)]
     if owner and dumped.whole and not work.replacement:
@@ -362,6 +364,25 @@ def _prepare(
         ),
         locks=TableLocks(context, login, database, build.links),
         size=table.size,
+    )
+
+
+def _with_large_objects(
+    context: EngineContext, login: Login, source: RestoreSource, work: _TableWork, options: RestoreOptions
+) -> _TableWork:
+    """Return `work` with the large objects that the table's rows refer to."""
+    build = work.build
+    database = options.databases[0]
+    objects = plan_large_objects(
+        context, login, source, database, build.table, table_owner=build.owner, keep_owners=not options.owner
+    )
+    return replace(
+        work,
+        build=replace(build, large_objects=objects),
+        steps=[*work.steps, *objects.steps()],
+        # They are written twice: into their staging schema, and from there.
+        size=work.size + 2 * objects.size,
+        lacks=(*work.lacks, *objects.lacks),
     )
 
 
