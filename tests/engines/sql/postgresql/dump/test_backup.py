@@ -9,7 +9,7 @@ from typing import Any, cast
 
 import pytest
 
-from hasteward.domain.errors import RunFailed
+from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.pipelines.snapshots.catalog import list_backups

@@ -267,3 +267,7 @@ def test_the_backup_of_a_standby_is_verified_without_its_unlogged_rows(app: Post
 
     assert (verified.differences, verified.result) == ((), VerdictResult.VERIFIED)
     assert entries(keeper)["app"]["one_moment"]
+    keeper.via = keep(app).via
+    with pytest.raises(Refused, match=r"would replace the rows of app\.public\.cache with none"):
+        keeper.restore()
+    assert "app.public.cache" in [lack.name for lack in keeper.restore(force=True).outcome.lacks]

@@ -326,8 +326,8 @@ def test_a_damaged_page_in_the_base_backup_is_a_verdict_and_names_the_nearest_ba
 
 def test_unlogged_tables_replace_rows_only_by_force(site: Site) -> None:
     moment = site.commit("CREATE UNLOGGED TABLE carts AS SELECT 7 AS id")
-    assert site.refusal(moment, "--dry-run")["code"] == "recovery.unlogged"
-    assert "come back EMPTY: public.carts" in site.tool.said(*site.argv(moment, "--dry-run", "--force"))
+    assert site.refusal(moment, "--dry-run")["code"] == "restore.empties"
+    assert "public.carts: it is unlogged" in site.tool.said(*site.argv(moment, "--dry-run", "--force"))
     again = (
         "restore",
         *site.where,

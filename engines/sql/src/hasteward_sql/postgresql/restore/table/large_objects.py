@@ -176,7 +176,7 @@ def plan_large_objects(
         return LargeObjects(lacks=_unread_lacks(context, login, database, references))
     contents = {number: content for number, content in references.items() if content}
     is_same = _compare(context, login, database, contents)
-    changed = [number for number, same in is_same.items() if not same]
+    changed = sorted(number for number, same in is_same.items() if not same)
     new_numbers = _new_numbers(context, login, database, changed, in_use=references)
 
     acts_as = query(context, login, _ROLES, database=database)
