@@ -93,7 +93,7 @@ def test_rows_that_no_dump_holds_are_named_at_backup_and_before_a_restore(app: P
         keeper.restore()
     app.psql("TRUNCATE jobs", "app")
 
-    assert [lack.name for lack in keeper.restore().outcome.lacks] == ["app.public.jobs"]
+    assert [lack.name for lack in keeper.restore().lacks] == ["app.public.jobs"]
 
 
 def test_settings_for_everybody_come_back_where_there_are_none(app: Postgres, keeper: Any) -> None:

@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from hasteward import RunFailed, Warned
+from hasteward import Refused, RunFailed, Warned
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.pipelines.snapshots.catalog import list_backups
@@ -270,4 +270,4 @@ def test_the_backup_of_a_standby_is_verified_without_its_unlogged_rows(app: Post
     keeper.via = keep(app).via
     with pytest.raises(Refused, match=r"would replace the rows of app\.public\.cache with none"):
         keeper.restore()
-    assert "app.public.cache" in [lack.name for lack in keeper.restore(force=True).outcome.lacks]
+    assert "app.public.cache" in [lack.name for lack in keeper.restore(force=True).lacks]

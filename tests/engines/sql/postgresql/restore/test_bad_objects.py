@@ -188,7 +188,7 @@ def test_a_view_that_stays_empty_is_named_without_values(app: Postgres, keeper: 
     )
     keeper.backup()
 
-    (lack,) = keeper.restore().outcome.lacks
+    (lack,) = keeper.restore().lacks
 
     assert (lack.name, lack.remedy) == ("app.public.once", "REFRESH MATERIALIZED VIEW public.once;")
     assert lack.reason.endswith('could not create unique index "once_w_idx" (SQLSTATE 23505)')

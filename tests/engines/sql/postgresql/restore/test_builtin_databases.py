@@ -37,9 +37,9 @@ def test_tables_in_postgres_come_back_beside_another_database_and_can_be_undone(
     keeper.backup()
     server.psql("DELETE FROM orders WHERE id > 10")
 
-    outcome = keeper.restore().outcome
+    result = keeper.restore()
 
-    assert (outcome.restored, outcome.lacks) == (("postgres", "shop"), ())
+    assert (result.outcome.restored, result.lacks) == (("postgres", "shop"), ())
     assert server.psql("SELECT count(*) FROM orders") == "50"
     keeper.undo()
     assert server.psql("SELECT count(*) FROM orders") == "10"
@@ -53,9 +53,9 @@ def test_an_operators_objects_do_not_make_postgres_part_of_a_restore(server: Pos
     keeper = keep(server)
     keeper.backup()
 
-    outcome = keeper.restore().outcome
+    result = keeper.restore()
 
-    assert (outcome.restored, outcome.lacks) == (("shop",), ())
+    assert (result.outcome.restored, result.lacks) == (("shop",), ())
 
 
 @pytest.mark.parametrize(("owner", "lacking"), [("app", ["postgres"]), ("postgres", [])])
@@ -67,6 +67,6 @@ def test_a_login_that_cannot_replace_postgres_lacks_its_own_tables_there_but_not
     keeper.options["db_user"] = "app"
     keeper.backup()
 
-    outcome = keeper.restore().outcome
+    result = keeper.restore()
 
-    assert (outcome.restored, [lack.name for lack in outcome.lacks]) == (("shop",), lacking)
+    assert (result.outcome.restored, [lack.name for lack in result.lacks]) == (("shop",), lacking)

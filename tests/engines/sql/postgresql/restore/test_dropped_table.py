@@ -160,7 +160,7 @@ def test_what_no_longer_fits_is_named_and_row_security_is_never_weakened(shop: P
             keeper.restore("app", table="orders", force=force)
     assert shop.content("app") == before
     shop.psql("ALTER TABLE gone RENAME TO items", "app")
-    lacks = keeper.restore("app", table="orders", force=True).outcome.lacks
+    lacks = keeper.restore("app", table="orders", force=True).lacks
 
     assert [note for note in keeper.approval.plans[-1].notes if note.startswith("not restored")] == [
         "not restored: the privileges of Read'er (no such role)",
