@@ -150,6 +150,7 @@ from .kit.processes.workers import Feed as Feed
 from .ports.context import ExportOptions as ExportOptions
 from .domain.backups.contents import Contents as Contents
 from .domain.recovery.survival import LiveData as LiveData
+from .domain.snapshots.lost_data import LostData as LostData
 from .domain.backups.contents import Item as Item
 
 # Undoing a restore

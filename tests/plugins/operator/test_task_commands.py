@@ -87,7 +87,7 @@ def declaring(*names: str) -> FakeKubernetes:
 def _comparable(request: Any) -> Any:
     """Remove what may differ: the flags for messages, and engine options from the environment."""
     if getattr(request, "by_policy", None):
-        request = replace(request, by_policy=True)
+        request = replace(request, by_policy=True, by_hand=replace(request.by_hand, search=None))
     cluster = getattr(request, "cluster", None)
     if isinstance(cluster, ClusterRequest):
         request = replace(request, cluster=replace(cluster, flags=()))

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
-from hasteward import Contents, InvalidInput, Item, LiveData, Manifest
+from hasteward import Contents, InvalidInput, Item, LiveData, LostData, Manifest
 from hasteward_sql.contents import WITHOUT_ROWS
 
 #: A table with fewer bytes in the dump may be a queue, which is often empty. It may even have had no rows.
@@ -24,25 +24,10 @@ def compare_tables(
     tables: dict[str, list[Item]] = defaultdict(list)
     for item in saved.items:
         tables[item.place[0]] += [item] if item.kind in {"table", "collection"} else []
-    filled = {name: _tables_with_rows(manifest, name) for name in tables}
-    missing = {name: _missing_in(name, own, filled[name], live.get(name)) for name, own in tables.items()}
-    lacking = tuple(name for name in tables if missing[name])
-    with_rows = {name for name, own in live.items() if any(own.values())}
-    has_whole_ones = bool(lacking and with_rows.intersection(tables).difference(lacking))
-    return LiveData(
-        is_empty=not with_rows,
-        missing=tuple(text for name in lacking for text in missing[name]),
-        restore={"database": lacking} if has_whole_ones else {},
-        emptied=tuple(
-            f"{name}.{table.name}"
-            for name, own in tables.items()
-            for table in own
-            # A partitioned table has its partitions' rows in the manifest, but none in the dump.
-            if table.size_of == "dump"
-            and table.name in (filled[name] or ())
-            and live.get(name, {}).get(table.name) is False
-        ),
-    )
+    losses: list[LostData] = []
+    for name, own in tables.items():
+        losses += _losses_in(name, own, _tables_with_rows(manifest, name), live.get(name))
+    return LiveData(is_empty=not any(any(own.values()) for own in live.values()), losses=tuple(losses))
 
 
 def _tables_with_rows(manifest: Manifest, database: str) -> set[str] | None:
@@ -52,20 +37,21 @@ def _tables_with_rows(manifest: Manifest, database: str) -> set[str] | None:
     return None if rows is None else {name for name, size in rows.items() if int(size.split()[0])}
 
 
-def _missing_in(
+def _losses_in(
     database: str, saved: Sequence[Item], filled: set[str] | None, live: Mapping[str, bool] | None
-) -> list[str]:
-    """Name what a database lacks of the `saved` tables. `live` is None if it does not exist."""
+) -> Iterator[LostData]:
+    """Yield what a database lacks of the `saved` tables. `live` is None if it does not exist."""
     if live is None:
-        return [f"database {database}"]
+        yield LostData("database", database, "", 0, None)
+        return
     had_data = any(table.note != WITHOUT_ROWS for table in saved) if filled is None else bool(filled)
     if had_data and not any(live.values()):
-        return [f"the data of database {database}"]
-    missing = []
+        yield LostData("database", database, "", 0, 0)
     for table in saved:
-        had_rows = table.size_of == "dump" and (table.size or 0) >= _SURELY_ROWS_BYTES
+        # A partitioned table has its partitions' rows in the manifest, but none in the dump.
+        dumped = (table.size or 0) if table.size_of == "dump" else 0
+        had_rows = dumped >= _SURELY_ROWS_BYTES or (dumped > 0 and table.name in (filled or ()))
         if table.name not in live:
-            missing.append(f"{table.kind} {database}.{table.name}")
+            yield LostData(table.kind, database, table.name, dumped, None)
         elif had_rows and not live[table.name]:
-            missing.append(f"the data of {table.kind} {database}.{table.name}")
-    return missing
+            yield LostData(table.kind, database, table.name, dumped, 0)

@@ -12,7 +12,7 @@ from hasteward.domain.recovery.survival import (
     Fate,
     judge_survival,
     may_be_older_copy,
-    narrowing_of,
+    may_restore_part,
     newer_data_note,
 )
 from hasteward.domain.snapshots.relation import DataState
@@ -62,7 +62,7 @@ def test_the_log_outweighs_numbers_that_a_server_may_have_issued_again() -> None
     data = Known(replace(WHOLE, restore={"database": ("shop",)}), "test")
 
     assert judge_survival(SAVED, server("own"), data, is_in_log=False).fate is Fate.DOUBTFUL
-    assert narrowing_of(SAVED, server("own"), data, is_in_log=False) == {}
+    assert not may_restore_part(SAVED, server("own"), is_in_log=False)
     assert judge_survival(SAVED, server("own"), data, is_in_log=True).fate is Fate.SURVIVED
     assert may_be_older_copy(SAVED, server("own"))
     assert not may_be_older_copy(SAVED, server("own"), is_in_log=True)
@@ -74,11 +74,10 @@ def test_a_server_that_cannot_be_read_is_neither_empty_nor_a_survivor() -> None:
 
 
 def test_a_restore_spares_only_databases_of_the_original_that_has_not_gone_back() -> None:
-    data = Known(replace(PARTIAL, restore={"database": ("shop",)}), "test")
-
-    assert narrowing_of(SAVED, server("own"), data) == narrowing_of(SAVED, None, data) == data.value.restore
+    assert may_restore_part(SAVED, server("own"))
+    assert may_restore_part(SAVED, None)
     for live in (server("other"), server("own", 4), Identity()):
-        assert narrowing_of(SAVED, live, data) == {}
+        assert not may_restore_part(SAVED, live)
 
 
 def test_a_plan_names_the_original_unless_it_has_no_newer_data() -> None:

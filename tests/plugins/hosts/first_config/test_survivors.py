@@ -24,7 +24,8 @@ look() {
 paste() { python -c "
 import json
 for cluster in json.load(open('last'))['data']['recovery']['clusters']:
-    print(cluster['restore'] and cluster['restore'] + ' --yes')" | sh -e; }
+    for command in filter(None, [cluster['restore'], *cluster['furtherRestores']]):
+        print(command, '--yes')" | sh -e; }
 """
 FILES = """
 mkdir -p /srv/a /srv/b home/.config/hasteward
@@ -36,8 +37,8 @@ hasteward run
 echo newer | tee /srv/a/new >/srv/a/edited; touch -d '1 minute' /srv/a/edited
 look edited
 hasteward restore -c site --dry-run >plan
-rm /srv/b/gone; look deleted; paste
-cat /srv/a/edited /srv/b/gone >data
+rm /srv/b/gone; echo a later upload >/srv/b/later; look deleted; paste
+cat /srv/a/edited /srv/b/gone /srv/b/later >data
 rm /srv/b/*; echo installed | tee /srv/b/gone >/srv/b/stays; look installed
 """
 POSTGRES = """
@@ -59,6 +60,32 @@ look emptied
 $bin/pg_ctl -D pg stop >log; look stopped
 hasteward config init --backups-path "$PWD/backups" --original-is-gone --yes >said || :
 """
+#: A nightly job saves the server and an hourly job the shop. Then tables are lost, and later the server.
+TWO_JOBS = """
+bin=$(ls -d /usr/lib/postgresql/*/bin | tail -n 1)
+pg() { $bin/psql -h /run -d "$1" -Atqc "$2"; }
+start() {
+  $bin/initdb --no-sync --auth-local peer --auth-host scram-sha-256 $1 >log
+  $bin/pg_ctl -D $1 -l log -o "-F -k /run -h 127.0.0.1" start >log
+}
+fill() { pg $1 "CREATE TABLE $2 AS SELECT n, md5('$2' || n) FROM generate_series(1, 500) n"; }
+count() { for table in "$@"; do pg ${table%.*} "SELECT count(*) FROM ${table#*.}"; done; }
+start pg
+$bin/createdb -h /run shop; $bin/createdb -h /run crm
+fill crm notes; for table in dropped deleted thinned renamed orders; do fill shop $table; done
+hasteward config init --backups-path "$PWD/backups"
+printf '[jobs.hourly]\\ncommand = "backup"\\ndatabase = ["shop"]\\n' >>home/.config/hasteward/config.toml
+hasteward run backup
+pg shop 'INSERT INTO dropped VALUES (501)'; sleep 1; hasteward run hourly
+pg shop 'DROP TABLE dropped; DELETE FROM deleted; DELETE FROM thinned WHERE n > 9;
+  ALTER TABLE renamed RENAME TO moved; INSERT INTO orders VALUES (501)'
+$bin/dropdb -h /run crm
+look tables; paste
+count crm.notes shop.dropped shop.deleted shop.thinned shop.thinned_restored shop.orders >partial
+$bin/pg_ctl -D pg stop >log; start replacement
+look replaced; paste
+count crm.notes shop.dropped >whole
+"""
 #: The server is put back to files from before the saved logs, and then writes more than it has lost.
 MARIADB = """
 my() { mariadb --no-defaults -S /run/mysqld.sock -u root -Ne "$1"; }
@@ -79,6 +106,8 @@ stop; cp -a my image; start my
 my 'INSERT INTO wiki.pages VALUES (2)'
 hasteward run logs
 stop; start my; look restarted
+sleep 1; my 'DROP TABLE wiki.pages; CREATE TABLE wiki.later AS SELECT 7 AS n'; hasteward run logs
+look dropped; paste; my 'SELECT count(*) FROM wiki.pages; SELECT n FROM wiki.later' >data
 stop; start image
 for n in 3 4 5; do my "INSERT INTO wiki.pages VALUES ($n)"; done
 look older
@@ -106,7 +135,7 @@ def test_a_directory_has_survived_if_it_has_all_its_files(tmp_path: Path) -> Non
     assert "/srv/a has files that are newer than the backup" in (tmp_path / "plan").read_text()
     assert (deleted["state"], deleted["backup"]) == ("doubtful", "hasteward backup -c site")
     assert "lacks /srv/b/gone" in deleted["reason"]
-    assert (tmp_path / "data").read_text().split() == ["newer", "saved"]
+    assert (tmp_path / "data").read_text().split() == ["newer", "saved", "a", "later", "upload"]
     assert installed["state"] == "doubtful"
 
 
@@ -138,12 +167,24 @@ def test_a_server_that_has_kept_its_identifier_may_still_have_lost_data(tmp_path
 
 
 @pytest.mark.servers
+@pytest.mark.timeout(300)
+def test_each_loss_comes_from_the_newest_series_that_has_it_and_newer_rows_stay(tmp_path: Path) -> None:
+    play(TWO_JOBS, tmp_path)
+
+    tables = answer(tmp_path, "tables")
+    assert (len(tables["furtherRestores"]), tables["isPartial"]) == (3, True)
+    assert (tmp_path / "partial").read_text().split() == ["500", "501", "500", "9", "500", "501"]
+    assert (tmp_path / "whole").read_text().split() == ["500", "501"]
+
+
+@pytest.mark.servers
 @pytest.mark.timeout(200)
 def test_saved_logs_show_an_older_copy_that_has_passed_their_position(tmp_path: Path) -> None:
     play(MARIADB, tmp_path)
 
     restarted, older = (answer(tmp_path, name) for name in ("restarted", "older"))
     assert (restarted["state"], restarted["notes"]) == ("survived", [])
+    assert (tmp_path / "data").read_text().split() == ["2", "7"]
     assert (older["state"], older["reason"]) == ("doubtful", "it is the original, but may lack saved changes")
 
 

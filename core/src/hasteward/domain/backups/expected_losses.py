@@ -9,7 +9,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import replace
+from fnmatch import fnmatchcase
 from functools import cached_property
+from itertools import product
 
 from hasteward.domain.backups.loss_history import MEMORY_SECONDS, AcceptedLoss, History
 from hasteward.domain.backups.queues import is_queue
@@ -101,6 +103,24 @@ class ExpectedLosses:
             if part not in withdrawn and self._now - time <= MEMORY_SECONDS:
                 accepted[part] = loss._replace(time=time)
         return accepted
+
+
+def is_allowed_to_shrink(part: BackupPart, patterns: Collection[str], *, is_path: bool) -> bool:
+    """Return whether one of the patterns of ``--may-shrink`` names the part, or its database or path.
+
+    As with ``--exclude-path``, a pattern with a slash inside matches the full name, and any other pattern
+    matches the last component.
+    """
+    names = [part.container]
+    if part.member:
+        names.append(part.member)
+    if part.member and not is_path:
+        names += [f"{part.container}.{part.member}", part.member.rpartition(".")[2]]
+    for name, pattern in product(names, patterns):
+        compared = name if "/" in pattern.rstrip("/") else name.rpartition("/")[2]
+        if name == pattern or fnmatchcase(compared, pattern.rstrip("/")):
+            return True
+    return False
 
 
 def with_accepted_gaps(known: History, last: Sizes, gaps: Collection[str]) -> History:

@@ -15,6 +15,7 @@ from hasteward.domain.moment import format_moment
 from hasteward.domain.option import Value
 from hasteward.domain.reading import Known, Reading, why_not
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, match_identity
+from hasteward.domain.snapshots.lost_data import DataKind, LostData
 from hasteward.domain.snapshots.relation import DataState, Relation, is_ahead, relate
 from hasteward.domain.units import some_of
 
@@ -31,6 +32,11 @@ class LiveData:
     `is_original` is for data that `identify` has no identifier for. It means that the data itself is proven
     to be what was saved, or to descend from it. `emptied` names small tables that have lost all their rows,
     as a queue does every day.
+
+    `losses` are the databases, tables, collections and files that have gone or shrunk, and can be restored
+    by themselves. They are not repeated in `missing`. Core leaves out those that are ordinary, and for that
+    needs the sizes of the `new_files` by their paths. A database that has no rows left is a loss beside its
+    tables.
     """
 
     is_empty: bool
@@ -38,6 +44,21 @@ class LiveData:
     restore: Mapping[str, Value] = field(default_factory=dict)
     is_original: bool = False
     emptied: tuple[str, ...] = ()
+    losses: tuple[LostData, ...] = ()
+    new_files: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def lacks(self) -> tuple[str, ...]:
+        """All that only the backup has, in words."""
+        return (*self.missing, *map(_in_words, self.losses))
+
+
+def _in_words(loss: LostData) -> str:
+    name = f"{loss.container}.{loss.name}" if loss.name else loss.container
+    label = loss.name if loss.kind == DataKind.FILE else f"{loss.kind} {name}"
+    if loss.after is None:
+        return label
+    return f"most of {label}" if loss.after else f"the data of {label}"
 
 
 class Fate(StrEnum):
@@ -70,10 +91,10 @@ def judge_survival(
     if not isinstance(data, Known):
         return Survival(Fate.UNREAD, why_not(data))
     found = data.value
-    is_original = found.is_original or is_saved_server(saved, live)
-    if found.is_empty and (found.missing or not is_original):
+    is_original = found.is_original or bool(is_in_log) or is_saved_server(saved, live)
+    if found.is_empty and (found.lacks or not is_original):
         return Survival(Fate.EMPTY, "it is empty", is_original)
-    lacks = f"lacks {some_of(found.missing)}" if found.missing else ""
+    lacks = f"lacks {some_of(found.lacks)}" if found.lacks else ""
     if not is_original:
         is_other = match_identity(live.identifiers, saved.identifiers) is IdentityMatch.OTHER
         whose = "is another server" if is_other else "is not known to be the original"
@@ -85,17 +106,15 @@ def judge_survival(
     return Survival(Fate.SURVIVED, "it has its data", is_original=True)
 
 
-def narrowing_of(
-    saved: DataState, live: Identity | None, data: Reading[LiveData], *, is_in_log: bool | None = None
-) -> Mapping[str, Value]:
-    """Return the settings with which a restore leaves alone the part of a server that has survived.
+def may_restore_part(saved: DataState, live: Identity | None, *, is_in_log: bool | None = None) -> bool:
+    """Return whether a restore may leave alone the part of a server that seems to have survived.
 
-    Equal names are no evidence of that: an installer may have made them, or they may have older data.
+    Equal names are no evidence of that: an installer may have made them, or they may have older data. An
+    engine without identifiers (`live` is None) answers for that itself.
     """
-    is_trusted = live is None or (
-        is_saved_server(saved, live) and not _has_gone_back(saved, live, is_in_log=is_in_log)
-    )
-    return data.value.restore if is_trusted and isinstance(data, Known) else {}
+    if live is None or is_in_log:
+        return True
+    return is_saved_server(saved, live) and not _has_gone_back(saved, live, is_in_log=is_in_log)
 
 
 def may_be_older_copy(saved: DataState, live: Identity, *, is_in_log: bool | None = None) -> bool:

@@ -10,11 +10,10 @@ import glob
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from fnmatch import fnmatchcase
 from functools import cached_property
 from itertools import pairwise
 
-from hasteward.domain.backups.expected_losses import with_accepted_gaps
+from hasteward.domain.backups.expected_losses import is_allowed_to_shrink, with_accepted_gaps
 from hasteward.domain.backups.history import last_compared
 from hasteward.domain.backups.loss_alerts import Alert, Alerts, find_alerts
 from hasteward.domain.backups.loss_history import Copy, History, MissingPart, decode_history
@@ -308,16 +307,11 @@ class LossCheck:
             return False
         if part.container.startswith("/") and part.container not in self._new.sizes.databases:
             patterns = (*self._may_shrink, *exclusions(selection_of(self._earlier.tags.selection)))
-            names = (part.container, part.member or part.container)
-            return part.owner not in self._new.sizes.by_part or any(
-                _matches(name, patterns) for name in names
-            )
-        if not self._earlier.selected.holds(part.container) or _matches(part.container, self._may_shrink):
+            is_unselected = part.owner not in self._new.sizes.by_part
+            return is_unselected or is_allowed_to_shrink(part, patterns, is_path=True)
+        if not self._earlier.selected.holds(part.container) or part in self._without_rows:
             return True
-        if not part.member:
-            return False
-        table_names = (f"{part.container}.{part.member}", part.member, part.member.rpartition(".")[2])
-        return part in self._without_rows or any(_matches(name, self._may_shrink) for name in table_names)
+        return is_allowed_to_shrink(part, self._may_shrink, is_path=False)
 
     @cached_property
     def _without_rows(self) -> set[BackupPart]:
@@ -456,16 +450,3 @@ def _pattern_for(loss: LostData) -> str:
     if loss.kind in TABLE_KINDS:
         return f"{loss.container}.{loss.name}"
     return loss.name or loss.container
-
-
-def _matches(name: str, patterns: Collection[str]) -> bool:
-    """Return whether one of the patterns of ``--may-shrink`` matches `name`.
-
-    As with ``--exclude-path``, a pattern with a slash inside matches the full name, and any other pattern
-    matches the last component.
-    """
-    for pattern in patterns:
-        compared = name if "/" in pattern.rstrip("/") else name.rpartition("/")[2]
-        if name == pattern or fnmatchcase(compared, pattern.rstrip("/")):
-            return True
-    return False

@@ -76,7 +76,7 @@ class Operations(DatabaseOperations):
         """Compare the names and times of the live files with those of a backup."""
         from hasteward_standalone.files.collect.live_data import compare_live
 
-        return compare_live(self.context, self.place(), source, self.wanted.path)
+        return compare_live(self.context, self.place(), source, self.wanted.path, self.wanted.may_be_empty)
 
     def kept_data(self) -> KeptDataOperations:
         """Return the operations on the files that restores have kept in the destination directories."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
@@ -16,8 +16,10 @@ from hasteward.config.values import from_toml
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.hosts.prefix import host_name
+from hasteward.domain.recovery.current_series import current_backups
 from hasteward.domain.recovery.point import find_recovery_point
 from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, Wish
+from hasteward.domain.snapshots.identity import may_be_same
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.domain.snapshots.log_chains import LogChain, cluster_of
 from hasteward.domain.snapshots.relation import DataState
@@ -34,6 +36,7 @@ from hasteward_hosts.first_config.survey import survey
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
+    from hasteward.domain.snapshots.lost_data import LostData
     from hasteward.domain.snapshots.manifest import Manifest
     from hasteward.ports.discovery import LocalCluster
     from hasteward.ports.repository import Repository
@@ -48,6 +51,9 @@ class LastBackup:
     is a later backup that it takes instead. With `has_logs`, the repository has saved logs of the cluster.
     They have newer data up to `logs_until`, or else that is None. They continue the backup `logs_base`, and
     end with the state `logs_end` of `logs_chain`.
+
+    `others` are the last backups of the cluster's other current series, newest first. `before_gaps` are the
+    last backups with data whose loss an open gap reports, each with that loss.
     """
 
     snapshot: Snapshot
@@ -59,6 +65,8 @@ class LastBackup:
     logs_base: Snapshot | None = None
     logs_end: DataState | None = None
     logs_chain: LogChain | None = None
+    others: tuple[LastBackup, ...] = ()
+    before_gaps: tuple[tuple[LastBackup, tuple[LostData, ...]], ...] = ()
 
     @property
     def taken(self) -> Snapshot:
@@ -74,6 +82,17 @@ class LastBackup:
     def newest_state(self) -> DataState:
         """The state that a server must have reached, if it has lost nothing that was saved."""
         return self.logs_end or DataState.of_backup(self.taken)
+
+    def selects(self, name: str) -> bool:
+        """Return whether the backup was asked to save this database or directory."""
+        if name.startswith("/"):
+            return any(f"{name}/".startswith(f"{path}/") for path in _included(self.snapshot))
+        return Selection.of(self.snapshot.selection).holds(name)
+
+    @property
+    def excludes(self) -> bool:
+        """Whether the backup leaves out some rows or files of what it selects."""
+        return len(self.snapshot.excluded) > len(Selection.of(self.snapshot.selection).exclude_databases)
 
     def lacks(self, other: Snapshot) -> tuple[str, ...]:
         """Return what this backup leaves out, and the other backup does not."""
@@ -140,24 +159,66 @@ def former_config(
     `known` are the settings that this installation knows, by name. The repository is not trusted, so no
     program that it names is started.
     """
-    backups = [
-        _with_logs(_last_backup(run, repository, entries[0], host.holdings, known), host.holdings)
-        for entries in host.clusters
-    ]
+    backups = [_main_backup(run, repository, entries, host.holdings, known) for entries in host.clusters]
     source = next((backup for backup in backups if backup.saved.get("file")), None)
     former = FormerConfig(copy.deepcopy(source.saved["file"]) if source else {})
     if source and ("backups_path" in former.document or "repositories" in former.document):
         # a copied backup names the repository that it was made in, not the one that is read now
         former.repository = None if source.snapshot.copied else source.saved["repository"]
     _assign_backups(run, former, backups, host.name)
-    for entries in host.clusters:
-        former.notes += _other_selections(entries)
     former.notes += (f"{name} is backed up by {other} now" for name, other in host.moved.items())
     if not former.document.get("jobs"):
         if schedule := tag_text(backups[0].snapshot.tags.schedule):
             former.document["default_schedule"] = schedule
         former.document["jobs"] = {"backup": {}, "verify": {}, "check": {}}
     return former
+
+
+def _main_backup(
+    run: Execution,
+    repository: Repository,
+    backups: Sequence[SnapshotEntry],
+    holdings: Holdings,
+    known: Mapping[str, Setting],
+) -> LastBackup:
+    """Return the backup with which a cluster's restore begins, with those of its other current series.
+
+    That is the first of `backups`, unless it has only some databases and a job saves the whole server.
+    """
+
+    def read(entry: SnapshotEntry) -> LastBackup:
+        return _last_backup(run, repository, entry, holdings, known)
+
+    first = backups[0]
+    ids = {entry.snapshot.id for entry in backups}
+    listed = [entry for entry in holdings.entries if entry.snapshot.id in ids]
+    current = [
+        entry
+        for entry in current_backups(listed)
+        if may_be_same(first.snapshot.identifiers, entry.snapshot.identifiers)
+    ]
+    main = read(first)
+    if Selection.of(main.snapshot.selection).databases:
+        selections = {entry.snapshot.tags.selection for entry in current}
+        is_by_job = bool(first.snapshot.tags.schedule_name)
+        for entry in backups:
+            tags = entry.snapshot.tags
+            is_whole = tags.selection in selections and not _included(entry.snapshot)
+            if is_whole and bool(tags.schedule_name) == is_by_job:
+                whole = read(entry)
+                # The newest backup has the newest configuration.
+                manifest = replace(whole.manifest, configuration=main.manifest.configuration)
+                main = replace(whole, manifest=manifest)
+                break
+    by_id = {entry.snapshot.id: entry for entry in listed}
+    gaps = [gap for entry in current for gap in entry.gaps if gap.losses and not gap.accepted]
+    return replace(
+        _with_logs(main, holdings),
+        others=tuple(read(entry) for entry in current if entry.snapshot.id != main.snapshot.id),
+        before_gaps=tuple(
+            (read(by_id[gap.last_without]), gap.losses) for gap in gaps if gap.last_without in by_id
+        ),
+    )
 
 
 def _last_backup(
@@ -364,15 +425,3 @@ def _selection_settings(backup: LastBackup) -> dict[str, Any]:
         "exclude_table_data": selected.exclude_table_data,
     }
     return {key: names for key, names in values.items() if names}
-
-
-def _other_selections(backups: Sequence[SnapshotEntry]) -> Iterator[str]:
-    """Yield a note if a cluster's other backups hold data that ``backups[0]``, the one to restore, lacks.
-
-    One restore brings back one backup, so the user has to know of the others.
-    """
-    first, *others = (_included(entry.snapshot) for entry in backups)
-    only_in_others = sorted(set().union(*others) - first)
-    # an empty selection means everything
-    if first and only_in_others:
-        yield f"other backups of {backups[0].snapshot.tags.cluster} hold {some_of(only_in_others)}"

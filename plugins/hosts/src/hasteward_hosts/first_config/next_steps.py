@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
@@ -19,35 +19,33 @@ from hasteward.config.file import TABLES, read
 from hasteward.config.resolve import HIDDEN, Settings
 from hasteward.config.setting import Kind
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.recovery.survival import Fate, Survival
-from hasteward.domain.snapshots.descriptions import describe_snapshot
+from hasteward.domain.recovery.survival import Fate
 from hasteward.domain.suggestion import Hint, Suggestion
-from hasteward.domain.text import without_passwords
 from hasteward.domain.units import some_of
 from hasteward_hosts.first_config.file import sections
 from hasteward_hosts.first_config.former_config import LastBackup
 from hasteward_hosts.first_config.recovery import Recovery, key_in, words_of
-from hasteward_hosts.first_config.survivors import Look, look_at
+from hasteward_hosts.first_config.restores import ClusterRestores
+from hasteward_hosts.first_config.survivors import Look
 
 if TYPE_CHECKING:
-    from hasteward.domain.option import Value
     from hasteward.ports.request import ClusterRequest
 
 
 #: a cluster with several restores has the first of these fates that one of them has
 _WORST_FIRST = (Fate.UNREAD, Fate.DOUBTFUL, Fate.EMPTY, Fate.SURVIVED)
-_BESIDE = Look(Survival(Fate.EMPTY, "it is restored beside this machine's files"), {})
 
 
 @dataclass(frozen=True, slots=True)
 class RecoveredCluster(Result):
     """A cluster of the other host. `restore` is the command for it; "" if it has survived, if its data was on
     a third machine, or is not in this repository. `problem` is what has to be fixed first. `furtherRestores`
-    are the commands for directories that need other options. `notes` say what the commands do not put into
+    are the commands for other tables, directories or series. `notes` say what the commands do not put into
     place, or what a survivor may lack all the same. The commands bring back the data of the time `reaches`.
 
     `state` is survived, empty, doubtful or unread, for the `reason`; "" if there is nothing to compare. In
-    the last two, a person has to choose between the restores and the command `backup`.
+    the last two, a person has to choose between the restores and the command `backup`. With `isPartial`, the
+    restores bring back only what is lost, and leave everything else as it is.
     """
 
     name: str
@@ -61,6 +59,7 @@ class RecoveredCluster(Result):
     reason: str = ""
     reaches: datetime | None = None
     backup: str = ""
+    is_partial: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,9 +115,8 @@ def _recovered_cluster(
     about = backup.about if backup else "in the configuration"
     # None marks a value that the backup has withheld
     if recovery.gone and recovery.former.tables.get(name, {}).get("via", "") is None:
-        restore = _restore_command(recovery, name, backup)
-        restores = _options_of_restores(recovery, name, backup)
-        commands = Hint.of_lines(restore.with_flags(**options) for options in restores)
+        plain = [Suggestion("restore", cluster=name)]
+        commands = Hint.of_lines(ClusterRestores(recovery, name, backup, None).unseen() if backup else plain)
         advice = Hint(f"write it into [clusters.{name}]; then, if its data is lost: ", commands)
         return RecoveredCluster(name, about, "", "its via may hold a secret, and was not saved", advice)
     is_here = recovery.is_here(name)
@@ -145,114 +143,34 @@ def _with_advice(
     recovery: Recovery, cluster: RecoveredCluster, backup: LastBackup, request: ClusterRequest | None
 ) -> RecoveredCluster:
     """Look at the cluster's server, and add its fate and the restores of what has not survived."""
-    restore = _restore_command(recovery, cluster.name, backup)
-    namespace = (
-        request.cluster.namespace if request else recovery.document.get("namespace") or recovery.namespace
-    )
-    if namespace != backup.cluster.namespace:
-        restore = restore.with_flags(from_cluster=backup.snapshot.cluster)
-    if recovery.repository and without_passwords(recovery.repository) == recovery.repository:
-        restore = restore.with_flags(backups_path=recovery.repository)
-    restores = _options_of_restores(recovery, cluster.name, backup)
-    looks = [_look(recovery, request, backup, options) for options in restores]
-    if any(look.survival.fate is not Fate.SURVIVED for look in looks):
-        # A restore into another place gives up nothing, so there is no choice to make.
-        looks = [
-            _BESIDE if "into" in options else look for options, look in zip(restores, looks, strict=True)
-        ]
-    needed = []
-    commands = []
-    for options, (survival, narrowing, *_) in zip(restores, looks, strict=True):
-        if survival.fate is Fate.SURVIVED:
-            continue
-        # ``latest`` might choose an older backup that has more. A server with other data would refuse it,
-        # and the original would replay its own log, with the loss.
-        is_named = backup.fuller or survival.fate is Fate.DOUBTFUL or survival.is_original
-        named = restore.with_flags(snapshot=backup.taken.short_id if is_named else None)
-        needed.append(options)
-        commands.append(named.with_flags(**{**options, **narrowing}))
-    fate, reason, _ = min(
-        (look.survival for look in looks), key=lambda survival: _WORST_FIRST.index(survival.fate)
-    )
-    cluster = replace(cluster, state=fate.value, reason=reason)
-    if not commands:
-        return replace(cluster, notes=tuple(_unproven(cluster.name, looks)))
+    advice = ClusterRestores(recovery, cluster.name, backup, request).advice()
+    survivals = [look.survival for look in advice.looks]
+    fate = min((survival.fate for survival in survivals), key=_WORST_FIRST.index)
+    reasons = dict.fromkeys(survival.reason for survival in survivals if survival.fate is fate)
+    cluster = replace(cluster, state=fate.value, reason="; ".join(reasons))
+    if not advice.commands:
+        return replace(cluster, notes=tuple(dict.fromkeys(_unproven(cluster.name, advice.looks))))
     return replace(
         cluster,
-        restore=commands[0],
-        further_restores=tuple(commands[1:]),
-        notes=tuple(_notes(backup, needed)),
-        reaches=backup.reach,
+        restore=advice.commands[0],
+        further_restores=tuple(advice.commands[1:]),
+        notes=tuple(advice.notes),
+        reaches=min(advice.reaches),
         backup="" if fate is Fate.EMPTY else Suggestion("backup", cluster=cluster.name),
+        is_partial=not advice.replaces,
     )
 
 
 def _unproven(name: str, looks: list[Look]) -> Iterator[str]:
     """Yield what the survivor `name` may lack nevertheless, which only its user can tell."""
+    compare = Suggestion("diff", rows=True, cluster=name)
     for look in looks:
         if look.emptied:
             yield f"empty now, but with rows in the backup: {some_of(look.emptied)}"
+        if look.unmeasured:
+            yield Hint(f"the rows of {some_of(look.unmeasured)} were not counted: ", compare)
         if look.may_be_older:
-            yield Hint(
-                "if it was put back from an older disk image, it may lack saved rows: ",
-                Suggestion("diff", rows=True, cluster=name),
-            )
-
-
-def _look(
-    recovery: Recovery, request: ClusterRequest | None, backup: LastBackup, options: Mapping[str, Value]
-) -> Look:
-    """Look at the data that the restore with these `options` is about."""
-    if request is None:
-        return Look(Survival(Fate.UNREAD, "it could not be read"), {})
-    in_place = {name: value for name, value in options.items() if name != "into"}
-    request = replace(request, options={**request.options, **in_place})
-    return look_at(recovery.run, recovery.opened, request, backup)
-
-
-def _restore_command(recovery: Recovery, name: str, backup: LastBackup | None) -> Suggestion:
-    """Return how the restore of a cluster begins. A plain restore would leave its saved logs unused."""
-    return Suggestion(
-        "restore",
-        cluster=name,
-        at="latest" if backup and backup.has_logs else None,
-        # in a directory, nothing runs
-        original_is_gone=bool(recovery.gone and backup and backup.manifest.server_version),
-    )
-
-
-def _options_of_restores(
-    recovery: Recovery, name: str, backup: LastBackup | None
-) -> list[Mapping[str, Value]]:
-    """Return the engine's options for each restore command that the cluster `name` needs on a new host.
-
-    Some directories need a restore of their own. ``[{}]`` means a single restore without options, as for a
-    container, which has no ``[clusters.NAME]`` table.
-    """
-    former = recovery.former
-    if backup is None or name not in former.tables:
-        return [{}]
-    restores = recovery.run.plugins.engine(backup.cluster.engine).info.new_host_restores
-    if restores is None:
-        return [{}]
-    return list(restores(former.document | former.tables[name], backup.manifest)) or [{}]
-
-
-def _notes(backup: LastBackup, restores: list[Mapping[str, Value]]) -> Iterator[str]:
-    """Yield notes about the data that the restores do not put into place.
-
-    That is data which the backup excludes, and system directories, which are restored ``--into`` another
-    place. `restores` are the options of each restore command.
-    """
-    if backup.fuller:
-        missing = ", ".join(backup.lacks(backup.fuller))
-        yield (
-            f"the newest backup leaves out {missing};"
-            f" the last one with more is {describe_snapshot(backup.fuller)}"
-        )
-    for options in restores:
-        if "into" in options:
-            yield f"this machine keeps its system directory; copy what you need from {options['into']}"
+            yield Hint("if it was put back from an older disk image, it may lack saved rows: ", compare)
 
 
 def _missing_here(recovery: Recovery) -> Iterator[str]:

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.domain.option import Value
     from hasteward.ports.repository import Repository
+    from hasteward.ports.request import RepositoryRequest
     from hasteward_hosts.first_config.hosts import BackedUpHost
 
 #: besides commands and addresses, these decide what runs and where data goes
@@ -57,15 +58,17 @@ class Recovery:
         host: BackedUpHost,
         values: Mapping[str, Value],
         *,
+        source: RepositoryRequest,
         notify: Sequence[str],
         gone: bool,
     ) -> None:
         """Read the host's configuration from its backups, and adapt it in memory. Nothing is written.
 
-        `values` are the settings with which this machine has opened the repository. `notify`, unless it is
-        empty, replaces the host's. If the host is `gone`, this machine takes its place.
+        `values` are the settings with which this machine has opened the repository, as `source`. `notify`,
+        unless it is empty, replaces the host's.
         """
         self.run = run
+        self.source = source
         self.opened = repository
         self.host = host.name
         self._values = values

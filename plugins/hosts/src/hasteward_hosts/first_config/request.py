@@ -210,7 +210,9 @@ class FirstConfigRequest:
         present = self.file.read_bytes() if os.access(self.file, os.R_OK) and self.file.is_file() else None
         # The backups rarely have `notify`, so a repeated run must not lose what was set since.
         notify = [self.mail] if self.mail else notifications.urls_in(present or b"")
-        recovery = Recovery(run, repository, host, self.values, notify=notify, gone=gone)
+        recovery = Recovery(
+            run, repository, host, self.values, source=self.repository, notify=notify, gone=gone
+        )
         outcome = RecoveryData(host.name, gone)
         is_same = present in {None, recovery.text().encode()}
         aside = None if is_same else Path(f"{self.file}.before-{run.run.job}")

@@ -98,7 +98,10 @@ def _cluster_lines(cluster: RecoveredCluster, paint: Paint) -> Iterable[str]:
             yield f"{head}{why}. Choose now, or look again as shown below."
         else:
             yield f"{paint.warn(f'{name} needs your choice')}: {cluster.reason}."
-        yield f"Either go back to {saved}, and give up all later changes to what the restore replaces:"
+        if cluster.is_partial:
+            yield f"Either bring that back, with at least {saved}. Everything else stays as it is:"
+        else:
+            yield f"Either go back to {saved}, and give up all later changes to what the restore replaces:"
     yield from map(_next, (cluster.restore, *cluster.further_restores))
     yield from (f"  hint: {note}" for note in cluster.notes)
     if cluster.backup:

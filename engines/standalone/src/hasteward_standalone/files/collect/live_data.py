@@ -7,34 +7,45 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from hasteward import EngineContext, LiveData, Place, RestoreSource, download
+from hasteward import EngineContext, LiveData, LostData, Place, RestoreSource, download
 from hasteward_standalone.files.collect.contents import contents
 from hasteward_standalone.files.collect.scripts import reading_argv
 from hasteward_standalone.files.collect.shell import PREFIX, filter_paths, measure, printable_name
 from hasteward_standalone.files.collect.tar import find_tar
 from hasteward_standalone.resources import saved_folders
 
-_LIST = f"""cd -- "$1" && find . -name '{PREFIX}*' -prune -o -type f -exec stat -c '%s %Y %Z %n' {{}} +"""
+_LIST = f"""cd -- "$1" && find . -name '{PREFIX}*' -prune -o -type f -exec stat -c '%s %Y %Z %W %n' {{}} +"""
 #: a name may have line breaks, so it ends where the next file begins
-_FILE = re.compile(r"(\d+) (-?\d+) (\d+) \.(/.*?)\n(?=\d+ -?\d+ \d+ \./|\Z)", re.DOTALL)
+_FILE = re.compile(r"(\d+) (-?\d+) (\d+) (\S+) \.(/.*?)\n(?=\d+ -?\d+ \d+ \S+ \./|\Z)", re.DOTALL)
 _HAS_NEWER_FILE = """find "$p/" -name '{prefix}*' -prune -o -type f -exec stat -c %Y {{}} + 2>/dev/null |
   (while read -r modified; do [ "$modified" -le {time} ] || exit 0; done; exit 1)"""
 
 
 class _LiveFile(NamedTuple):
-    """A file's size, and when its content and its inode were last changed, in seconds."""
+    """A file's size, and when its content and its inode were last changed, in seconds.
+
+    `created` is the time of its inode's birth, or else of its last change if ``stat`` does not tell.
+    """
 
     size: int
     modified: int
     changed: int
+    created: int
 
 
 def compare_live(
-    context: EngineContext, where: Place, source: RestoreSource, folders: Sequence[str]
+    context: EngineContext,
+    where: Place,
+    source: RestoreSource,
+    folders: Sequence[str],
+    may_be_empty: Sequence[str] = (),
 ) -> LiveData:
     """Compare those of `folders` that a backup has with their saved files. No content is read."""
     saved = [folder for folder in saved_folders(source.manifest) if folder in folders or not folders]
-    found = {folder: _compare_folder(context, where, source, folder) for folder in saved}
+    found = {
+        folder: _compare_folder(context, where, source, folder, may_be_empty=folder in may_be_empty)
+        for folder in saved
+    }
     others = tuple(folder for folder, data in found.items() if data.missing or not data.is_original)
     judged = [found[folder] for folder in others] or list(found.values())
     return LiveData(
@@ -42,6 +53,8 @@ def compare_live(
         missing=tuple(text for data in judged for text in data.missing),
         restore={"path": others} if 0 < len(others) < len(found) else {},
         is_original=all(data.is_original for data in judged),
+        losses=tuple(loss for data in found.values() for loss in data.losses),
+        new_files={path: size for data in found.values() for path, size in data.new_files.items()},
     )
 
 
@@ -57,33 +70,56 @@ def _end_of(source: RestoreSource) -> int:
     return int(datetime.fromisoformat(source.manifest.finished).timestamp())
 
 
-def _compare_folder(context: EngineContext, where: Place, source: RestoreSource, folder: str) -> LiveData:
-    """Compare one directory. A file that is older than the saved one counts as missing.
+def _compare_folder(
+    context: EngineContext, where: Place, source: RestoreSource, folder: str, *, may_be_empty: bool
+) -> LiveData:
+    """Compare one directory. If a file is older than the saved one, all of it may be an older copy.
 
     A directory has no identifier. It is the original if a saved file has been in it since before the backup,
     which no copy or installer can feign, because they give a file a new inode. It is as good as the original
     if no saved file has changed.
     """
-    if measure(context, where, folder, sized=False).obstacle in {"absent", "empty"}:
+    obstacle = measure(context, where, folder, sized=False).obstacle
+    if obstacle == "empty" and may_be_empty:
+        return LiveData(is_empty=False, is_original=True)
+    if obstacle in {"absent", "empty"}:
         return LiveData(is_empty=True, missing=(f"the files of {folder}",))
     live = _live_files(context, where, folder)
     backed_up = _end_of(source)
-    missing = []
+    new_files = {path: file.size for path, file in live.items() if file.changed >= backed_up}
+    older = []
+    losses = []
     has_old_inode = False
     has_changes = False
     for item in contents(source, (folder,), recursive=True).items:
-        if item.kind != "file" or item.modified is None:
+        path = item.place[0]
+        if (
+            item.kind != "file"
+            or item.modified is None
+            or (item.restore is None and path.endswith(("-wal", "-shm", "-journal")))
+        ):
             continue
-        file = live.get(item.place[0])
-        modified = int(item.modified.timestamp())
-        if file is None or file.modified < modified:
-            missing.append(printable_name(item.place[0]))
-        elif (file.modified, file.size) == (modified, item.size):
-            has_old_inode |= file.changed <= backed_up
-        else:
-            has_changes = True
-    is_original = has_old_inode or not (has_changes or missing)
-    return LiveData(is_empty=False, missing=tuple(missing), is_original=is_original)
+        file = live.get(path)
+        saved = (int(item.modified.timestamp()), item.size or 0)
+        if file is None:
+            losses.append(LostData("file", folder, path, item.size or 0, None))
+            continue
+        has_old_inode |= file.created <= backed_up and (file.created < backed_up or file.modified == saved[0])
+        if (file.modified, file.size) == saved:
+            new_files.pop(path, None)
+            continue
+        has_changes = True
+        # SQLite may have most of a database in its write-ahead log.
+        size = file.size + (wal.size if (wal := live.get(f"{path}-wal")) else 0)
+        if file.modified < saved[0]:
+            older.append(printable_name(path))
+        elif size < saved[1]:
+            losses.append(LostData("file", folder, path, saved[1], size))
+    is_original = has_old_inode or not (has_changes or losses)
+    if older or not is_original:
+        gone = (printable_name(loss.name) for loss in losses if loss.after is None)
+        return LiveData(is_empty=False, missing=(*older, *gone), is_original=is_original)
+    return LiveData(is_empty=False, is_original=True, losses=tuple(losses), new_files=new_files)
 
 
 def _live_files(context: EngineContext, where: Place, folder: str) -> dict[str, _LiveFile]:
@@ -93,4 +129,8 @@ def _live_files(context: EngineContext, where: Place, folder: str) -> dict[str, 
     algorithm = find_tar(context, where).algorithm
     download(context, where, reading_argv(_LIST, folder), output.extend, what=what, algorithm=algorithm)
     listed = _FILE.findall(output.decode("utf-8", "surrogateescape"))
-    return {folder + name: _LiveFile(*map(int, numbers)) for *numbers, name in listed}
+    files = {}
+    for size, modified, changed, born, name in listed:
+        created = born if born.isdigit() and int(born) else changed
+        files[folder + name] = _LiveFile(int(size), int(modified), int(changed), int(created))
+    return files

@@ -26,7 +26,7 @@ def compare_live(context: EngineContext, client: Client, source: RestoreSource) 
     found = compare_tables(contents(source, (), recursive=True), source.manifest, live)
     if is_original(stored_prelude(source), listing):
         return replace(found, is_original=True)
-    return replace(found, restore={})
+    return LiveData(found.is_empty, missing=found.lacks)
 
 
 def is_original(stored: Prelude, live: Prelude) -> bool:
