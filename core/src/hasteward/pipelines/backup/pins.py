@@ -53,7 +53,7 @@ def pins_for_losses(
                 return
             continue
         comparison = compare(entry)
-        pins = []
+        pins: list[Pin] = []
         if not comparison.is_trivial:
             pins += _pins_for(comparison, entry, earlier, history, gaps)
         elif _may_hide_a_loss(comparison):

@@ -220,9 +220,12 @@ class ClusterRestores:
     def _add_partial(self, backup: LastBackup, options: Mapping[str, Value], restore: PartialRestore) -> None:
         """Add a restore of single losses. It never replays the logs to their end, which may hold the loss."""
         accident = self._accident(backup, restore.losses)
-        start = {"before": accident} if accident else {"snapshot": backup.snapshot.short_id}
-        command = self._command(is_whole=False).with_flags(**{**start, **options, **restore.settings})
-        self._advice.commands.append(command)
+        command = self._command(is_whole=False).with_flags(**{**options, **restore.settings})
+        dump = backup.snapshot.short_id
+        self._advice.commands.append(command.with_flags(before=accident) if accident else command.with_flags(snapshot=dump))
+        if accident:
+            note = f"if the logs cannot be replayed, give --snapshot {dump} in place of --before {accident}"
+            self._advice.notes.append(note)
         self._advice.reaches.append(backup.snapshot.time)
         self._offered.update((loss.container, loss.name) for loss in restore.losses)
         if copy := restore.settings.get("as"):
