@@ -93,7 +93,7 @@ if [ "$f" = MariaDB ]; then
   PATH=${s%/*}:$b/bin:$b/scripts:$PATH
   i=mariadb-install-db; command -v "$i" >/dev/null || i=mysql_install_db
   "$i" --no-defaults --datadir="$d/data" --tmpdir="$d/tmp" --basedir="${b:-/}" --skip-test-db \
-    --auth-root-authentication-method=normal $o >"$d/log" 2>&1
+    --force --auth-root-authentication-method=normal $o >"$d/log" 2>&1
 else
   set -- --secure-file-priv=NULL "$@"
   "$s" --no-defaults --datadir="$d/data" --tmpdir="$d/tmp" --skip-log-bin --innodb-flush-log-at-trx-commit=0 \
