@@ -5,18 +5,19 @@ The restore follows without a second confirmation, so the first plan has to name
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from hasteward import AccessVerdict
 
 
-def revival_note(noun: str, databases: Sequence[str], expected: Sequence[str] | None) -> str:
-    """Return the plan's warning that a recovery brings back accounts that were dropped since.
+def revival_note(noun: str, expected: AccessVerdict | None) -> str:
+    """Return the plan's warning that a recovery may bring back accounts that were dropped since.
 
-    `noun` is "accounts" or "roles". `expected` names them according to the last backup; None without a
-    backup.
+    `noun` is "accounts" or "roles". `expected` is the verdict on the last backup; None without a backup.
     """
-    note = f"{noun} that were dropped after this moment come back with their passwords and privileges"
-    if databases:
-        note += f", but only those with objects or privileges in {', '.join(databases)}"
+    note = (
+        f"{noun} that were dropped after this moment come back if the server is empty or the data needs them,"
+        " but without a login if their rights reach live data"
+    )
     if expected is not None:
-        note += f"; by the last backup: {', '.join(expected) or 'none'}"
+        names = [f"{name} (no login)" if name in expected.confined else name for name in expected.created]
+        note += f"; by the last backup: {', '.join(names) or 'none'}"
     return note

@@ -112,12 +112,14 @@ def decide_access(
     is_replacement = takes_over or not evidence.occupied
     staying = evidence.occupied if evidence.renamed else evidence.occupied - evidence.restored
 
+    def acting_as(name: str) -> list[AccountRights]:
+        """Return the account and all its groups."""
+        names = _reachable([name], lambda member: accounts[member].groups & accounts.keys())
+        return [accounts[role] for role in names]
+
     def reaches(name: str, databases: Collection[str]) -> bool:
         """Return whether the account or one of its groups has rights on the server or on these databases."""
-        acting = _reachable([name], lambda member: accounts[member].groups & accounts.keys())
-        return any(
-            accounts[role].everywhere or not accounts[role].databases.isdisjoint(databases) for role in acting
-        )
+        return any(role.everywhere or not role.databases.isdisjoint(databases) for role in acting_as(name))
 
     def is_harmless(name: str) -> bool:
         """Return whether all the rights of a missing account give it no access to live data."""
@@ -142,7 +144,7 @@ def decide_access(
     ownerless = set() if is_copy else set(evidence.restored)
     for account in (*live.values(), *(missing[name] for name in created - confined)):
         if account.logs_in:
-            ownerless -= account.owns
+            ownerless.difference_update(*(role.owns for role in acting_as(account.name)))
     return AccessVerdict(
         created=tuple(name for name in missing if name in created),
         confined=frozenset(confined),

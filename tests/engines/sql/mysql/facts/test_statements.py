@@ -15,7 +15,6 @@ from hasteward_sql.mysql.facts.compatibility import (
     without_default_role,
 )
 from hasteward_sql.mysql.facts.session_settings import SessionPurpose, set_statement
-from hasteward_sql.mysql.restore.preflight.needed_accounts import needed_accounts
 
 SEES_ALL = "GRANT SELECT, SHOW VIEW, EVENT, TRIGGER, PROCESS ON *.* TO `b`@`localhost`"
 
@@ -171,19 +170,3 @@ def test_a_current_row_stays_current_where_the_end_of_time_is_later_and_no_other
     for size in (1, 9, 100, len(dump)):
         parts = [dump[at : at + size] for at in range(0, len(dump), size)]
         assert b"".join(with_new_row_end(parts)) == marked.replace(b",END", b"," + new)
-
-
-def test_a_schema_needs_its_grantees_its_definers_and_their_roles() -> None:
-    rights = {
-        "app@%": ["GRANT SELECT ON `sh%`.* TO `app`@`%`"],
-        "caller@%": ["GRANT EXECUTE ON PROCEDURE `shop`.`p` TO `caller`@`%`"],
-        "reader": ["GRANT SELECT (`n`) ON `shop`.`t` TO `reader`"],
-        "clerk@%": ["GRANT `reader` TO `clerk`@`%`"],
-        "cron@%": ["GRANT `all`@`%` TO `cron`@`%`"],
-        "all@%": ["GRANT SELECT ON *.* TO `all`@`%`"],
-        "repl@%": ["GRANT REPLICATION SLAVE ON *.* TO `repl`@`%`"],
-        "blog@%": ["GRANT SELECT ON `blog`.`shop` TO `blog`@`%`"],
-        "admin@%": ["GRANT `reader` TO `admin`@`%` WITH ADMIN OPTION"],
-    }
-
-    assert set(rights) - needed_accounts(rights, ["shop"], ["cron@%"]) == {"repl@%", "blog@%", "admin@%"}

@@ -66,9 +66,10 @@ def content(server: Any) -> list[str]:
 
 
 def test_it_comes_back_whole_and_undo_takes_it_out_and_in_again(server: Any, steward: Any) -> None:
-    whole = content(server), server.sql("SHOW GRANTS FOR clerk")
     steward.backup()
-    dropped = server.sql(f"{DROP} REVOKE ALL, GRANT OPTION FROM clerk; {AROUND}")
+    server.sql("REVOKE UPDATE (note) ON s.orders FROM clerk")  # This stays revoked.
+    whole = content(server), server.sql("SHOW GRANTS FOR clerk")
+    dropped = server.sql(f"{DROP} {AROUND}")
 
     assert restored(steward, "s", table="orders").restored == ("s.orders",)
     assert (content(server), server.sql("SHOW GRANTS FOR clerk")) == whole

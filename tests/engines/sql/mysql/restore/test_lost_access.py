@@ -73,7 +73,12 @@ def test_routines_of_a_large_backup_are_compared_afterwards(
 
 
 def test_an_account_whose_logins_a_restored_account_intercepts_is_named(server: Any, steward: Any) -> None:
+    server.sql("GRANT SELECT ON s.* TO app@localhost")
+    steward.backup()
     server.sql("RENAME USER app@localhost TO app@'%'")
+    steward.restore("s")  # A locked account would shut the renamed one out, so it is not created.
+    assert server.sql("SELECT Host FROM mysql.user WHERE User = 'app'") == "%\n"
+    server.sql("DROP DATABASE s")
 
     steward.restore("s")
 

@@ -6,7 +6,6 @@ from typing import Any
 
 from hasteward_sql.postgresql.facts.memberships import grant_or_fallback, grant_sql, grants_in_order
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
-from hasteward_sql.postgresql.restore import split_memberships
 
 HEAD = """-- Owners and rights
 SET client_encoding = 'UTF8';
@@ -81,17 +80,3 @@ def test_grants_are_spelled_as_their_version_knows_them() -> None:
     assert grant_sql(old | {"inherit": False, "set": True}) == (
         'GRANT "r" TO "m" WITH ADMIN TRUE, INHERIT FALSE, SET TRUE GRANTED BY "su";'
     )
-
-
-ROWS = [
-    {"role": "readers", "member": "old"},
-    {"role": "readers", "member": "new"},
-    {"role": "new", "member": "old"},
-]
-
-
-def test_only_memberships_of_created_roles_are_granted() -> None:
-    grants, left = split_memberships(ROWS, ["new"])
-
-    assert grants == ROWS[1:]
-    assert left == ROWS[:1]

@@ -11,10 +11,10 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 
-from hasteward import EngineContext, RestoreSource, RunFailed, Warned
+from hasteward import EngineContext, Lack, LackKind, RestoreSource, RunFailed, Warned
 from hasteward_sql.mysql.collect.catalog import (
     NEW_PREFIX,
     PUBLIC,
@@ -27,16 +27,29 @@ from hasteward_sql.mysql.collect.catalog import (
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.marks import create_marker_sql, origin_sql, set_mark_sql
 from hasteward_sql.mysql.collect.privilege_checks import missing_grants, without_password_hashes
+from hasteward_sql.mysql.facts.account_rights import granted_roles, is_on
 from hasteward_sql.mysql.facts.compatibility import without_default_role
 from hasteward_sql.mysql.facts.manifest import catalog_of
 from hasteward_sql.mysql.facts.quoting import account as account_sql
 from hasteward_sql.mysql.facts.quoting import encoded, identifier, use
 from hasteward_sql.mysql.facts.scanner import NAME_STR
 
+#: the clause of an account that cannot log in
+LOCKED = " ACCOUNT LOCK"
 #: row of the marker table that lists the accounts
 PART = "accounts"
 #: row of the marker table with the `_fingerprint` of each created account
 _FINGERPRINTS = "fingerprints"
+#: row of the marker table that lists those of them that get no login
+_CONFINED = "confined"
+#: the accounts that managed services create for themselves
+_OF_PROVIDERS = re.compile(
+    r"rds_?(admin|repl|superuser|proxy|sec|topmgr).*|AWS_\w+|cloudsql.*|cloudiam.*|azure_.*|aliyun_root|oci(admin|dbm|rpl)"
+)
+#: The server has no such authentication plugin, or does not take the password.
+_FOREIGN_PASSWORD = re.compile(r"ERROR (1524|1819|1827|1372)\b")
+#: The table, column or routine of a grant is missing, as it was when the backup was made.
+_NO_OBJECT = re.compile(r"ERROR (1146|1054|1305)\b")
 _TO_ROLE = re.compile(rf" TO ({NAME_STR})(?: WITH \w+ OPTION)?$")
 
 
@@ -48,6 +61,12 @@ def journal_name(context: EngineContext) -> str:
     return f"{NEW_PREFIX}{context.run.job}_0".lower()
 
 
+def is_providers(name: str) -> bool:
+    """Return whether the account `name` is one that a managed service creates for itself."""
+    user, _ = split_account_name(name)
+    return bool(_OF_PROVIDERS.fullmatch(user))
+
+
 def may_create_accounts(context: EngineContext, server: Server) -> bool:
     """Return whether the user can create accounts, and the journal schema that lists them."""
     privileges = server.privileges
@@ -56,8 +75,10 @@ def may_create_accounts(context: EngineContext, server: Server) -> bool:
     return not privileges.lacks(["CREATE", "INSERT", "DELETE", "DROP"], journal_name(context))
 
 
-def open_journal(context: EngineContext, server: Server, names: Collection[str]) -> None:
-    """Record the accounts that are about to be created, so that the next run can clean up after a crash."""
+def open_journal(
+    context: EngineContext, server: Server, names: Collection[str], confined: Collection[str]
+) -> None:
+    """Record the accounts that are about to be created, so that the next run can finish them."""
     if not names:
         return
     journal = journal_name(context)
@@ -69,20 +90,31 @@ def open_journal(context: EngineContext, server: Server, names: Collection[str])
         # "": this schema stands in for no live schema
         *origin_sql(context, journal, ""),
         set_mark_sql(journal, PART, json.dumps(list(names)).encode()),
+        set_mark_sql(journal, _CONFINED, json.dumps(sorted(confined)).encode()),
         what="recording the accounts to create",
     )
 
 
-def create_accounts(context: EngineContext, server: Server, creates: Mapping[str, str]) -> dict[str, str]:
-    """Create the accounts in `creates`, which maps each name to its CREATE statement.
+def create_accounts(
+    context: EngineContext,
+    server: Server,
+    creates: Mapping[str, str],
+    *,
+    locked: Collection[str],
+    lacks: list[Lack],
+) -> dict[str, str]:
+    """Create the accounts in `creates`, which maps each name to its CREATE statement, some `locked`.
 
     Return the created accounts, each with its default roles. These are cut from the statement, because they
-    can be set only after the grants. An account that the server refuses is left out with a warning.
+    can be set only after the grants. An account that the server refuses is added to `lacks`, unless it is a
+    provider's or the server cannot take its password.
     """
     statements: dict[str, str] = {}
     default_roles: dict[str, str] = {}
     for name, create in creates.items():
         statements[name], default_roles[name] = without_default_role(create)
+        if name in locked:
+            statements[name] += f"ALTER USER {account_sql(*split_account_name(name))}{LOCKED};\n"
     try:
         if statements:
             server.load(context, ["".join(statements.values()).encode()], what="the accounts", short=True)
@@ -92,7 +124,11 @@ def create_accounts(context: EngineContext, server: Server, creates: Mapping[str
             try:
                 server.load(context, [create.encode()], what=f"account {name}", short=True)
             except RunFailed as error:
-                _warn(context, f"account {name} was not created", error)
+                if is_providers(name) or _FOREIGN_PASSWORD.search(error.message):
+                    _warn(context, f"account {name} was not created", error)
+                else:
+                    reason = f"the server refused to create it ({_server_error(error)})"
+                    lacks.append(Lack(LackKind.LOGIN, name, reason, "create it, and grant it its privileges"))
                 del default_roles[name]
     if default_roles and not server.scratch:
         _record_fingerprints(context, server, default_roles.keys())
@@ -140,24 +176,47 @@ def untouched_accounts(context: EngineContext, server: Server, marks: Mapping[st
 
 
 def apply_grants(
-    context: EngineContext, server: Server, source: RestoreSource, made: Mapping[str, str]
-) -> None:
-    """Give each new account the grants that it has in the snapshot. `made` maps accounts to default roles.
+    context: EngineContext,
+    server: Server,
+    grants: Mapping[str, Sequence[str]],
+    default_roles: Mapping[str, str],
+    schemas: Collection[str],
+) -> list[Lack]:
+    """Run the `grants` of each account, and set its `default_roles`. Return what the restored `schemas` lack.
 
-    A grant that the server refuses causes a warning and does not stop the others.
+    A grant that the server refuses does not stop the others.
     """
-    grants = read_grants(source, made)
-    statements = {name: own_grants(name, grants[name]) for name in made}
-    for name, roles in made.items():
+    statements = {name: list(lines) for name, lines in grants.items()}
+    for name, roles in default_roles.items():
         if roles:
-            statements[name].append(f"SET DEFAULT ROLE {roles} TO {account_sql(*split_account_name(name))}")
+            default = f"SET DEFAULT ROLE {roles} TO {account_sql(*split_account_name(name))}"
+            statements.setdefault(name, []).append(default)
+    lacks = []
     try:
-        if made:
-            server.run(context, *chain.from_iterable(statements.values()), what="the grants")
+        if statements:
+            mode = grant_mode_sql(server)
+            server.run(context, mode, *chain.from_iterable(statements.values()), what="the grants")
     except RunFailed:
         # The batch stops at the first refused grant. Repeating the grants before it does no harm.
-        for name, account_statements in statements.items():
-            _grant_singly(context, server, name, account_statements)
+        restored_roles = {name for name in default_roles if not is_providers(name)}
+        for name, lines in statements.items():
+            refused = {}
+            for line, error in _grant_singly(context, server, name, lines):
+                is_needed = is_on(line, schemas) or granted_roles(line) & restored_roles
+                if is_needed and not (is_providers(name) or _NO_OBJECT.search(error.message)):
+                    refused[line] = _server_error(error)
+                else:
+                    shown = without_password_hashes([line])[0]
+                    _warn(context, f"account {name} lacks grants that it has in the snapshot: {shown}", error)
+            if refused:
+                lacks.append(refused_grants(name, refused, next(iter(refused.values()))))
+    return lacks
+
+
+def refused_grants(name: str, lines: Iterable[str], reason: str) -> Lack:
+    """Return the lack of the account `name`, which does not get the grants `lines`."""
+    remedy = " ".join(f"{line};" for line in without_password_hashes(lines))
+    return Lack(LackKind.OBJECT, f"the grants of {name}", reason, remedy)
 
 
 def grant_mode_sql(server: Server) -> str:
@@ -204,21 +263,26 @@ def own_grants(name: str, grants: Sequence[str]) -> list[str]:
     return own
 
 
-def _grant_singly(context: EngineContext, server: Server, name: str, statements: Sequence[str]) -> None:
-    """Run the grants of the account `name` one at a time, and warn about each grant that is refused."""
+def _grant_singly(
+    context: EngineContext, server: Server, name: str, statements: Sequence[str]
+) -> Iterator[tuple[str, RunFailed]]:
+    """Run the grants of the account `name` one at a time, and yield each that is refused with its error."""
     for statement in statements:
         context.check_lease()
         try:
-            server.run(context, statement, what=f"a grant of {name}")
+            server.run(context, grant_mode_sql(server), statement, what=f"a grant of {name}")
         except RunFailed as error:
-            shown = without_password_hashes([statement])[0]
-            _warn(context, f"account {name} lacks grants that it has in the snapshot: {shown}", error)
+            yield statement, error
 
 
 def _warn(context: EngineContext, text: str, error: RunFailed) -> None:
     """Emit a warning about an account, followed by the server's own part of `error`."""
-    error_start = error.message.find("ERROR ")
-    context.reporter.emit(Warned("restore.account", f"{text} ({error.message[max(0, error_start) :]})"))
+    context.reporter.emit(Warned("restore.account", f"{text} ({_server_error(error)})"))
+
+
+def _server_error(error: RunFailed) -> str:
+    """Return the server's own part of `error`, without the statement that a syntax error quotes."""
+    return error.message[max(0, error.message.find("ERROR ")) :].partition(" near '")[0]
 
 
 def split_account_name(name: str) -> tuple[str, str | None]:
@@ -286,3 +350,8 @@ def pending_accounts(marks: Mapping[str, bytes]) -> list[str]:
     `marks` are the rows of the journal in which the restore has listed them.
     """
     return [str(name) for name in json.loads(marks.get(PART, b"[]"))]
+
+
+def unconfined_accounts(marks: Mapping[str, bytes]) -> set[str]:
+    """Return the `pending_accounts` that were to get their login and all their grants."""
+    return set(pending_accounts(marks)) - set(json.loads(marks.get(_CONFINED, b"[]")))

@@ -33,6 +33,7 @@ from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.history import Recorder, read_survey
 from hasteward_sql.mysql.collect.lock import locked
 from hasteward_sql.mysql.collect.marks import FAILED, filled_schema, incomplete_schemas
+from hasteward_sql.mysql.collect.owed_grants import store_owed
 from hasteward_sql.mysql.collect.tablespaces import make_tablespaces
 from hasteward_sql.mysql.facts.doubtful_tables import check_doubts, skipped_objects
 from hasteward_sql.mysql.facts.manifest import catalog_of
@@ -91,7 +92,7 @@ def restore(
     doubted_tables = [] if server.scratch else catalog_of(source.manifest).get("doubts", [])
     doubts = check_doubts(doubted_tables, options)
     target = prepare(context, cluster, server, source, options, grouped=group is not None)
-    differences += move.notes(target.accounts)
+    differences += move.notes(target.accounts.to_create)
     differences += rounding_notes({item.name: item.entry for item in target.items})
     if options.may_skip and not any(item.replaces_rows for item in target.items):
         differences.append(MAY_SKIP)
@@ -104,10 +105,10 @@ def restore(
         check_empty(survey.schemas, (item.names.live for item in target.items if item.names.fresh))
         restored = [item.names.live for item in target.items]
         checks = finish_interrupted(locked_context, server, restored)
-        if target.accounts:
+        if target.accounts.to_create:
             # An account that somebody has created since the plan is left alone.
             existing = {account_name(*pair) for pair in read_account_names(locked_context, server)}
-            target = replace(target, accounts=tuple(name for name in target.accounts if name not in existing))
+            target = replace(target, accounts=target.accounts.without(existing))
         target = replace(target, items=with_barriers(locked_context, server, source, target.items))
         recorder = Recorder(
             locked_context, server, survey, restored, options.table and (options.rename or options.table)
@@ -118,7 +119,7 @@ def restore(
         recorder.ended()
     for doubt in doubts:
         context.reporter.emit(Warned("recovery.doubt", doubt))
-    for text in move.notes(target.accounts):
+    for text in move.notes(target.accounts.to_create):
         #: A definition was converted for another product or version. Review the change.
         context.reporter.emit(Warned("restore.converted", text))
     checks += [*outcome.checks, *counters.raised]
@@ -221,10 +222,15 @@ class _Restore:
                 kept.append(item.names.old)
         record_baselines(self.context, self.server, kept)
         self.target.access.report(self.context, schemas)
-        for text in self.target.lacks:
+        accounts = self.target.accounts
+        for text in accounts.warnings:
             self.context.reporter.emit(Warned("restore.account", text))
         outcome = _outcome(loading, restored=tuple(item.names.live for item in items), kept=tuple(kept))
-        return replace(outcome, switched_off=tuple(self._switched_off_events(loading, schemas)))
+        planned = {lack.name for lack in accounts.lacks}
+        lacks = [lack for lack in loading.account_lacks if lack.name not in planned]
+        switched_off = self._switched_off_events(loading, schemas)
+        switched_off += accounts.verdict.switched_off(accounts.remedies)
+        return replace(outcome, lacks=(*outcome.lacks, *lacks), switched_off=tuple(switched_off))
 
     def _switched_off_events(self, loading: LoadState, schemas: Mapping[str, Schema]) -> list[str]:
         """Return messages about restored events that do not run, because they or the scheduler are off."""
@@ -263,7 +269,7 @@ class _Restore:
         if any(names.in_place for names in self._fresh):
             self._record_change()
         make_tablespaces(context, server, target.tablespaces)
-        loading = LoadState(target.accounts, target.servers)
+        loading = LoadState(target.accounts.to_create, target.servers, target.accounts.verdict)
         try:
             load(context, server, self.source, target.items, loading)
         except RunFailed as error:
@@ -406,8 +412,14 @@ class _Restore:
 
     def _grant(self, loading: LoadState) -> None:
         """Give the created accounts their grants, and drop the journal that lists them as unfinished."""
-        apply_grants(self.context, self.server, self.source, loading.made)
-        if self.target.accounts:
+        accounts = self.target.accounts
+        refused = set(accounts.to_create) - loading.made.keys()
+        grants = {name: lines for name, lines in accounts.grants.items() if name not in refused}
+        schemas = [item.name for item in self.target.items]
+        loading.account_lacks += apply_grants(self.context, self.server, grants, loading.made, schemas)
+        if accounts.owed is not None:
+            store_owed(self.context, self.server, accounts.owed)
+        if self.target.accounts.to_create:
             journal = identifier(journal_name(self.context))
             self.server.run(self.context, f"DROP DATABASE {journal}", what="ending the restore")
 
@@ -425,7 +437,7 @@ class _Restore:
             remove_loaded(
                 context, server, [item for item in self.target.items if item.names.old not in half_swapped]
             )
-            if self.target.accounts and not half_swapped:
+            if self.target.accounts.to_create and not half_swapped:
                 drop_ours(context, server, journal_name(context))
         except HastewardError as error:
             text = f"{error.message}; hasteward get kept lists what is left"

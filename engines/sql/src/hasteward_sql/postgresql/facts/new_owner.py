@@ -21,7 +21,7 @@ from hasteward_sql.postgresql.facts.statements import Chunks, Part, edited, mask
 from hasteward_sql.postgresql.facts.table.names import DOTTED, WORD, QualifiedName
 
 #: Only a superuser can own these.
-_OF_SUPERUSERS = ("EVENT TRIGGER ", "FOREIGN DATA WRAPPER ", "SUBSCRIPTION ")
+OF_SUPERUSERS = ("EVENT TRIGGER ", "FOREIGN DATA WRAPPER ", "SUBSCRIPTION ")
 _POLICY = re.compile(
     rf"CREATE POLICY {WORD} ON (?P<table>{DOTTED})(?: AS RESTRICTIVE)?(?: FOR \w+)?"
     rf" TO (?P<roles>{WORD}(?:, {WORD})*)"
@@ -137,7 +137,7 @@ class Handover:
         former = self._owners.get(subject, "")
         if not former or (subject, former) == (PUBLIC_SCHEMA, DATABASE_OWNER):
             return former
-        if subject.startswith(_OF_SUPERUSERS) and self.owner not in self.superusers:
+        if subject.startswith(OF_SUPERUSERS) and self.owner not in self.superusers:
             return former if former in self.superusers else self.superusers[0]
         return self.owner
 

@@ -39,7 +39,7 @@ from hasteward_sql.postgresql.restore.preflight.new_owner import (
     reowned,
     settings_to_keep,
 )
-from hasteward_sql.postgresql.restore.preflight.selection import needed_roles
+from hasteward_sql.postgresql.restore.preflight.roles import judge_roles
 from hasteward_sql.postgresql.restore.server.blockers import blocker_notes
 from hasteward_sql.postgresql.restore.server.history import restores_of, with_unique_job
 from hasteward_sql.postgresql.restore.server.survey import survey_server
@@ -103,7 +103,7 @@ def with_restore(
         _check_new_name(destination, server, options.rename)
     absent = [name for name in options.databases if name not in server.databases]
     notes += [_absent_database_note(name, server, asked) for name in absent]
-    notes += _server_notes(server, options, asked)
+    notes += _server_notes(context, destination, server, options, asked)
     notes += _counter_notes(context, destination, options, replacement)
     if not options.table:
         names = [live.name for live in databases] + absent
@@ -215,10 +215,16 @@ def _counter_notes(
     return raise_notes(["any recovered sequence that is behind a key"])
 
 
-def _server_notes(server: ServerSurvey, options: RestoreOptions, asked: RecoveryOptions) -> list[str]:
+def _server_notes(
+    context: EngineContext,
+    destination: Destination,
+    server: ServerSurvey,
+    options: RestoreOptions,
+    asked: RecoveryOptions,
+) -> list[str]:
     """Return the plan's notes on what a point-in-time restore does to roles and settings.
 
-    Roles that were dropped since that time come back. They are not known before the replay, so the last
+    Roles that were dropped since that time may come back. They are not known before the replay, so the last
     backup, if there is any, is used to name them.
     """
     if options.table:
@@ -226,9 +232,10 @@ def _server_notes(server: ServerSurvey, options: RestoreOptions, asked: Recovery
     expected = None
     with suppress(HastewardError):  # the recovery needs no backup
         if backup := next(iter(asked.backups()), None):
-            needed = needed_roles(backup.manifest.catalog, options.databases)
-            expected = [role for role in needed if role not in server.roles]
-    notes = [revival_note("roles", options.databases, expected)]
+            catalog = backup.manifest.catalog
+            databases = options.databases or catalog.get("databases", ())
+            expected = judge_roles(context, destination, server, catalog, options, databases=databases)
+    notes = [] if options.owner else [revival_note("roles", expected)]
     if not options.databases:
         notes.append("settings for all roles that were removed after this moment come back")
     return notes

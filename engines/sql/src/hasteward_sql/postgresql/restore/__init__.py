@@ -73,10 +73,8 @@ from hasteward_sql.postgresql.restore.preflight.builtin_databases import select_
 from hasteward_sql.postgresql.restore.preflight.lost_access import AccessCheck, Incoming, check_restore
 from hasteward_sql.postgresql.restore.preflight.missing_rows import missing_rows
 from hasteward_sql.postgresql.restore.preflight.new_owner import check_owner, reowned, settings_to_keep
-from hasteward_sql.postgresql.restore.preflight.selection import (
-    expected_counts,
-    select_roles,
-)
+from hasteward_sql.postgresql.restore.preflight.roles import plan_roles
+from hasteward_sql.postgresql.restore.preflight.selection import expected_counts
 from hasteward_sql.postgresql.restore.preflight.upgrade import for_newer_version
 from hasteward_sql.postgresql.restore.scripts import copies, timescale
 from hasteward_sql.postgresql.restore.scripts.databases import swap_record
@@ -131,6 +129,8 @@ def restore_snapshot(
     )
     access = _check_access(context, destination, source, target)
     plan = replace(target.plan, notes=(*owner_notes, *target.plan.notes), after=restores_of(server).last)
+    roles = target.role_plan
+    plan = replace(plan, lacks=(*plan.lacks, *roles.verdict.lacks(roles.remedies)))
     if not context.approve(access.in_plan(plan, options, databases=len(target.items))):
         return RestoreOutcome(planned_only=True)
 
@@ -159,6 +159,8 @@ def restore_snapshot(
         locked.end()
 
     access.report(context, destination)
+    confined = roles.verdict.switched_off(roles.remedies)
+    outcome = replace(outcome, switched_off=(*outcome.switched_off, *confined))
     replica_status = wait_for_standbys(context, destination.login)
     if replica_status:
         return replace(outcome, checks=(*outcome.checks, replica_status))
@@ -205,20 +207,19 @@ def prepare(
     names = [item.name for item in items]
     notes = [*notes_for(names), *copies.notes(items), *background_workers.notes(items), *server.replica_notes]
     notes += _load_notes(manifest, items)
-    snapshot_roles = select_roles(manifest.catalog, options)
-    new_roles = tuple(name for name in snapshot_roles if name not in server.roles)
+    role_plan = plan_roles(context, destination, server, source, options, databases=wanted)
+    new_roles = role_plan.new
     check_commits(destination.texts, server)
     items_to_swap = () if empty else items
-    check_live(destination.texts, items_to_swap, server, server.roles | set(snapshot_roles))
+    check_live(destination.texts, items_to_swap, server, server.roles | set(new_roles))
     lacks = list(skipped_data(context, destination.login, source, server, options, restored=wanted))
     for item in () if destination.disposable else items:
         lacks += missing_rows(context, destination.login, source, item)
     notes += check_needs(destination, server, items, options)
     notes += check_capacity(items, server.wal_growth)
 
-    grants, membership_notes = _memberships_to_grant(manifest, server, new_roles)
     setting_statements, server_notes = server_setting_statements(
-        manifest.catalog, server, new_roles, whole=_restores_whole_server(manifest, options)
+        manifest.catalog, server, role_plan, whole=_restores_whole_server(manifest, options)
     )
     notes += _scope_notes(manifest, server, wanted, lookalikes, leftover.names)
     notes += _omission_notes(manifest.catalog, server, wanted)
@@ -231,7 +232,8 @@ def prepare(
         items=items,
         new_roles=new_roles,
         role_keys=_role_section_keys(manifest, new_roles),
-        grants=tuple(grants),
+        grants=role_plan.grants,
+        role_plan=role_plan,
         leftovers=leftover,
         tablespaces=tuple(space for space in server.tablespaces if space != "pg_global"),
         keep_old=options.keep_old,
@@ -256,7 +258,7 @@ def prepare(
     if not destination.disposable:
         notes += counter_forecast.database_notes(source, items)
     notes += [f"role {row['member']} becomes a member of {row['role']}" for row in target.grants]
-    plan = _build_plan(target, source, server, notes + membership_notes + server_notes)
+    plan = _build_plan(target, source, server, [*notes, *target.role_plan.notes, *server_notes])
     return replace(target, plan=replace(plan, lacks=tuple(lacks)))
 
 
@@ -491,44 +493,6 @@ def describe_swap(items: Sequence[DatabaseRestore]) -> str:
     if new:
         parts.append(f"created: {', '.join(new)}")
     return "; ".join(parts)
-
-
-def _memberships_to_grant(
-    manifest: Manifest, server: ServerSurvey, new_roles: Sequence[str]
-) -> tuple[list[Mapping[str, Any]], list[str]]:
-    """Return the role memberships to grant, and the plan's notes about memberships revoked since the backup.
-
-    A role that neither exists nor is restored loses its memberships, and is not named as a grantor.
-    """
-    dumped_roles = {role["name"] for role in manifest.catalog.get("roles", [])}
-    absent = dumped_roles - server.roles - set(new_roles)
-    missing = []
-    for row in manifest.catalog.get("memberships", []):
-        if (row["role"], row["member"]) in server.memberships:
-            continue
-        if row["role"] in absent or row["member"] in absent:
-            continue
-        grantor = None if row["grantor"] in absent else row["grantor"]
-        missing.append({**row, "grantor": grantor})
-    grants, revoked = split_memberships(missing, new_roles)
-    notes = [
-        f"role {row['member']} was a member of {row['role']} and is not added: both roles exist, so the"
-        " membership was revoked"
-        for row in revoked
-    ]
-    return grants, notes
-
-
-def split_memberships(
-    missing: Sequence[Mapping[str, Any]], new_roles: Sequence[str]
-) -> tuple[list[Mapping[str, Any]], list[Mapping[str, Any]]]:
-    """Split the role memberships that the server is `missing` into those to grant and those to leave out.
-
-    Only a membership that involves one of the `new_roles` is granted. Between two existing roles, it was
-    revoked since the backup.
-    """
-    grants = [row for row in missing if row["role"] in new_roles or row["member"] in new_roles]
-    return grants, [row for row in missing if row not in grants]
 
 
 def _build_item(

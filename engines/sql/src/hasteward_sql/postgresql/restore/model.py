@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from hasteward import Algorithm, ClusterRef, EngineContext, Plan, Section, ServerShare
+from hasteward import AccessVerdict, Algorithm, ClusterRef, EngineContext, Plan, Section, ServerShare
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.facts.marks import RECORD_IN, AddedTable, RestoreRecord, has_our_name, read_mark
 from hasteward_sql.postgresql.facts.parameters import KnownParameters
@@ -311,6 +311,23 @@ class SwapContext:
 
 
 @dataclass(frozen=True, slots=True)
+class RolePlan:
+    """What a restore does about the roles that the server lacks, by core's `verdict`."""
+
+    new: tuple[str, ...] = ()
+    #: The role memberships to grant.
+    grants: tuple[Mapping[str, Any], ...] = ()
+    verdict: AccessVerdict = field(default_factory=AccessVerdict)
+    #: By role, the statements that take its login and its server-wide rights, right after its creation.
+    confinements: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    #: The statements that enable the roles that an earlier restore has confined.
+    releases: tuple[str, ...] = ()
+    #: By confined role, the SQL with which a person gives it all that it had.
+    remedies: Mapping[str, str] = field(default_factory=dict)
+    notes: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class PreparedRestore:
     """A restore of databases that has passed all checks, with everything that is needed to carry it out."""
 
@@ -328,6 +345,7 @@ class PreparedRestore:
     analyse: bool
     plan: Plan
     source_major: int = 0
+    role_plan: RolePlan = field(default_factory=RolePlan)
     #: Statements that run instead of the snapshot's ``role-settings`` sections.
     role_settings: tuple[str, ...] = ()
     #: Owners whose objects stay with a non-superuser login, because it is not a member of them.

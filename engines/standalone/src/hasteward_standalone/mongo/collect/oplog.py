@@ -95,15 +95,19 @@ def entries_of(piece: Documents) -> Iterator[Mapping[str, Any]]:
 
 
 def as_pieces(entries: Iterable[Mapping[str, Any]]) -> Iterator[Piece]:
-    """Encode entries as the oplog of an archive, followed by its end marker with the CRC-64."""
+    """Encode entries as the oplog of an archive."""
+    return as_collection(OPLOG, (bson.encode(entry, codec_options=RAW) for entry in entries))
+
+
+def as_collection(name: CollectionName, documents: Iterable[bytes]) -> Iterator[Piece]:
+    """Yield a few documents as a collection of an archive, followed by its end marker with the CRC-64."""
     crc = _ALL_ONES
     table = _CRC_TABLE
-    for entry in entries:
-        data = bson.encode(entry, codec_options=RAW)
+    for data in documents:
         for byte in data:
             crc = table[crc & 0xFF ^ byte] ^ crc >> 8
-        yield Documents(OPLOG, [data])
-    yield End(OPLOG, int.from_bytes((crc ^ _ALL_ONES).to_bytes(8), signed=True))
+        yield Documents(name, [data])
+    yield End(name, int.from_bytes((crc ^ _ALL_ONES).to_bytes(8), signed=True))
 
 
 def _redirected(entry: Mapping[str, Any], operation: Operation, name: CollectionName) -> Mapping[str, Any]:

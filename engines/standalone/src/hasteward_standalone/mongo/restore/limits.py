@@ -44,7 +44,7 @@ def scope_of(
 
     Raise Refused if something has to be left out and --force is not given, or if no database is writable.
     """
-    accounts = not options.databases and any(collection.name in ACCOUNTS for collection in stored.collections)
+    accounts = any(collection.name in ACCOUNTS for collection in stored.collections)
     if rights.can_rename:  # only an administrator can, who can restore everything else too
         return RestoreScope(databases, accounts, stored.has_oplog)
     writable = list(filter(rights.can_write, databases))
@@ -53,7 +53,7 @@ def scope_of(
     lacks = [_denied(f"database {name}") for name in databases if name not in writable]
     skipped = _time_series_to_skip(rights, stored, writable)
     lacks += [_denied(f"the time series {name}") for name in skipped]
-    if accounts:
+    if accounts and not options.databases:
         lacks.append(_denied("users and roles"))
     # This login cannot replay the oplog. That loses something only if these databases were "written" during
     # the dump. The manifest lists them by their original names, not by the name from --as.

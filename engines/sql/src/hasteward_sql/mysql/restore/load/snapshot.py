@@ -9,6 +9,7 @@ from functools import partial
 from itertools import chain
 
 from hasteward import (
+    AccessVerdict,
     EngineContext,
     Lack,
     LackKind,
@@ -108,6 +109,10 @@ class LoadState:
     #: the accounts and the remote servers to create
     accounts: Collection[str]
     servers: Collection[str]
+    #: which of the accounts get no login
+    verdict: AccessVerdict
+    #: the accounts and grants that the server has refused
+    account_lacks: list[Lack] = field(default_factory=list)
     #: for each schema, a line that says what was verified
     checks: list[str] = field(default_factory=list)
     #: the columns with values that the backup has rounded
@@ -135,7 +140,7 @@ def load(
     `loading` names the accounts to create, and receives the results. If the client rejects the dump's first
     line (MariaDB's sandbox command), or the dump selects a schema, the load starts again without those lines.
     """
-    open_journal(context, server, loading.accounts)
+    open_journal(context, server, loading.accounts, loading.verdict.confined)
     try:
         _load_sections(context, server, source, items, loading)
     except (RunFailed, SelectsSchemaError) as error:
@@ -197,7 +202,9 @@ def _load_sections(
                 server.load(context, [_join_chunks(chunks)], what=f"server {section.name}", short=True)
                 continue
             # the accounts precede the schemas in a dump, and are created together
-            loading.made |= create_accounts(context, server, pending_accounts)
+            loading.made |= create_accounts(
+                context, server, pending_accounts, locked=loading.verdict.locked, lacks=loading.account_lacks
+            )
             pending_accounts = {}
             item = by_name[section.name]
             if section.kind == "tables":

@@ -18,8 +18,8 @@ from hasteward_sql import lost_access
 from hasteward_sql.mysql.collect.accounts import split_account_name
 from hasteward_sql.mysql.collect.catalog import Schema, account_name, read_account_names
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
+from hasteward_sql.mysql.facts.account_rights import intercepts
 from hasteward_sql.mysql.facts.manifest import catalog_of
-from hasteward_sql.mysql.facts.privileges import matches_schema
 from hasteward_sql.mysql.facts.quoting import text_literal
 from hasteward_sql.mysql.facts.scanner import ANY_NAME, unquoted
 
@@ -174,23 +174,17 @@ def _unseen_notes(server: Server, schemas: Sequence[Schema]) -> list[str]:
 
 
 def _intercepted_logins(context: EngineContext, server: Server, new_accounts: Sequence[str]) -> list[str]:
-    """Name the accounts whose clients will meet one of the `new_accounts` instead.
-
-    The server takes the account with the most specific host, and an anonymous account matches every user.
-    """
+    """Name the accounts whose clients will meet one of the `new_accounts` instead."""
     existing = read_account_names(context, server) if new_accounts else []
     lines = []
     for new_account in new_accounts:
         new_user, new_host = split_account_name(new_account)
-        for user, host in existing:
-            is_wider = (
-                host and new_host and host != new_host and matches_schema(host.lower(), new_host.lower())
-            )
-            if is_wider and new_user in {user, ""}:
-                lines.append(
-                    f"account {account_name(user, host)} loses access from {new_host}: such logins will meet"
-                    f" the restored account {new_account}, with the password and grants of the backup"
-                )
+        lines += [
+            f"account {account_name(*pair)} loses access from {new_host}: such logins will meet"
+            f" the restored account {new_account}, with the password and grants of the backup"
+            for pair in existing
+            if intercepts((new_user, new_host), pair, loopback=False)
+        ]
     return lines
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple
 
 from hasteward import (
     ClusterRef,
@@ -27,13 +26,9 @@ from hasteward import (
 from hasteward_sql.comparison.replaced_keys import NOT_CHECKED_YET, KeyDoubts
 from hasteward_sql.lost_access import as_estimate
 from hasteward_sql.mysql.collect.accounts import (
-    compare_accounts,
-    may_create_accounts,
     old_host_notes,
-    split_account_name,
-    untouched_accounts,
 )
-from hasteward_sql.mysql.collect.catalog import NEW_PREFIX, RECORD, Schema, account_name, is_ours
+from hasteward_sql.mysql.collect.catalog import NEW_PREFIX, RECORD, Schema, is_ours
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.history import Survey, may_record, read_survey
 from hasteward_sql.mysql.collect.lock import require_idle
@@ -47,15 +42,15 @@ from hasteward_sql.mysql.facts.manifest import (
     may_have_events,
 )
 from hasteward_sql.mysql.facts.privileges import TABLE_PRIVILEGES
-from hasteward_sql.mysql.facts.program_rewrite import Rewrite, User, definers_in
+from hasteward_sql.mysql.facts.program_rewrite import Rewrite, User
 from hasteward_sql.mysql.restore.counters import forecast
 from hasteward_sql.mysql.restore.load.empty_schema import self_contained, stands_alone
 from hasteward_sql.mysql.restore.load.snapshot import RestoreItem
+from hasteward_sql.mysql.restore.preflight.accounts import AccountPlan, plan_accounts
 from hasteward_sql.mysql.restore.preflight.copies import (
     check_new_name,
     copy_notes,
     leave_out_servers,
-    local_counterparts,
     made_inert,
     rewrite_of,
 )
@@ -65,7 +60,6 @@ from hasteward_sql.mysql.restore.preflight.key_check import (
     notes_on_dropped_table,
 )
 from hasteward_sql.mysql.restore.preflight.lost_access import AccessCheck, check_restored_access
-from hasteward_sql.mysql.restore.preflight.needed_accounts import needed_accounts
 from hasteward_sql.mysql.restore.preflight.non_superuser import check_restore, check_swap
 from hasteward_sql.mysql.restore.preflight.replacement_plan import plan_restore
 from hasteward_sql.mysql.restore.preflight.replica_filters import ReplicaFilters, read_replica_filters
@@ -97,11 +91,8 @@ class RestoreTarget:
     """A restore that has passed all checks: its plan, and everything that is needed to carry it out."""
 
     items: tuple[RestoreItem, ...]
-    #: the accounts to create
-    accounts: tuple[str, ...]
+    accounts: AccountPlan
     plan: Plan
-    #: warnings about accounts that lack privileges or cannot be created
-    lacks: tuple[str, ...]
     survey: Survey
     #: the remote servers and the tablespaces to create
     servers: Sequence[str]
@@ -115,16 +106,6 @@ class RestoreTarget:
     #: the server as the plan has seen it
     look: ServerLook
     access: AccessCheck = field(default_factory=AccessCheck)
-
-
-class _AccountPlan(NamedTuple):
-    """What a restore does about the accounts of its snapshot."""
-
-    to_create: tuple[str, ...]
-    #: Messages about accounts that lack privileges or cannot be created.
-    warnings: tuple[str, ...]
-    #: The accounts of another cluster, each with the local account that takes its place.
-    twins: dict[User, User]
 
 
 def prepare(
@@ -170,23 +151,22 @@ def prepare(
     replaced = _replaced_schemas(items)
     _check_replaceable(context, server, replaced)
 
-    accounts = _plan_accounts(context, server, source, survey, options)
+    accounts = plan_accounts(context, server, source, survey, options, schemas=list(entries))
     items, rewrite_notes = _with_rewrites(
         context, server, manifest, items, options=options, accounts=accounts
     )
     notes += rewrite_notes
     if _restores_dropped_table(items, options):
-        item, table_notes = _with_belongings(context, server, source, items[0])
+        item, table_notes = _with_belongings(context, server, source, items[0], options)
         items = (item,)
         notes += table_notes
     items = made_inert(cluster, server, source, items, schemas=survey.schemas, options=options)
     notes += check_restore(context, server, source, items, options)
     notes += forecast.restore_notes(context, server, survey.schemas, items, options)
-    notes += accounts.warnings
     access = _check_access(context, server, source, items, accounts.to_create)
-    notes = [*access.notes, *notes]
+    notes = [*access.notes, *notes, *accounts.verdict.notes, *accounts.warnings]
     if not options.only_adds:
-        notes += _scope_notes(manifest, survey.schemas, list(entries), options, has_swaps=bool(replaced))
+        notes += _scope_notes(manifest, survey.schemas, list(entries), has_swaps=bool(replaced))
     notes += copy_notes(items, options, accounts.twins)
     notes += blocker_notes(context, server, _locked_schemas(items, options))
     clearable = [item.names for item in items if _can_set_aside(server, item.names, followers)]
@@ -201,11 +181,11 @@ def prepare(
     key_doubts = _key_doubts(context, server, source, items, options)
     notes = [*key_doubts.notes, *plan.notes, *notes]
     plan = replace(plan, steps=(*first_steps, *plan.steps), notes=tuple(notes), after=survey.restores.last)
+    plan = replace(plan, lacks=(*plan.lacks, *accounts.lacks))
     return RestoreTarget(
         items=items,
-        accounts=accounts.to_create,
+        accounts=accounts,
         plan=plan,
-        lacks=accounts.warnings,
         survey=survey,
         servers=servers,
         tablespaces=tablespaces,
@@ -309,11 +289,19 @@ def _restores_dropped_table(items: Sequence[RestoreItem], options: RestoreOption
 
 
 def _with_belongings(
-    context: EngineContext, server: Server, source: RestoreSource, item: RestoreItem
+    context: EngineContext, server: Server, source: RestoreSource, item: RestoreItem, options: RestoreOptions
 ) -> tuple[RestoreItem, list[str]]:
     """Return the item of a dropped table with its triggers and grants, and notes for the plan."""
     table = (item.name, item.table)
-    belongings = read_attachments(context, server, source, table, live=item.live, rewrite=item.rewrite)
+    belongings = read_attachments(
+        context,
+        server,
+        source,
+        table,
+        live=item.live,
+        rewrite=item.rewrite,
+        from_cluster=bool(options.from_cluster),
+    )
     (local_name,) = local_names(server, [item.table])
     notes = [*belongings.notes, *notes_on_dropped_table(context, server, (item.names.live, local_name))]
     return replace(item, belongings=belongings), notes
@@ -326,7 +314,7 @@ def _with_rewrites(
     items: tuple[RestoreItem, ...],
     *,
     options: RestoreOptions,
-    accounts: _AccountPlan,
+    accounts: AccountPlan,
 ) -> tuple[tuple[RestoreItem, ...], list[str]]:
     """Return `items` with the changes that their programs and views need, and notes for the plan.
 
@@ -437,33 +425,23 @@ def preview(
     backed_up = catalog_of(source.manifest)["schemas"]
     expected_items = [replace(item, entry=backed_up.get(item.name, blank)) for item in items]
     notes += forecast.restore_notes(context, server, survey.schemas, expected_items, options)
-    expected: list[str] = []
+    expected = AccountPlan()
     if not options.only_adds and server.sees_accounts:
-        expected = _dropped_accounts(context, server, source.manifest, options.databases)
-        notes.append(revival_note("accounts", options.databases, expected))
+        expected = plan_accounts(context, server, source, survey, options, schemas=schemas)
+        notes.append(revival_note("accounts", expected.verdict))
     saved = [item for item in items if item.name in catalog_of(source.manifest)["schemas"]]
-    access = _check_access(context, server, source, saved, expected)
+    access = _check_access(context, server, source, saved, expected.to_create)
     notes = [*as_estimate(access.lines, source.snapshot_id), *access.limits, *notes]
     if not options.table:
         notes.append("remote servers and tablespaces that were dropped after this moment may come back")
     return replace(plan, notes=(*plan.notes, *notes), after=survey.restores.last)
 
 
-def _dropped_accounts(
-    context: EngineContext, server: Server, manifest: Manifest, schemas: Sequence[str]
-) -> list[str]:
-    """Return the backup's accounts that the server lacks, limited to users of `schemas` if any are given."""
-    grants = catalog_of(manifest).get("rights", {})
-    missing, _ = compare_accounts(context, server, grants, stale=[])
-    needed = needed_accounts(grants, schemas, ()) if schemas else grants
-    return [name for name in missing if name in needed]
-
-
 def _creates_only_needed(manifest: Manifest, options: RestoreOptions) -> bool:
-    """Return whether to create only the accounts and remote servers that the named schemas need.
+    """Return whether to create only the remote servers that the named schemas need.
 
     This applies to a copy and to a point-in-time recovery. A recovery goes into the same server, so any other
-    account that is missing was dropped on purpose.
+    remote server that is missing was dropped on purpose.
     """
     return bool(options.databases) and (options.is_copy or "recovered" in manifest.catalog)
 
@@ -602,58 +580,6 @@ def _check_space_for_rows(
     check_space(context, server, {item.name: {**item.entry, "bytes": needed}}, options)
 
 
-def _plan_accounts(
-    context: EngineContext,
-    server: Server,
-    source: RestoreSource,
-    survey: Survey,
-    options: RestoreOptions,
-) -> _AccountPlan:
-    """Decide which accounts of the snapshot to create, and which local accounts take the place of others.
-
-    A restore under a new name creates no accounts, because their grants are on the original schema. Neither
-    does the restore of a table.
-    """
-    if options.only_adds and not options.from_cluster:
-        return _AccountPlan(to_create=(), warnings=(), twins={})
-    catalog = catalog_of(source.manifest)
-    grants = catalog.get("rights") or {name: [] for name in catalog.get("accounts", [])}
-    if not server.sees_accounts:
-        warning = f"{server.user} cannot see accounts, so none is created: {some_of(list(grants))}"
-        would_create = grants and not options.only_adds
-        return _AccountPlan(to_create=(), warnings=(warning,) if would_create else (), twins={})
-    # Accounts that an interrupted restore has created, and nobody has changed since, count as missing.
-    stale: list[str] = []
-    for rows in survey.marks.values():
-        stale += untouched_accounts(context, server, rows)
-    missing, warnings = compare_accounts(context, server, grants, stale=stale)
-    twins = local_counterparts(context, server, missing, stale=stale) if options.from_cluster else {}
-    if options.original_is_gone:  # Only an account with a wildcard host can be locked out by a new account.
-        twins = {theirs: (user, host) for theirs, (user, host) in twins.items() if "%" in str(host)}
-    if options.only_adds:
-        return _AccountPlan(to_create=(), warnings=(), twins=twins)
-    missing = tuple(name for name in missing if split_account_name(name) not in twins)
-    # The oldest manifests have no grants, so they do not show which accounts are needed.
-    if missing and _creates_only_needed(source.manifest, options) and "rights" in catalog:
-        needed = needed_accounts(grants, options.databases, _read_definers(source, options.databases))
-        missing = tuple(name for name in missing if name in needed)
-    if missing and not may_create_accounts(context, server):
-        warning = f"{server.user} cannot create the missing accounts: {some_of(missing)}"
-        return _AccountPlan(to_create=(), warnings=(*warnings, warning), twins=twins)
-    return _AccountPlan(to_create=missing, warnings=warnings, twins=twins)
-
-
-def _read_definers(source: RestoreSource, schemas: Sequence[str]) -> set[str]:
-    """Read the programs and views of `schemas` from the snapshot, and return the names of their definers."""
-    keys = []
-    for name in schemas:
-        keys += [f"programs:{name}", f"views:{name}"]
-    definers: set[User] = set()
-    for _, chunks in source.read(keys):
-        definers |= definers_in(b"".join(map(bytes, chunks)))
-    return {account_name(user, host) for user, host in definers}
-
-
 def loading_name(server: Server, job: str, number: int) -> str:
     """Return the temporary name under which a run loads its schema `number` beside the live schemas."""
     return local_names(server, [f"{NEW_PREFIX}{job}_{number}"])[0]
@@ -663,18 +589,11 @@ def _scope_notes(
     manifest: Manifest,
     existing: Mapping[str, Schema],
     restored: list[str],
-    options: RestoreOptions,
     *,
     has_swaps: bool,
 ) -> list[str]:
     """Return the plan's notes on the accounts and schemas that are left alone, and on the swap's downtime."""
-    notes = []
-    if options.is_copy and options.databases:
-        notes.append(
-            "of the other cluster's accounts, only definers and those with privileges on these schemas are"
-            " restored"
-        )
-    notes.append("accounts that exist keep their passwords and grants")
+    notes = ["accounts that exist keep their passwords and grants"]
     skipped = [name for name in catalog_of(manifest)["schemas"] if name not in restored]
     if skipped:
         notes.append(f"in the snapshot, but not restored: {', '.join(skipped)}")

@@ -10,9 +10,10 @@ import json
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 
 from hasteward import EngineContext, HastewardError, Lack, LackKind, Manifest, RestoreSource, Warned, counted
-from hasteward_sql.mysql.collect.accounts import own_grants, read_grants
+from hasteward_sql.mysql.collect.accounts import compare_accounts, own_grants, read_grants
 from hasteward_sql.mysql.collect.catalog import PUBLIC, Schema, account_name, read_account_names, read_schemas
 from hasteward_sql.mysql.collect.client import Server, plain_each
 from hasteward_sql.mysql.collect.foreign_keys import OWN_KEYS, ForeignKeyDefinition, read_parents
@@ -128,11 +129,13 @@ def read_attachments(
     *,
     live: Schema,
     rewrite: Rewrite | None,
+    from_cluster: bool,
 ) -> TableAttachments:
     """Read the triggers and grants that `table` has in the snapshot, with notes on what cannot be restored.
 
     `live` is the schema that receives the table. `rewrite` adapts the triggers of a copy. The table's foreign
-    keys are found later, while it is loaded.
+    keys are found later, while it is loaded. It gets grants only if it comes `from_cluster`: this server has
+    kept the grants on its own dropped table, so any that is missing was revoked.
     """
     schema, table_name = table
     programs = b""
@@ -159,21 +162,25 @@ def read_attachments(
         missing = {account_name(*definer) for definer in definers_in(triggers)} - accounts
         notes += [f"triggers fail until their definer {name} is created" for name in sorted(missing)]
     grants, grant_notes = _read_table_grants(server, source, table, accounts)
-    return TableAttachments(triggers, grants=grants, notes=notes + grant_notes, lacks=lacks)
+    if grants and not from_cluster:
+        _, revoked = compare_accounts(context, server, grants, stale=())
+        grant_notes += revoked
+    statements = list(chain(*grants.values())) if from_cluster else []
+    return TableAttachments(triggers, grants=statements, notes=notes + grant_notes, lacks=lacks)
 
 
 def _read_table_grants(
     server: Server, source: RestoreSource, table: TableName, accounts: Collection[str]
-) -> tuple[list[str], list[str]]:
+) -> tuple[dict[str, list[str]], list[str]]:
     """Return the snapshot's grants on `table` to existing `accounts`, and a note for each other grant."""
-    grants: list[str] = []
+    grants = {}
     notes: list[str] = []
     on_table = f" ON {qualified(*table)} TO "
     reason = "does not exist" if server.sees_accounts else f"cannot be seen by {server.user}"
     for name, lines in read_grants(source, catalog_of(source.manifest)["accounts"]).items():
         wanted = [line for line in own_grants(name, lines) if on_table in line]
-        if name in accounts:
-            grants += wanted
+        if wanted and name in accounts:
+            grants[name] = wanted
         else:
             notes += [f"account {name} {reason}, so this is left out: {line}" for line in wanted]
     return grants, notes

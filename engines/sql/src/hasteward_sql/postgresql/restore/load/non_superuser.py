@@ -25,10 +25,6 @@ from hasteward_sql.postgresql.restore.scripts.databases import (
 )
 from hasteward_sql.postgresql.restore.scripts.load_triggers import widening
 
-#: Only a superuser may name SUPERUSER, REPLICATION and BYPASSRLS, even with NO in front.
-_ATTRIBUTES = re.compile(
-    rb"WITH (?:NO)?SUPERUSER( \w*INHERIT \w*CREATEROLE \w*CREATEDB \w*LOGIN) \w*REPLICATION \w*BYPASSRLS"
-)
 _OWNER = re.compile(
     rb"(?:ALTER .* OWNER TO (%s);|ALTER DEFAULT PRIVILEGES FOR ROLE (%s) .*)\n" % (NAME, NAME), re.DOTALL
 )
@@ -67,11 +63,6 @@ def owner_in(statement: bytes) -> str:
         return ""
     role = unquoted(match[1] or match[2])[0]
     return printable(decoded(role))
-
-
-def role_script(stored: bytes) -> bytes:
-    """Return a role's stored SQL without SUPERUSER, REPLICATION and BYPASSRLS, which need a superuser."""
-    return _ATTRIBUTES.sub(rb"WITH\1", stored)
 
 
 def _tolerate_provider_extensions(statement: bytes) -> bytes:

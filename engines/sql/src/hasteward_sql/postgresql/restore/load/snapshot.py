@@ -21,16 +21,18 @@ from hasteward import (
     short,
 )
 from hasteward_sql.postgresql.collect.client import SETTINGS, application_name, feed_section, query
+from hasteward_sql.postgresql.facts.encoding import encoded
 from hasteward_sql.postgresql.facts.memberships import grant_or_fallback, grants_in_order
 from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.facts.spans import Span, parse_spans, work_of
 from hasteward_sql.postgresql.names import section_keys
 from hasteward_sql.postgresql.restore.load.content import ParallelLoad, load_whole
 from hasteward_sql.postgresql.restore.load.database import DatabaseLoader, SharedLoadState
-from hasteward_sql.postgresql.restore.load.non_superuser import NonSuperuserLoader, role_script
+from hasteward_sql.postgresql.restore.load.non_superuser import NonSuperuserLoader
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, LoadSessions, PreparedRestore
 from hasteward_sql.postgresql.restore.scripts import timescale
 from hasteward_sql.postgresql.restore.scripts.replay import replay_command
+from hasteward_sql.postgresql.restore.scripts.roles import role_script
 from hasteward_sql.postgresql.restore.server.cleanup import drop_created, role_states
 from hasteward_sql.postgresql.restore.server.load_role import LoadRole, drop_role
 from hasteward_sql.postgresql.restore.server.swap import run_as_superuser
@@ -39,6 +41,8 @@ from hasteward_sql.postgresql.restore.server.swap import run_as_superuser
 _DATABASE_WORK = 16 * 1024 * 1024
 #: One psql process creates, or finishes, up to this many small databases.
 _BATCH = 8
+#: One transaction takes up to this many sections of roles. Each needs a lock, and locks are limited.
+_ROLE_BATCH = 2000
 
 
 def _spans(item: DatabaseRestore) -> list[Span]:
@@ -169,17 +173,18 @@ class SnapshotLoader:
         after it the database is finished, by itself or in a batch of small databases.
         """
         count = 0
+        role_sections: dict[Section, bytes] = {}
         content_tasks: dict[DatabaseLoader, Piece] = {}
         batch: dict[DatabaseLoader, Piece] = {}
         for section, stored in source.read(keys):
             count += 1
             if section.key in self._target.role_keys:
-                self._restore_role(section, stored)
+                role_sections[section] = b"".join(map(bytes, stored))
                 continue
             database = databases[section.name]
             if section.kind == "database":
                 if not content_tasks:
-                    self._complete_roles()
+                    self._create_roles(role_sections)
                 content_tasks[database] = self._start(workers, database, section, stored)
                 continue
             database.sections[section.kind] = b"".join(map(bytes, stored))
@@ -234,33 +239,31 @@ class SnapshotLoader:
         """
         return self._destination.login.superuser and _is_small(item)
 
-    def _restore_role(self, section: Section, stored: SectionBytes) -> None:
-        """Replay the section of a role or of its settings, and remember a created role for `undo`."""
-        context = self._context
-        login = self._destination.login
-        dumped = b"".join(map(bytes, stored))
-        script = dumped if login.superuser else role_script(dumped)
-        argv = replay_command(context, self._destination, login, "", (), settings=SETTINGS)
-        what = f"the load of {section.kind} {section.name}"
-        feed_section(context, login, argv, [script], what=what, short=True)
-        # Only after success: if somebody else has created the role meanwhile, `undo` must not drop it.
-        if section.kind == "role":
-            self._created_roles.append(section.name)
+    def _create_roles(self, dumped: Mapping[Section, bytes]) -> None:
+        """Create the new roles from their `dumped` sections, before the databases that need them are loaded.
 
-    def _complete_roles(self) -> None:
-        """Give the new roles their memberships and settings, before the databases that need them are loaded.
-
-        The state of the roles is remembered, so that `undo` drops no role that somebody has started to use.
+        They get their memberships in the same transaction, because a second try grants none between roles
+        that exist. Their state is remembered, so that `undo` drops no role that somebody has started to use.
         """
-        rows = grants_in_order(self._target.grants, self._target.swap_context.superuser)
-        if rows:
-            major = self._destination.server.major
-            script = "\n".join(["BEGIN;", *(grant_or_fallback(row, major) for row in rows), "COMMIT;", ""])
-            self.script(script, "granting memberships")
-        if self._target.role_settings:
-            self.script("\n".join([*self._target.role_settings, ""]), "the settings of the new roles")
+        context, target = self._context, self._target
+        login = self._destination.login
+        scripts = [(section, role_script(target, section, sql)) for section, sql in dumped.items()]
+        rows = grants_in_order(target.grants, target.swap_context.superuser)
+        statements = [grant_or_fallback(row, self._destination.server.major) for row in rows]
+        statements += [*target.role_settings, *target.role_plan.releases]
+        while scripts or statements:
+            batch, scripts = scripts[:_ROLE_BATCH], scripts[_ROLE_BATCH:]
+            script = b"".join(sql for _, sql in batch)
+            if not scripts:
+                script += encoded("\n".join([*statements, ""]))
+                statements = []
+            argv = replay_command(context, self._destination, login, "", (), settings=SETTINGS)
+            transaction = [b"BEGIN;\n", script, b"COMMIT;\n"]
+            feed_section(context, login, argv, transaction, what="the load of the roles", short=True)
+            # Only after success: if somebody else has created a role meanwhile, `undo` must not drop it.
+            self._created_roles += [section.name for section, _ in batch if section.kind == "role"]
         if self._created_roles and not self._destination.disposable:
-            self._role_states = role_states(self._context, self._destination.login)
+            self._role_states = role_states(context, login)
 
     def _load_role_names(self) -> list[str]:
         """Return the names of the temporary loading roles that may have been created so far."""

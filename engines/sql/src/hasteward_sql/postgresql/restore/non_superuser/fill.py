@@ -28,12 +28,12 @@ from hasteward_sql.postgresql.collect.client import LOAD_SETTINGS, feed_section,
 from hasteward_sql.postgresql.collect.lock import HOLDERS
 from hasteward_sql.postgresql.facts.encoding import encoded
 from hasteward_sql.postgresql.facts.memberships import grant_sql
-from hasteward_sql.postgresql.facts.statements import Chunks, edited
+from hasteward_sql.postgresql.facts.statements import Chunks
 from hasteward_sql.postgresql.names import section_keys
 from hasteward_sql.postgresql.restore.edits.failed_object import ObjectLines
 from hasteward_sql.postgresql.restore.load import counts
 from hasteward_sql.postgresql.restore.load.database import SharedLoadState, with_longer_stall_timeout
-from hasteward_sql.postgresql.restore.load.non_superuser import NonSuperuserLoader, role_script
+from hasteward_sql.postgresql.restore.load.non_superuser import NonSuperuserLoader
 from hasteward_sql.postgresql.restore.load.snapshot import item_work
 from hasteward_sql.postgresql.restore.model import PreparedRestore
 from hasteward_sql.postgresql.restore.non_superuser.empty_database import NO_OTHER_TABLES
@@ -49,6 +49,7 @@ from hasteward_sql.postgresql.restore.scripts.replay import (
     supports_restrict,
     with_script_from_stdin,
 )
+from hasteward_sql.postgresql.restore.scripts.roles import role_script
 from hasteward_sql.postgresql.restore.server.lock import LockedServer
 from hasteward_sql.postgresql.restore.server.swap import SWAPPER, SwapUnknown, was_committed
 
@@ -189,9 +190,10 @@ def _transaction(
     for section, stored in source.read(sorted(wanted)):
         wanted.remove(section.key)
         if section.kind == "role":
-            yield from edited([role_script(b"".join(map(bytes, stored)))], _without_begin_commit)
+            yield role_script(target, section, b"".join(map(bytes, stored)))
         elif section.kind == "database":
-            yield encoded("\n".join([*map(grant_sql, target.grants), *target.role_settings, ""]))
+            statements = [*map(grant_sql, target.grants), *target.role_settings, *target.role_plan.releases]
+            yield encoded("\n".join([*statements, ""]))
             yield f"\\restrict {restrict_key}\n".encode() if restricted else b""
             content = ReplayedSection(
                 stored, section, lambda statement: edit(_without_begin_commit(statement))

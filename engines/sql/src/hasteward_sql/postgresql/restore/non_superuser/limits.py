@@ -21,7 +21,7 @@ from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.facts.server_settings import settings_sql
 from hasteward_sql.postgresql.facts.statements import parts
 from hasteward_sql.postgresql.restore.load.non_superuser import owner_in
-from hasteward_sql.postgresql.restore.model import DatabaseRestore, PreparedRestore, ServerSurvey
+from hasteward_sql.postgresql.restore.model import DatabaseRestore, PreparedRestore, RolePlan, ServerSurvey
 from hasteward_sql.postgresql.restore.non_superuser.empty_database import (
     EmptyDatabase,
     loads_in_one_session,
@@ -95,6 +95,8 @@ def limit_to_privileges(
     owners, needed = _referenced_roles(source, target.items, absent)
     if not empty:
         owners.update(item.entry["owner"] for item in target.items)
+    if not abilities.createrole:
+        target = replace(target, role_plan=RolePlan())
     if absent:
         notes.append(_check_roles(abilities, absent, needed | owners, force=force))
         target = _without_roles(target, absent)

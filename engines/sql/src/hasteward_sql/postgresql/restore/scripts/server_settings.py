@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from hasteward_sql.postgresql.facts.server_settings import parameters_sql, settings_sql
-from hasteward_sql.postgresql.restore.model import ServerSurvey
+from hasteward_sql.postgresql.restore.model import RolePlan, ServerSurvey
 
 
 def server_setting_statements(
-    catalog: Mapping[str, Any], server: ServerSurvey, new_roles: Collection[str], *, whole: bool
+    catalog: Mapping[str, Any], server: ServerSurvey, roles: RolePlan, *, whole: bool
 ) -> tuple[tuple[str, ...], list[str]]:
     """Return the statements that restore server-wide settings and parameter grants, and notes for the plan.
 
-    The statements run in the transaction of the swap. Settings that the server has already are kept. Unless
-    the `whole` server is restored, only the grants to `new_roles` come back.
+    The statements run in the transaction of the swap. Settings that the server has already are kept. Grants
+    come back to the new `roles` that are not confined, and to PUBLIC if the `whole` server is replaced.
     """
     statements: list[str] = []
     notes: list[str] = []
@@ -33,10 +33,11 @@ def server_setting_statements(
             ]
     # The dumped server's bootstrap superuser stands in for each grantor that this restore does not create.
     superuser = catalog.get("superuser", "")
+    new_roles = set(roles.new) - roles.verdict.confined
     grants = []
     for row in catalog.get("parameters", []):
         is_to_public = row["grantee"] is None
-        if row["grantee"] in new_roles or (is_to_public and whole):
+        if row["grantee"] in new_roles or (is_to_public and whole and roles.verdict.is_replacement):
             grantor = row["grantor"] if row["grantor"] in new_roles else superuser
             grants.append({**row, "grantor": grantor})
     statements += parameters_sql(grants, superuser)
