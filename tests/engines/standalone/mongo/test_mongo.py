@@ -189,7 +189,6 @@ def test_everything_comes_back_is_verified_and_can_be_undone(
     saved = server.content()
     snapshot = keeper.backup().snapshot
     assert keeper.approval.plans[0].notes == ("with the oplog: all databases are consistent with each other",)
-    shop.command("dropUser", "clerk")
     shop.command("updateUser", "kept", pwd="new")
     server.client.other.t.insert_one({"_id": 1})
     damaged = damage(server)

@@ -134,7 +134,8 @@ def decide_access(
         created = _needed(missing, evidence.restored, harmless) | (evidence.resumed & missing.keys())
     confined = created - harmless
 
-    memberships, withheld = set(), set()
+    memberships: set[tuple[str, str]] = set()
+    withheld: set[tuple[str, str]] = set()
     for member, group in _memberships_of(evidence.saved, created, live):
         lets_existing_in = member in live and group in confined
         leads_outside = member in confined and group in live and reaches(group, staying)

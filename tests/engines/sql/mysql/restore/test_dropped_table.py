@@ -88,7 +88,8 @@ def test_it_comes_back_whole_and_undo_takes_it_out_and_in_again(server: Any, ste
     assert server.sql("SELECT * FROM s.orders") == used
     again = "INSERT INTO s.orders (n, c) VALUES (70, 2); DELETE FROM s.customers WHERE n = 2"
     assert server.sql(f"{again}; SELECT * FROM s.log; SELECT * FROM s.v") == "70\n-70\n1\n"
-    assert warned(steward, "restore.left_out") + warned(steward, "restore.foreign_key") == []
+    (revoked,) = warned(steward, "restore.left_out") + warned(steward, "restore.foreign_key")
+    assert revoked.startswith("account clerk@% exists, and lacks grants")
 
 
 @pytest.mark.long

@@ -52,6 +52,7 @@ from hasteward_standalone.mongo.collect.live_data import is_original
 from hasteward_standalone.mongo.collect.oplog import Renamer
 from hasteward_standalone.mongo.collect.privileges import MongoPrivileges
 from hasteward_standalone.mongo.collect.selection import READ_TWICE, saved_databases
+from hasteward_standalone.mongo.restore.accounts import peek_accounts, plan_accounts
 from hasteward_standalone.mongo.restore.copy import copy
 from hasteward_standalone.mongo.restore.inert import Expiries
 from hasteward_standalone.mongo.restore.kept_use import record_digests
@@ -64,6 +65,7 @@ _PROGRESS_BYTES = 4 * MIB
 _DATABASE = re.compile(rb'[^/\\. "$\0]{1,63}')
 _RESERVED = {"admin", "config", "local", JOURNAL.database}
 _LATE_SERIES = "this time series was created while the backup was made"
+_NEWER_DATA_NOTE = "the target is the original server: any data newer than {} is replaced too"
 _DAMAGE_NOTE = (
     "the kept collections are read after the swap, and a damaged one can crash the server;"
     " --no-keep-old drops them unread"
@@ -95,12 +97,15 @@ def restore(
     if not rights.can_rename:
         require_no_foreign_restore(state.foreign, scope.databases)
     if scope.skipped:
-        # Filter out the time series that this login cannot restore, and the oplog, which it cannot replay.
-        renamer = Renamer(lambda name: None if name.owner in scope.skipped else name, lambda _: None)
-        pieces = renamer.rename_all(itertools.chain([stored], pieces))
+        pieces = _without_skipped(itertools.chain([stored], pieces), scope)
         stored = _take_prelude(pieces)
     expiries = Expiries(scope.databases if options.is_copy else ())
     stored = expiries.out_of_prelude(stored)
+    saved, pieces = peek_accounts(
+        stored.names if scope.accounts else (), pieces, lambda: _read_archive(context, source)
+    )
+    accounts = plan_accounts(context, client, state, saved, options, databases=scope.databases)
+    scope = replace(scope, accounts=bool(accounts.created), lacks=(*scope.lacks, *accounts.lacks))
     staging = Staging(
         stored, scope.databases, context.run.job, accounts=scope.accounts, live_series=state.time_series
     )
@@ -117,10 +122,13 @@ def restore(
     )
     dropped = _time_series_to_drop(state, stored, record, force=options.force)
     plan = _plan(state, scope, record, options, dropped)
-    notes = [*_notes_on_limits(state, source, stored, record), *_notes(source, scope, record)]
+    notes = [
+        *_notes_on_limits(state, source, stored, record),
+        *_notes(source, scope, record),
+        *accounts.notes,
+    ]
     if plan.gives_up and is_saved_server:
-        since = source.manifest.started
-        notes.insert(0, f"the target is the original server: any data newer than {since} is replaced too")
+        notes.insert(0, _NEWER_DATA_NOTE.format(source.manifest.started))
     if options.keep_old and not record.copies and _count_replaced(state, record):
         notes.append(_DAMAGE_NOTE)
     title = (
@@ -145,7 +153,7 @@ def restore(
             renamer = Renamer(
                 staging.stored, staging.written if scope.oplog else None, expiries.out_of_command
             )
-            _load(session, scope, renamer.rename_all(itertools.chain([prelude], pieces)))
+            _load(session, scope, renamer.rename_all(itertools.chain([prelude], accounts.filtered(pieces))))
             goal = replace(_swap_goal(session, loading, staging, dropped), in_place=record.in_place)
             _require_empty_databases_still_empty(session.state, state, record)
             session.drop(staging.canaries)
@@ -155,9 +163,15 @@ def restore(
         tuple(record.databases),
         kept_names(record),
         checks=(f"the archive verified by digest in {client.place}",),
-        switched_off=expiries.switched_off,
+        switched_off=(*expiries.switched_off, *accounts.switched_off),
         lacks=tuple(Lack(LackKind.ROWS, str(name), _LATE_SERIES) for name in sorted(staging.left_out)),
     )
+
+
+def _without_skipped(pieces: Iterator[Piece], scope: RestoreScope) -> Iterator[Piece]:
+    """Filter out the time series that this login cannot restore, and the oplog, which it cannot replay."""
+    renamer = Renamer(lambda name: None if name.owner in scope.skipped else name, lambda _: None)
+    return renamer.rename_all(pieces)
 
 
 def _wanted_databases(source: RestoreSource, stored: Prelude, options: RestoreOptions) -> list[str]:

@@ -18,11 +18,19 @@ from hasteward import (
     AccessVerdict,
     AccountRights,
     EngineContext,
+    Lack,
     RestoreOptions,
     decide_access,
     some_of,
 )
-from hasteward_standalone.mongo.collect.archive import ACCOUNTS, Documents, End, Piece, Prelude
+from hasteward_standalone.mongo.collect.archive import (
+    ACCOUNTS,
+    CollectionName,
+    Documents,
+    End,
+    Piece,
+    Prelude,
+)
 from hasteward_standalone.mongo.collect.client import Client
 from hasteward_standalone.mongo.collect.journal import OLD, ServerState, is_restorable
 from hasteward_standalone.mongo.collect.oplog import as_collection
@@ -48,9 +56,22 @@ class AccountPlan:
 
     @property
     def notes(self) -> list[str]:
-        """The plan's note on the accounts that stay missing."""
+        """The plan's notes on the accounts that are created, and on those that stay missing."""
         missing = [*sorted(self.verdict.confined), *self.verdict.left_out]
-        return [f"not created, because this server has other data: {some_of(missing)}"] if missing else []
+        notes = [f"these come back as in the backup: {', '.join(self.created)}"] if self.created else []
+        if missing:
+            notes.append(f"not created, because they reach live data or are not needed: {some_of(missing)}")
+        return notes
+
+    @property
+    def lacks(self) -> tuple[Lack, ...]:
+        """The denied users without which nobody can write to a restored database."""
+        return self.verdict.lacks(self.remedies)
+
+    @property
+    def switched_off(self) -> tuple[str, ...]:
+        """The result's lines on how to create the other denied accounts."""
+        return self.verdict.switched_off(self.remedies)
 
     def filtered(self, pieces: Iterable[Piece]) -> Iterator[Piece]:
         """Yield an archive with only the accounts to create."""
@@ -67,14 +88,14 @@ class AccountPlan:
 
 
 def peek_accounts(
-    stored: Prelude, pieces: Iterator[Piece], read_again: Callable[[], Iterator[Piece]]
+    names: Collection[CollectionName], pieces: Iterator[Piece], read_again: Callable[[], Iterator[Piece]]
 ) -> tuple[list[Account], Iterator[Piece]]:
-    """Return the users and roles of an archive, and its `pieces` as they were.
+    """Return the users and roles of an archive with these `names`, and its `pieces` as they were.
 
     mongodump writes the accounts first. Any other archive has to be read twice.
     """
     head = []
-    pending = set(ACCOUNTS.intersection(stored.names))
+    pending = set(ACCOUNTS.intersection(names))
     while pending:
         piece = next(pieces)
         head.append(piece)
@@ -103,6 +124,8 @@ def plan_accounts(
     databases: Collection[str],
 ) -> AccountPlan:
     """Decide which of the `saved` accounts the restore of `databases` creates."""
+    if not saved:
+        return AccountPlan()
     live: list[Account] = []
     for collection in sorted(ACCOUNTS.intersection(state.listing.names)):
         live += client.documents(context, collection)
