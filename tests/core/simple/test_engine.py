@@ -116,6 +116,24 @@ def test_half_loaded_data_is_flagged_until_a_restore_succeeds(world: World) -> N
     assert world.content() == CHANGED
 
 
+def test_after_an_interrupted_atomic_load_the_way_back_leads_to_before_it(world: World) -> None:
+    loads_and_fails = engine(is_atomic=True, load_command='cat "$1" >notes; false')
+    with pytest.raises(RunFailed):
+        world.restore(loads_and_fails)
+    assert world.content() == SAVED
+
+    follow(world, world.restore(engine(is_atomic=True)).way_back)
+
+    assert world.content() == CHANGED
+
+
+def test_half_loaded_data_is_no_way_back(world: World) -> None:
+    with pytest.raises(RunFailed):
+        world.restore(engine(load_command="false"), RestoreOptions(keep_old=False))
+
+    assert world.restore(engine()).way_back == ""
+
+
 def test_a_copy_that_the_check_rejects_is_no_way_back(world: World) -> None:
     with pytest.raises(Refused, match="live data cannot be backed up") as caught:
         world.restore(engine(dump_command="echo NOAUTH"))

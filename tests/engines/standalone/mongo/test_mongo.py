@@ -1166,6 +1166,23 @@ def test_two_clusters_share_a_server(server: Mongo, keeper: Steward) -> None:
     check_shared_server(keeper, "blog", "shop")
 
 
+def test_undo_goes_back_to_before_a_restore_that_died_after_its_swap(server: Mongo, keeper: Steward) -> None:
+    keeper.backup()
+    damaged = damage(server)
+    journal = server.client.hasteward_journal.restores
+
+    def die() -> None:
+        raise Death
+
+    once(keeper, lambda: journal.find_one({"record": {"$regex": '"phase": "done"'}}), die)
+    with pytest.raises(Death):
+        keeper.restore()
+    keeper.restore()
+
+    assert len(keeper.undo().tries) == 1
+    assert server.content() == damaged
+
+
 def test_a_kept_collection_that_was_written_to_is_skipped(server: Mongo, keeper: Steward) -> None:
     keeper.backup()
     keeper.restore()

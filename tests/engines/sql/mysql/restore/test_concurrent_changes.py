@@ -175,6 +175,7 @@ def test_the_schema_and_accounts_of_a_killed_restore_are_the_users(server: Any, 
         False,
     )
 
+    steward.runs += 2 * 24 * 60  # two days later, a restore is no second try
     steward.restore("tiny", snapshot=whole)
     assert (steward.approval.plans[-1].replaced, server.sql("SHOW GRANTS FOR idle")) == (
         ("schema tiny",),
@@ -374,6 +375,24 @@ def test_a_restore_leaves_the_interrupted_swap_of_another_cluster(server: Any, s
     assert server.schemas() == schemas
     steward.select("tiny")
     assert steward.undo().run == killed
+
+
+def test_after_a_restart_a_kept_schema_is_compared_by_checksum_or_counts_as_used(
+    server: Any, steward: Any
+) -> None:
+    steward.backup()
+    steward.restore()
+    (written,) = steward.restore().outcome.kept
+    (unsummed,) = steward.restore().outcome.kept
+    server.sql(f"UPDATE {written}.a SET n = n + 100")
+    server.sql(
+        f"UPDATE {unsummed}.hasteward_kept SET body = JSON_REMOVE(CAST(body AS CHAR), '$.checksums') WHERE part = 'baseline'"
+    )
+    server.sql("FLUSH ENGINE LOGS; SHUTDOWN")
+    server.process.wait()
+    server.start()
+
+    assert steward.in_use() == [written, unsummed]
 
 
 def test_a_kept_schema_is_in_use_while_it_is_open_and_once_it_is_written_to(

@@ -244,7 +244,7 @@ class _Restore:
             messages += idle_scheduler(self.context, self.server, self.source.manifest)
         return messages
 
-    def _record_change(self) -> None:
+    def _record_change(self, *, is_loading: bool = False) -> None:
         """Write to the server's record that live data is about to change, so that an undo knows of it.
 
         Raise instead if a schema that was missing or empty in the plan has been filled meanwhile.
@@ -254,7 +254,8 @@ class _Restore:
         schemas = read_schemas(self.context, self.server, *waiting) if waiting else self.target.survey.schemas
         check_empty(schemas, waiting)
         run = self.context.run
-        beside = [names.live for names in self._replacing]
+        # Before the swap, an undo must not miss the copies of schemas that are not replaced yet.
+        beside = [] if is_loading else [names.live for names in self._replacing]
         # An undo finds the filled schemas by these entries, so --no-keep-old leaves them out.
         new = [names.live for names in self._fresh if self.options.keep_old]
         self.recorder.swapped(
@@ -267,7 +268,7 @@ class _Restore:
         target = self.target
         # Loading a schema under its own name already changes live data.
         if any(names.in_place for names in self._fresh):
-            self._record_change()
+            self._record_change(is_loading=True)
         make_tablespaces(context, server, target.tablespaces)
         loading = LoadState(target.accounts.to_create, target.servers, target.accounts.verdict)
         try:
