@@ -28,14 +28,13 @@ class Ending:
         assert newest_backup, "a history needs a backup"
         assert newest_state
         self._truth.note_expiry(self._site.now())
-        # After a hidden fork, a backup by name of all databases is rightly taken for the newest.
-        if self._has_given_up_standby() or (self._has_hidden_fork() and Move.NAMED in self._life.moves):
+        if self._has_given_up_standby():
             return
         if self._life.is_calm:
             self._check_that_alerts_pass()
         suggestions = self._suggestions_for_empty_server()
-        self._check_restore(PLAIN, self._truth.still_wanted(newest_backup))
-        newest = self._truth.still_wanted(newest_state)
+        self._check_restore(PLAIN, self._truth.as_new_as(newest_backup))
+        newest = self._truth.as_new_as(newest_state)
         self._check_restore(AT_LATEST, newest)
         for offer in suggestions:
             self._check_suggestion(offer, newest)
@@ -66,13 +65,13 @@ class Ending:
             self._fault("the log job suggests no restore for the empty server")
         return [*logs.offers, *of_status]
 
-    def _check_restore(self, restore: Restore, newest: Data) -> None:
+    def _check_restore(self, restore: Restore, newest: list[Data]) -> None:
         """A restore brings back the newest data or names a command that does, and so for all the rest."""
         answer = self._answer(restore)
         if not self._leads_to(restore, newest):
             self._fault(
                 f"{restore} gives {sorted(answer.commits)}, and names no command for the newest data,"
-                f" {sorted(newest.commits)} {answer.error}"
+                f" {sorted(newest[-1].commits)} {answer.error}"
             )
         if answer.must_choose:
             self._check_choice(answer, newest)
@@ -99,7 +98,7 @@ class Ending:
         elif not (self._may_have_two_clusters() if answer.commits else self._may_take_empty_backup(restore)):
             self._fault(f"{restore} takes a partial or an empty backup for the whole server")
 
-    def _check_choice(self, refusal: RestoreAnswer, newest: Data) -> None:
+    def _check_choice(self, refusal: RestoreAnswer, newest: list[Data]) -> None:
         """Both commands of the refusal work, and it was not about nothing."""
         with_logs, without = refusal.advice
         for offer in refusal.advice:
@@ -111,7 +110,10 @@ class Ending:
 
     def _check_that_no_logs_are_dropped(self, plain: RestoreAnswer) -> None:
         recovered = self._answer(AT_LATEST).commits
-        if plain.commits < recovered and self._life.is_calm and not self._has_unknown_stand_in():
+        is_one_cluster = self._life.is_calm and not (
+            self._has_unknown_stand_in() or self._may_have_two_clusters()
+        )
+        if plain.commits < recovered and is_one_cluster:
             self._fault(f"{PLAIN} drops the saved {sorted(recovered - plain.commits)}")
 
     def _has_hidden_fork(self) -> bool:
@@ -182,11 +184,11 @@ class Ending:
         if not any(self._answer(restore, mending).has_notes for mending in of_table):
             self._fault(f"{restore} names no command that brings back the rows of {NOTES}")
 
-    def _check_suggestion(self, offer: Offer, newest: Data) -> None:
+    def _check_suggestion(self, offer: Offer, newest: list[Data]) -> None:
         """A suggested restore that gives older data says so, and names the command for the newest."""
         logs = self._truth.newest(Kind.LOGS)
         # A returning primary that nothing links to the logged server passes for another cluster.
-        if Move.RETURN in self._life.moves and logs and self._leads_to(offer.restore, logs.data):
+        if Move.RETURN in self._life.moves and logs and self._leads_to(offer.restore, [logs.data]):
             return
         # Without GTIDs, that holds in both directions.
         if Move.RETURN in self._life.moves and not self._site.variant.has_gtids:
@@ -198,17 +200,18 @@ class Ending:
             return
         if not self._leads_to(offer.restore, newest):
             self._fault(
-                f"the suggested {offer.restore} gives {sorted(commits)}, not {sorted(newest.commits)}"
+                f"the suggested {offer.restore} gives {sorted(commits)}, not {sorted(newest[-1].commits)}"
             )
 
-    def _leads_to(self, restore: Restore, wanted: Data) -> bool:
+    def _leads_to(self, restore: Restore, wanted: list[Data]) -> bool:
         """Return whether the restore, or one that its answer names, brings back the wanted commits."""
         answer = self._answer(restore)
         named = [offer.restore for offer in (*answer.passed_over, *answer.advice) if not offer.restore.table]
         if restore != PLAIN and PLAIN in named:
             # Without saved logs, ``--at latest`` refers to the plain restore, which has its own say.
             return self._leads_to(PLAIN, wanted)
-        return any(wanted.is_within(self._answer(candidate).commits) for candidate in (restore, *named))
+        results = (self._answer(candidate).commits for candidate in (restore, *named))
+        return any(data.is_within(commits) for commits in results for data in wanted)
 
     def _answer(self, *restores: Restore) -> RestoreAnswer:
         """Run the restores in turn on a new empty server, and return the answer of the last."""

@@ -256,7 +256,7 @@ class Life:
     def _note_saved(self, kind: Kind, databases: tuple[str, ...] = ()) -> None:
         data, gtids = self.primary.data, self.site.primary.gtids()
         self.truth.note_look(data, gtids, by=kind)
-        self.truth.note_saved(kind, self.site.now(), data.only(databases), gtids)
+        self.truth.note_saved(kind, self.site.now(), data, gtids, databases)
         if kind is not Kind.LOGS:
             self._evidence.note_backup()
         if kind is Kind.PARTIAL_BACKUP and not self.primary.has_backup:

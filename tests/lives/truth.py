@@ -61,6 +61,8 @@ class Saved:
     server: int
     #: the GTIDs when it was saved; `gtids` follow a reset
     first_gtids: Mapping[str, int]
+    #: whether it is a backup that names every database which its server had
+    names_all: bool = False
     is_missed: bool = False
     is_excused: bool = False
 
@@ -75,9 +77,13 @@ class Truth:
     #: the number of the server at which the jobs look
     server: int = 0
 
-    def note_saved(self, kind: Kind, time: datetime, data: Data, gtids: Mapping[str, int]) -> None:
-        if data.commits:
-            self.saved.append(Saved(kind, time, data, gtids, self.server, gtids))
+    def note_saved(
+        self, kind: Kind, time: datetime, data: Data, gtids: Mapping[str, int], databases: tuple[str, ...]
+    ) -> None:
+        saved = data.only(databases)
+        names_all = bool(databases) and saved.commits == data.commits
+        if saved.commits:
+            self.saved.append(Saved(kind, time, saved, gtids, self.server, gtids, names_all))
 
     def note_look(self, data: Data, gtids: Mapping[str, int], by: Kind | None) -> None:
         """Note that a job has looked at a server, and has saved a state of the kind `by`, or a break."""
@@ -143,11 +149,10 @@ class Truth:
     def newest(self, *kinds: Kind) -> Saved | None:
         return next((saved for saved in reversed(self.saved) if saved.kind in kinds), None)
 
-    def still_wanted(self, state: Saved) -> Data:
-        """Return a saved state without the commits that a later backup of some databases shows discarded."""
+    def as_new_as(self, state: Saved) -> list[Data]:
+        """Return a state's data, and that of the later backups by name which have all of their server."""
         later = self.saved[self.saved.index(state) + 1 :]
-        partial = (saved.data.discarded for saved in later if saved.kind is Kind.PARTIAL_BACKUP)
-        return replace(state.data, commits=state.data.commits.difference(*partial))
+        return [state.data, *(saved.data for saved in later if saved.names_all)]
 
     def was_saved(self, commits: frozenset[Commit], time: datetime, databases: tuple[str, ...]) -> bool:
         """Return whether a state with just these commits in the `databases` was saved at about this time."""

@@ -5,13 +5,16 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from made_snapshots import at
 
+from hasteward.domain.errors import Refused
+from hasteward.domain.moment import format_moment
 from hasteward.domain.recovery.other_series import common_part, lacking_databases, remainder
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotType
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import selection_tag
 
-from tests.core.domain.recovery.servers import NO_AUDIT, SHOP, Server, naming, passed
+from tests.core.domain.recovery.servers import NO_AUDIT, SHOP, Server, logged, logs_of, naming, passed
 
 AUDIT = Selection(("audit",))
 
@@ -101,3 +104,27 @@ def test_one_selection_splits_another(
     first: Selection, second: Selection, common: Selection | None, rest: Selection | None
 ) -> None:
     assert (common_part(first, second), remainder(first, second)) == (common, rest)
+
+
+def test_an_extra_backup_names_the_logs_that_have_passed_it() -> None:
+    server = Server()
+    dump(server, 1, WHOLE, "shop")
+    of_shop = dump(server, 2, SHOP, "shop")
+    server.save_logs(2.5)
+
+    point = server.at_latest(of_shop.id)
+
+    assert (point.chains, point.selection) == ((server.chain,), WHOLE)
+
+
+def test_a_replacement_that_has_rows_hears_of_the_logs_when_it_has_to_name_a_backup() -> None:
+    server, base = logged()
+    end = format_moment(at(1.5))
+
+    with pytest.raises(Refused) as refusal:
+        server.other("b").find()
+
+    assert refusal.value.hint.splitlines() == [
+        f"restore {naming(base)}",
+        f"to restore the newer data of the saved logs, up to {end}: restore {logs_of(base)}",
+    ]

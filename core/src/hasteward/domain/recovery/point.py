@@ -13,9 +13,15 @@ from datetime import datetime
 from hasteward.domain.backups.history import by_selection
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.events import Warned
+from hasteward.domain.moment import format_moment
 from hasteward.domain.recovery.backup_choice import choose_backup, incomplete_databases
 from hasteward.domain.recovery.completeness import lacking_in_both, may_lack_rows, most_complete
-from hasteward.domain.recovery.current_series import cluster_selection, current_backups, databases_in
+from hasteward.domain.recovery.current_series import (
+    cluster_selection,
+    current_backups,
+    databases_in,
+    is_extra,
+)
 from hasteward.domain.recovery.named import describe_wanted, named_snapshot, noun_for
 from hasteward.domain.recovery.other_series import (
     common_part,
@@ -24,7 +30,13 @@ from hasteward.domain.recovery.other_series import (
     known_databases,
     remainder,
 )
-from hasteward.domain.recovery.passed_over import OTHER_SERIES, PassedBackups, before_breaks, passing_over
+from hasteward.domain.recovery.passed_over import (
+    NEWER_LOGS,
+    OTHER_SERIES,
+    PassedBackups,
+    before_breaks,
+    passing_over,
+)
 from hasteward.domain.recovery.request import (
     LATEST_VERIFIED,
     Holdings,
@@ -97,7 +109,7 @@ class _Search:
         taken = self._timeline.backup_data(entry)
         if self._wish.logs is not LogUse.NONE:
             chain = next((chain for chain in self._holdings.chains if chain.base_of(snapshot)), None)
-            if chain:
+            if chain := chain or self._chain_around(taken):
                 point = self._with_selection(replace(point, chains=(chain,)))
                 taken = self._timeline.end_of(chain) or taken
             elif self._wish.logs is LogUse.TO_END and (outdated := self._chain_replaced_by(taken)):
@@ -122,7 +134,11 @@ class _Search:
     def newest_backup(self) -> RecoveryPoint:
         """Return ``latest`` without logs."""
         candidates = self._candidates()
-        entry = self._choose(candidates)
+        try:
+            entry = self._choose(candidates)
+        except Refused as refusal:
+            self._offer_logs(refusal, candidates)
+            raise
         if entry is None:
             raise self._nothing_error(candidates)
         warnings = self._about_latest(entry, candidates)
@@ -133,6 +149,13 @@ class _Search:
         later_logs = (*own_logs, *self._logs_of_other_databases(entry))
         point = RecoveryPoint(entry, warnings=warnings, later_logs=later_logs)
         return self._with_passed_over(point, taken, candidates, logs)
+
+    def _offer_logs(self, refusal: Refused, candidates: Sequence[SnapshotEntry]) -> None:
+        """A replacement that has rows is told to name a backup, which would drop the saved logs."""
+        if refusal.code == "snapshot.other_cluster" and (logs := self._logs_after(candidates[0])):
+            line = passing_over(logs, NEWER_LOGS, "")
+            purpose = f"to restore the newer data of the saved logs, up to {format_moment(line.time)}: "
+            refusal.add_hint(Hint(purpose, line.command(self._target.command)))
 
     def newest_logs(self) -> RecoveryPoint:
         """Return the saved logs that lead to the moment. They are found through the backup of that time."""
@@ -352,6 +375,17 @@ class _Search:
         base = end.chain.base_of(snapshot)
         last = end.chain.last.range
         return None if base and base.position == (last.file, last.end) else end
+
+    def _chain_around(self, backup: RestorableData) -> LogChain | None:
+        """Return the chain that has passed an extra backup of some databases without making it a base."""
+        snapshot = backup.entry.snapshot
+        if not is_extra(backup.entry, self._matching):
+            return None
+        for chain in self._holdings.chains:
+            spans_it = chain.named_bases[-1].time <= snapshot.time and not chain.precedes(snapshot)
+            if spans_it and chain.is_of(snapshot.identifiers) and not self._is_of_other_branch(chain, backup):
+                return chain
+        return None
 
     def _last_chain_before(self, backup: RestorableData) -> LogChain | None:
         """Return the newest chain of the backup's cluster that has ended before the backup."""

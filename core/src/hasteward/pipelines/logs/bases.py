@@ -77,6 +77,7 @@ class BaseSearch:
         if verdict is None:
             unseen = _newer_than(self.backups, {chain.last.seen})
             candidates = [entry for entry in candidates if entry in unseen and not self._is_extra(entry)]
+            candidates.sort(key=lambda entry: bool(Selection.of(entry.snapshot.selection).databases))
         elif not verdict.has_data and chain.last_snapshot.time <= self.context.clock.now():
             # An earlier backup may fit what is left of the log. Its chain would hide the lost transactions.
             candidates = [entry for entry in candidates if made_at(entry.snapshot) > last_run]

@@ -55,6 +55,14 @@ def _has_same_transactions(backup: Snapshot, end: RestorableData) -> bool:
     return bool(saved and logged and logged.position and saved.has_reached(logged))
 
 
+def _is_in_log(backup: Snapshot, end: RestorableData) -> bool:
+    """Return whether there is evidence that a backup's position is one in this log, and not in another's."""
+    if end.chain and end.chain.base_of(backup):
+        return True
+    server = Identity(end.state.identifiers, boot=end.state.boot)
+    return is_saved_server(DataState.of_backup(backup), server)
+
+
 def _has_later_commits(history: ClusterHistory, logs: LaterLogs, look: Identity | None) -> bool:
     end = logs.end
     is_empty = look is not None and look.empty
@@ -66,12 +74,13 @@ def _has_later_commits(history: ClusterHistory, logs: LaterLogs, look: Identity 
     may_go_on = bool(look and end.chain and end.chain.is_of(look.identifiers) and not end.chain.own_break)
     chain = replace(route.saved_chains[0], may_go_on=may_go_on)
     snapshot = logs.backup.snapshot
-    is_own = is_same_server(snapshot.identifiers, end.state.identifiers)
-    precedes_break = is_own and snapshot.time < chain.since
+    precedes_break = (
+        is_same_server(snapshot.identifiers, end.state.identifiers) and snapshot.time < chain.since
+    )
     if not precedes_break and _has_same_transactions(snapshot, end):
         return False
     backup = None
-    if is_own and not precedes_break:
+    if _is_in_log(snapshot, end) and not precedes_break:
         manifest = partial(manifest_of, history.repository, logs.backup)
         backup = StoredSections(history.context, history.repository, snapshot, manifest)
     return history.engine.hooks.later_commits(
