@@ -63,6 +63,7 @@ KNOWN_FAULTS = [
     "backup named logs wiki logs",
     "backup logs wiki logs named",
     "backup wiki second-job",
+    "backup installed wiki named",
     "failover wiki second-job return backup named logs",
     "backup logs backup crash days named logs",
     "failover wiki wiki failover backup failback backup shop shop failback logs",

@@ -276,6 +276,10 @@ class _Search:
         if not missing or taken.snapshot.empty:
             return list(missing)
         if fuller:
+            is_own = fuller.snapshot.tags.identity == taken.snapshot.tags.identity
+            older, state = self._timeline.backup_data(fuller), self._timeline.backup_data(taken).state
+            if not (is_own or self._timeline.is_carried_into(older, state)):
+                return list(missing)
             absent = set(lacking_in_both(fuller, taken.snapshot, self._wanted))
         else:
             # `_other_series` names the databases of other backups, if they are known.

@@ -46,7 +46,7 @@ def test_logs_that_start_from_a_backup_by_name_bring_back_a_later_database() -> 
 def test_the_plan_shows_the_last_transaction_that_is_kept_without_its_values() -> None:
     with logged_site("--binlog-format=ROW") as site:
         site.said("backup")
-        site.sql("UPDATE a.t SET x = 'canary' WHERE n = 1")
+        site.sql("UPDATE a.t SET x = 'canary 2' WHERE n = 1")
         update = site.gtid
 
         text = site.said("restore", "--at", moment(), "--dry-run")
