@@ -436,6 +436,27 @@ def test_tables_whose_rows_cannot_be_read_do_not_stop_the_others(shop: Shop) -> 
     }
 
 
+def test_rows_come_back_with_their_missing_large_objects_unless_they_are_struck_out(shop: Shop) -> None:
+    shop.create("""
+        CREATE TABLE files (id int PRIMARY KEY, body oid, pages oid[]);
+        INSERT INTO files VALUES (1, lo_from_bytea(101, 'one'), ARRAY[lo_from_bytea(102, '')]),
+          (2, lo_from_bytea(103, 'struck'), NULL), (3, lo_from_bytea(104, 'old'), NULL);
+        GRANT SELECT ON LARGE OBJECT 101 TO PUBLIC;
+    """)
+    owners = "SELECT oid, lomowner::regrole, lomacl FROM pg_largeobject_metadata WHERE oid <> 103 ORDER BY 1"
+    before, backup = shop.sql(owners), shop.backup()
+    shop.sql(
+        "DELETE FROM files; SELECT lo_unlink(101), lo_unlink(102), lo_unlink(103), lo_put(104, 0, 'new')"
+    )
+    shop.compare(backup)
+    shop.edit("('2', '103', NULL),\n", "")
+
+    shop.apply()
+
+    contents = "SELECT oid, encode(lo_get(oid), 'escape') FROM pg_largeobject_metadata ORDER BY 1"
+    assert (shop.sql(contents).split(), shop.sql(owners)) == (["101|one", "102|", "104|new"], before)
+
+
 def test_two_snapshots_need_no_server_and_the_shown_command_applies_the_file(shop: Shop) -> None:
     shop.create(ORDERS)
     before, backup = shop.rows(), shop.backup()

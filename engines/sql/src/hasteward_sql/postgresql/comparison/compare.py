@@ -43,7 +43,7 @@ def compare_with_live(
     """Compare the rows of a snapshot with a fresh dump of the database in `server`."""
     database = options.database
     look = read_look(context, server.login)
-    dialect = PostgresDialect(database, server.login, look)
+    dialect = PostgresDialect(database, server.login, look, snapshot)
     dialect.sections(snapshot.manifest)  # raises early if the snapshot lacks the database
     server_globals = read_globals(context, server.login)
     choice = choose_databases(server_globals).only([database])
@@ -85,7 +85,7 @@ def compare_snapshots(
     """
     newer = options.against or snapshot
     compared = ServerLook(newer.manifest.member, newer.manifest.identity)
-    dialect = PostgresDialect(options.database, login, compared)
+    dialect = PostgresDialect(options.database, login, compared, snapshot)
     return compare_rows(context, dialect, snapshot, options, _no_live_dump)
 
 

@@ -6,7 +6,7 @@ import re
 import shlex
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from hasteward import InvalidInput, Manifest, RestoreOptions, ServerLook
+from hasteward import InvalidInput, Manifest, RestoreOptions, RestoreSource, ServerLook
 from hasteward_sql.comparison.dialect import DumpReader, Script, TakeRows
 from hasteward_sql.comparison.tables import Column, TableName
 from hasteward_sql.postgresql.collect.client import Login
@@ -21,12 +21,20 @@ from hasteward_sql.postgresql.restore.rows.values import keeps_values
 class PostgresDialect:
     """The PostgreSQL-specific part of one comparison of the rows in a database."""
 
-    def __init__(self, database: str, login: Login | None = None, compared: ServerLook | None = None) -> None:
+    def __init__(
+        self,
+        database: str,
+        login: Login | None = None,
+        compared: ServerLook | None = None,
+        snapshot: RestoreSource | None = None,
+    ) -> None:
         """Prepare to compare `database`. `login` only appears in the command that is shown to the user.
 
-        `compared` is the server that the script is meant for, as far as it is known.
+        `compared` is the server that the script is meant for, as far as it is known. The script takes large
+        objects from the `snapshot`.
         """
         self._compared = compared
+        self._snapshot = snapshot
         self._database = database
         self._login = login
         #: the first has read the snapshot, and the last what it is compared with
@@ -90,7 +98,10 @@ class PostgresDialect:
         snapshot, newer = self._readers[0], self._readers[-1]
         # The live server has the newer locale under this name. If the two differ, no money is put back.
         locale = (newer.locale or snapshot.locale) if snapshot.has_money else ""
-        return map(str.encode, write_script(script, newer.encoding, self._compared, money_locale=locale))
+        texts = write_script(
+            script, newer.encoding, self._compared, money_locale=locale, snapshot=self._snapshot
+        )
+        return map(str.encode, texts)
 
     def literals(self, table: TableName, columns: Sequence[str], values: Sequence[bytes]) -> bytes:  # noqa: ARG002 - every type is written as a string
         """Return the `values` of a row as SQL literals on one line."""

@@ -13,12 +13,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from importlib.resources import files
 
-from hasteward import ServerLook
+from hasteward import RestoreSource, ServerLook
 from hasteward_sql.comparison.dialect import Script, TableScript, UpdateGroup
 from hasteward_sql.comparison.tables import NULL
 from hasteward_sql.postgresql import sequences
+from hasteward_sql.postgresql.comparison import large_objects
 from hasteward_sql.postgresql.comparison.server_checks import check_server
 from hasteward_sql.postgresql.facts.encoding import codec_of, decoded
+from hasteward_sql.postgresql.facts.table.large_objects import numbers_in, refers
 from hasteward_sql.postgresql.restore.rows.values import unescaped
 
 #: The server needs many times the size of a statement in memory.
@@ -142,12 +144,18 @@ class _Literals:
 
 
 def write_script(
-    script: Script, encoding: str, compared: ServerLook | None = None, *, money_locale: str = ""
+    script: Script,
+    encoding: str,
+    compared: ServerLook | None = None,
+    *,
+    money_locale: str = "",
+    snapshot: RestoreSource | None = None,
 ) -> Iterator[str]:
     """Yield the psql script in pieces. `encoding` is the encoding of the database that it will change.
 
     `compared` is the server that the script is meant for, as far as it is known. `money_locale` is the
-    ``lc_monetary`` in which the rows spell amounts of money, or "" if they have none.
+    ``lc_monetary`` in which the rows spell amounts of money, or "" if they have none. The large objects of
+    the rows are read from the `snapshot`.
     """
     header = "".join(map(_comment, script.comments))
     steps = _steps(script.tables)
@@ -170,6 +178,9 @@ def write_script(
     for step in steps:
         yield _heading(step)
         yield from _staging_inserts(step, _row_lines(step, literals))
+    if snapshot:
+        references = [column for step in steps for column in _references(step)]
+        yield from large_objects.creation(snapshot, script.database, references, literals.text)
     yield _read_sql_file("prepare.sql")
     yield sequences.for_staged_rows()
     yield _read_sql_file("apply.sql")
@@ -205,6 +216,22 @@ def _steps(tables: Sequence[TableScript]) -> list[_Step]:
             steps.append(_Step(len(steps) + 1, batch, table, group))
             is_batch_open = last_parent >= position
     return steps
+
+
+def _references(step: _Step) -> Iterator[large_objects.References]:
+    """Yield the references to large objects in each column that `step` writes."""
+    types = {column.name: column.type for column in step.table.columns}
+    for position, name in enumerate(step.restored or step.columns):
+        if not refers(types[name]):
+            continue
+        if step.group:
+            values = (update.restored[position] for update in step.group.rows())
+        else:
+            values = (insert.values[position] for insert in step.table.inserts())
+        numbers = {number for value in values for number in numbers_in(value)}
+        place = position + 1 + (len(step.columns) if step.group else 0)
+        staged = f"SELECT c{place}::text FROM pg_temp.hasteward_step_{step.number}"  # noqa: S608  numbers
+        yield large_objects.References(numbers, staged)
 
 
 def _declaration(step: _Step, literals: _Literals) -> str:

@@ -9,8 +9,10 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 from typing import Final
 
+from hasteward_sql.postgresql.facts.rights import Action, Right, rights_in
 from hasteward_sql.postgresql.facts.statements import END_OF_ROWS, QUALIFIED, Chunks, Part, parts, unquoted
 from hasteward_sql.postgresql.facts.table.definition import TableDefinition, with_tables
 from hasteward_sql.postgresql.facts.table.names import DOTTED
@@ -21,6 +23,7 @@ _DOMAIN = re.compile(rf"CREATE DOMAIN ({DOTTED}) AS ({DOTTED}|\w+)")
 _COPIED_COLUMNS = re.compile(rb"COPY %s (.*)FROM stdin;\n" % QUALIFIED, re.DOTALL)
 #: in a value such as ``16401`` or ``[0:1]={16401,NULL}``, whose bounds are no objects
 _NUMBER = re.compile(rb"(?<![-\[:\d])\d+(?![\]:\d])")
+_TARGET = re.compile(r"LARGE OBJECT (\d+)")
 _OPEN = re.compile(rb"SELECT pg_catalog\.lo_open\('(\d+)', ")
 _WRITE = re.compile(rb"SELECT pg_catalog\.lowrite\(0, E?'\\+x([0-9a-f]*)'\);\n")
 
@@ -51,18 +54,24 @@ class ContentDigest:
         return hashlib.sha256(self._blocks + self._block.digest()).hexdigest()
 
 
+def refers(kind: str, domains: Collection[str] = ()) -> bool:
+    """Return whether the type `kind` is oid, lo, one of the `domains` over these, or an array of such."""
+    element = kind.removesuffix("[]")
+    return element in {"oid", *domains} or element.endswith(".lo")
+
+
+def numbers_in(value: bytes) -> Iterator[int]:
+    """Return the numbers in a `value` of a type that `refers` to large objects, as COPY writes it."""
+    return map(int, _NUMBER.findall(value))
+
+
 def referring_columns(table: TableDefinition) -> list[str]:
-    """Return the columns of type oid or lo, of a domain over these, or of an array of any of them."""
-    domains = {"oid"}
-
-    def refers(kind: str) -> bool:
-        element = kind.removesuffix("[]")
-        return element in domains or element.endswith(".lo")
-
+    """Return the names of the columns that can refer to large objects."""
+    domains: set[str] = set()
     for statement in table.statements:
-        if (domain := _DOMAIN.match(statement.text)) and refers(domain[2]):
+        if (domain := _DOMAIN.match(statement.text)) and refers(domain[2], domains):
             domains.add(domain[1])
-    return [name for name, kind in zip(table.signatures, table.types, strict=True) if refers(kind)]
+    return [name for name, kind in zip(table.signatures, table.types, strict=True) if refers(kind, domains)]
 
 
 def read_references(dump: Chunks, table: TableDefinition) -> dict[int, ContentDigest | None]:
@@ -73,7 +82,7 @@ def read_references(dump: Chunks, table: TableDefinition) -> dict[int, ContentDi
         if positions:
             values = text.split(b"\t")
             for position in positions:
-                references.update(dict.fromkeys(map(int, _NUMBER.findall(values[position]))))
+                references.update(dict.fromkeys(numbers_in(values[position])))
         elif positions is None and (opened := _OPEN.match(text)):
             content = None
             if int(opened[1]) in references:
@@ -107,9 +116,19 @@ def pieces(dump: Chunks, wanted: Collection[int]) -> Iterator[tuple[int, int, by
             continue
         if opened := _OPEN.match(text):
             number, offset = int(opened[1]), 0
+            if number in wanted:
+                yield number, 0, b""  # It may be empty.
         elif number in wanted and (written := _WRITE.fullmatch(text)):
             yield number, offset, written[1]
             offset += len(written[1]) // 2
+
+
+def rights_of(section: Chunks, wanted: Collection[int]) -> Iterator[tuple[int, Right]]:
+    """Yield the owner and the grants of the `wanted` objects in the section ``rights``, by number."""
+    for right in rights_in(section):
+        target = _TARGET.fullmatch(right.target)
+        if target and int(target[1]) in wanted and right.action is not Action.REVOKE:
+            yield int(target[1]), replace(right, grantor="", is_optional=False)
 
 
 def _with_positions(dump: Chunks, table: TableDefinition) -> Iterator[tuple[bytes, list[int] | None]]:

@@ -31,6 +31,7 @@ from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.facts.table.privileges import read_privileges
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, FORMAT
 from hasteward_sql.postgresql.restore.model import ServerSurvey
+from hasteward_sql.postgresql.stored import read_section
 
 _POSTGRES = BUILTIN_DATABASES[0]
 #: Counts that do not make a database worth restoring.
@@ -76,12 +77,12 @@ def has_user_data(source: RestoreSource, database: str, login: Login) -> bool:
     if (counts and not counts.get("tables")) or not source.manifest.section(f"database:{database}"):
         return False
     roles = catalog.get("roles", [])
-    _, dump = next(source.read([f"database:{database}"]))
+    dump = read_section(source, f"database:{database}")
     tables = _without_operators(table_names(dump, entry["encoding"]), [role["name"] for role in roles])
     if login.superuser or not tables or not catalog.get("unseen"):
         return bool(tables)
     superusers = {role["name"] for role in roles if role["superuser"]}
-    _, rights = next(source.read([f"rights:{database}"]))
+    rights = read_section(source, f"rights:{database}")
     return any(table.owner not in superusers for table in read_privileges(rights, tables).values())
 
 

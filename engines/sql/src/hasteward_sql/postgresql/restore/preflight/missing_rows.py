@@ -23,6 +23,7 @@ from hasteward_sql.postgresql.facts.table.definition import table_names
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.names import EXTENSIONS_WITHOUT_USER_DATA
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, LiveDatabase
+from hasteward_sql.postgresql.stored import read_section
 
 #: Whether each table that is unlogged now, or has one of the given names, holds data. Since the backup, an
 #: unlogged table may have been renamed or set to logged.
@@ -54,7 +55,7 @@ def _unlogged_tables(source: RestoreSource, item: DatabaseRestore) -> Sequence[s
     """Return the unlogged tables whose rows the dump lacks. Older manifests of a standby do not list them."""
     if "unlogged" in item.entry or not is_from_standby(source.manifest) or not item.may_have("tables"):
         return list(item.entry.get("unlogged", ()))
-    _, dump = next(source.read([item.section.key]))
+    dump = read_section(source, item.section.key)
     return [str(table) for table in table_names(dump, item.entry["encoding"], unlogged=True)]
 
 

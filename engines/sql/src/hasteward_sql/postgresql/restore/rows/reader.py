@@ -42,7 +42,7 @@ _NOT_DUMPED = TableNote("rows.extension", "it belongs to an extension, and pg_du
 _OF_EXTENSION = TableNote("rows.extension", "it belongs to an extension, so the dump lacks its definition")
 _NOT_ROWS = TableNote(
     "rows.large_objects",
-    "large objects are neither compared nor put back; `restore --table --as` brings back those of a table",
+    "large objects are not compared; those of the rows that are put back are created if they are missing",
 )
 
 

@@ -11,7 +11,6 @@ The objects wait in a staging schema, and are created in the transaction that ma
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -21,7 +20,7 @@ from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import encoded
 from hasteward_sql.postgresql.facts.excluded_rows import LARGE_OBJECTS, shown
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
-from hasteward_sql.postgresql.facts.rights import Action, rights_in
+from hasteward_sql.postgresql.facts.rights import Action
 from hasteward_sql.postgresql.facts.statements import END_OF_ROWS, Chunks
 from hasteward_sql.postgresql.facts.table.definition import TableDefinition
 from hasteward_sql.postgresql.facts.table.large_objects import (
@@ -30,9 +29,11 @@ from hasteward_sql.postgresql.facts.table.large_objects import (
     pieces,
     read_references,
     referring_columns,
+    rights_of,
     with_numbers,
 )
 from hasteward_sql.postgresql.names import NEW_PREFIX
+from hasteward_sql.postgresql.stored import read_section
 
 #: For each of the given objects that exists, whether it has this digest. What we may not read has not.
 _COMPARE = f"""
@@ -75,7 +76,6 @@ BEGIN
     WHERE is_missing;
 END
 """
-_TARGET = re.compile(r"LARGE OBJECT (\d+)")
 #: One query compares at most this many blocks.
 _BATCH_BLOCKS = 2000
 _BATCH_SECONDS = 300
@@ -170,7 +170,7 @@ def plan_large_objects(
     has_none = (entry["counts"] or {}).get("large_objects") == 0 and not is_unread
     if has_none or not referring_columns(table):
         return LargeObjects()
-    _, dump = next(source.read([f"database:{database}"]))
+    dump = read_section(source, f"database:{database}")
     references = read_references(dump, table)
     if is_unread:
         return LargeObjects(lacks=_unread_lacks(context, login, database, references))
@@ -182,17 +182,14 @@ def plan_large_objects(
     acts_as = query(context, login, _ROLES, database=database)
     owners = dict.fromkeys(contents, table_owner)
     grants: dict[int, str] = defaultdict(str)
-    _, rights = next(source.read([f"rights:{database}"]))
-    for right in rights_in(rights):
-        target = _TARGET.fullmatch(right.target)
-        if target is None or int(target[1]) not in contents:
-            continue
-        number, role = int(target[1]), right.roles[0]
+    rights = read_section(source, f"rights:{database}")
+    for number, right in rights_of(rights, contents):
+        role = right.roles[0]
         if right.action is Action.OWN and keep_owners and acts_as.get(role):
             owners[number] = role
         elif right.action is Action.GRANT and (not role or role in acts_as):
             now = f"LARGE OBJECT {new_numbers.get(number, number)}"
-            grants[number] += replace(right, target=now, grantor="", is_optional=False).sql.removesuffix("\n")
+            grants[number] += replace(right, target=now).sql.removesuffix("\n")
     sizes = {number: content.size for number, content in contents.items()}
     return LargeObjects(sizes, contents.keys() - is_same.keys(), new_numbers, owners, grants)
 

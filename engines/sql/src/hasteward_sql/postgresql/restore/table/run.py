@@ -163,7 +163,6 @@ def restore_table(
     if owner:
         dumped = _given_to(owner, dumped, manifest, database)
     work = _prepare(context, destination, source, dumped, options)
-    work = _with_large_objects(context, destination.login, source, work, options)
     parent_doubts = doubts_of_parents(context, destination.login, database, dumped.whole, source)
     notes = [*notes_for(()), *parent_doubts.notes, *printable(work.notes)]
     if owner and dumped.whole and not work.replacement:
@@ -326,6 +325,31 @@ def _prepare(
     dumped: DumpedTable,
     options: RestoreOptions,
 ) -> _TableWork:
+    """Describe the work of restoring the table, with the large objects that its rows refer to."""
+    work = _prepare_rows(context, destination, source, dumped, options)
+    login = destination.login
+    build = work.build
+    database = options.databases[0]
+    objects = plan_large_objects(
+        context, login, source, database, build.table, table_owner=build.owner, keep_owners=not options.owner
+    )
+    return replace(
+        work,
+        build=replace(build, large_objects=objects),
+        steps=[*work.steps, *objects.steps()],
+        # They are written twice: into their staging schema, and from there.
+        size=work.size + 2 * objects.size,
+        lacks=(*work.lacks, *objects.lacks),
+    )
+
+
+def _prepare_rows(
+    context: EngineContext,
+    destination: Destination,
+    source: RestoreSource,
+    dumped: DumpedTable,
+    options: RestoreOptions,
+) -> _TableWork:
     """Decide whether the restore replaces a live table's rows or adds a table, and describe that work."""
     database = options.databases[0]
     login = destination.login
@@ -364,25 +388,6 @@ def _prepare(
         ),
         locks=TableLocks(context, login, database, build.links),
         size=table.size,
-    )
-
-
-def _with_large_objects(
-    context: EngineContext, login: Login, source: RestoreSource, work: _TableWork, options: RestoreOptions
-) -> _TableWork:
-    """Return `work` with the large objects that the table's rows refer to."""
-    build = work.build
-    database = options.databases[0]
-    objects = plan_large_objects(
-        context, login, source, database, build.table, table_owner=build.owner, keep_owners=not options.owner
-    )
-    return replace(
-        work,
-        build=replace(build, large_objects=objects),
-        steps=[*work.steps, *objects.steps()],
-        # They are written twice: into their staging schema, and from there.
-        size=work.size + 2 * objects.size,
-        lacks=(*work.lacks, *objects.lacks),
     )
 
 
