@@ -212,7 +212,7 @@ def _compare(
     for number, content in contents.items():
         batches[blocks // _BATCH_BLOCKS].append(f"({number}, {content.size}, '{content.hexdigest()}')")
         blocks += content.size // BLOCK_BYTES + 1
-    is_same = {}
+    is_same: dict[int, bool] = {}
     for rows in batches.values():
         sql = _COMPARE.format(", ".join(rows))
         answer = query(context, login, sql, database=database, seconds=_BATCH_SECONDS)
