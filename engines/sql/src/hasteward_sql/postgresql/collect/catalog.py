@@ -13,6 +13,7 @@ from typing import Any
 
 from hasteward import Algorithm, EngineContext, RunFailed
 from hasteward_sql.postgresql.collect.client import Login, Query, ask, decode, json_query, query, query_all
+from hasteward_sql.postgresql.facts.address import ADDRESS
 from hasteward_sql.postgresql.facts.configuration import RECORDED_SETTINGS
 from hasteward_sql.postgresql.facts.marks import RECORDS
 from hasteward_sql.postgresql.names import AIDS_SCHEMA, LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX
@@ -58,7 +59,7 @@ SELECT json_build_object(
     WHERE r.rolname !~ '^(pg_|{LOAD_ROLE_PREFIX})'),
  'superuser', (SELECT rolname FROM pg_authid WHERE oid = 10),
  'settings', (SELECT s.setconfig FROM pg_db_role_setting s WHERE s.setrole = 0 AND s.setdatabase = 0),
- 'configuration', {CONFIGURATION}, 'records', {RECORDS},
+ 'configuration', {CONFIGURATION}, 'records', {RECORDS}, 'address', {ADDRESS},
  'keywords', array(SELECT word FROM pg_get_keywords() WHERE catcode <> 'U'),
  'memberships', (SELECT coalesce(json_agg(to_jsonb(m) || jsonb_build_object('role', g.rolname,
     'member_name', u.rolname, 'grantor_name', b.rolname) ORDER BY g.rolname, u.rolname, b.rolname), '[]')
@@ -220,6 +221,8 @@ class ServerGlobals:
     keywords: frozenset[str] = frozenset()
     #: whether the login could read the passwords of `roles`
     has_passwords: bool = True
+    #: the settings that say where the server listens
+    address: Mapping[str, str] = field(default_factory=dict)
 
 
 def read_globals(context: EngineContext, login: Login) -> ServerGlobals:
@@ -248,6 +251,7 @@ def read_globals(context: EngineContext, login: Login) -> ServerGlobals:
         records=tuple(document.get("records", ())),
         keywords=frozenset(document.get("keywords", ())),
         has_passwords=has_passwords,
+        address=document.get("address") or {},
     )
 
 

@@ -7,7 +7,7 @@ them. pg_dump doubles a quote inside a string and never escapes it with a backsl
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum, auto
 from typing import Final
 
@@ -16,6 +16,12 @@ from hasteward import Unproven
 Chunks = Iterable[bytes | memoryview]
 #: returns what takes the place of a statement
 Edit = Callable[[bytes], bytes]
+#: the values of a row by column, as COPY writes them
+Row = dict[str, bytes]
+#: changes a row in place
+RowEdit = Callable[[Row], None]
+#: returns the edit for the rows of a table, given its name in the dump; None if they pass unchanged
+RowEdits = Callable[[bytes], RowEdit | None]
 
 #: an identifier, and one with its schema
 NAME: Final = rb'(?:"(?:[^"]|"")*"|[^\s".,();]+)'
@@ -28,6 +34,7 @@ CALL: Final = re.compile(rb"\.%s\(|OPERATOR\(" % NAME)
 END_OF_ROWS: Final = b"\\.\n"
 _END = b"\n" + END_OF_ROWS
 _COMMENT_STARTS = (b"--", b"\\", b"\n")
+_COPY = re.compile(rb"COPY (%s) \((.*)\) FROM stdin;\n" % QUALIFIED, re.DOTALL)
 _LINE = re.compile(rb".*\n")
 #: most statements have no quotes, and so need not be read line by line
 _PLAIN_STATEMENT = re.compile(rb"""[^'"$;]*;\n""")
@@ -149,9 +156,65 @@ def parts(chunks: Chunks) -> Iterator[tuple[Part, bytes]]:
     yield from splitter.end()
 
 
-def edited(chunks: Chunks, edit: Edit) -> Iterator[bytes]:
-    """Yield the dump with `edit` applied to each statement. Comments and rows pass unchanged."""
-    return (edit(text) if part is Part.STATEMENT else text for part, text in parts(chunks))
+def edited(chunks: Chunks, edit: Edit, rows: RowEdits | None = None) -> Iterator[bytes]:
+    """Yield the dump with `edit` applied to each statement, and `rows` to rows. Comments pass unchanged."""
+    editor: _RowEditor | None = None
+    for part, text in parts(chunks):
+        if part is Part.STATEMENT:
+            editor = _RowEditor.after(text, rows) if rows else None
+            yield edit(text)
+        elif part is Part.ROWS and editor:
+            yield editor.feed(text)
+        else:
+            yield text
+
+
+def all_row_edits(choices: Sequence[RowEdits]) -> RowEdits | None:
+    """Return what applies all `choices` to a row in turn; None if there are none."""
+
+    def choose(table: bytes) -> RowEdit | None:
+        edits = [edit for choice in choices if (edit := choice(table))]
+
+        def apply_edits(row: Row) -> None:
+            for edit in edits:
+                edit(row)
+
+        return apply_edits if edits else None
+
+    return choose if choices else None
+
+
+class _RowEditor:
+    """Applies an edit to the rows of one COPY, which arrive in chunks that may end anywhere."""
+
+    def __init__(self, columns: Sequence[str], edit: RowEdit) -> None:
+        self._columns = columns
+        self._edit = edit
+        self._unfinished = b""
+
+    @classmethod
+    def after(cls, statement: bytes, rows: RowEdits) -> _RowEditor | None:
+        """Return the editor for the rows that follow `statement`; None if there are none to change."""
+        copy = _COPY.fullmatch(statement)
+        edit = rows(copy[1]) if copy else None
+        if copy is None or edit is None:
+            return None
+        return cls([name.decode("latin-1") for name in unquoted(copy[2])], edit)
+
+    def feed(self, chunk: bytes) -> bytes:
+        """Return the edited rows that `chunk` completes."""
+        *lines, self._unfinished = (self._unfinished + chunk).split(b"\n")
+        return b"".join(self._edited(line) + b"\n" for line in lines)
+
+    def _edited(self, line: bytes) -> bytes:
+        if line + b"\n" == END_OF_ROWS:
+            return line
+        values = line.split(b"\t")
+        if len(values) != len(self._columns):
+            raise Unproven("a row of the dump does not fit the columns of its table", code="proof.section")
+        row = dict(zip(self._columns, values, strict=True))
+        self._edit(row)
+        return b"\t".join(row.values())
 
 
 def unquoted(names: bytes) -> tuple[bytes, ...]:

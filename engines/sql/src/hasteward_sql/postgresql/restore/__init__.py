@@ -73,6 +73,7 @@ from hasteward_sql.postgresql.restore.preflight.builtin_databases import select_
 from hasteward_sql.postgresql.restore.preflight.lost_access import AccessCheck, Incoming, check_restore
 from hasteward_sql.postgresql.restore.preflight.missing_rows import missing_rows
 from hasteward_sql.postgresql.restore.preflight.new_owner import check_owner, reowned, settings_to_keep
+from hasteward_sql.postgresql.restore.preflight.own_server import with_move
 from hasteward_sql.postgresql.restore.preflight.roles import plan_roles
 from hasteward_sql.postgresql.restore.preflight.selection import expected_counts
 from hasteward_sql.postgresql.restore.preflight.upgrade import for_newer_version
@@ -199,13 +200,14 @@ def prepare(
         _build_item(context, manifest, server, options, name, number=number)
         for number, name in enumerate(wanted, 1)
     )
+    items = with_move(context, destination, server, manifest, items)
     # None, unless the login cannot swap databases and has to fill an empty live database in place.
     empty = database_to_fill(context, destination.login, server, items)
     if options.rename and items[0].live and not items[0].live.incomplete and not empty:
         raise name_taken(f"{destination.texts.whole} has a database {options.rename} already")
 
     names = [item.name for item in items]
-    notes = [*notes_for(names), *copies.notes(items), *background_workers.notes(items), *server.replica_notes]
+    notes = [*notes_for(names), *background_workers.notes(items), *server.replica_notes]
     notes += _load_notes(manifest, items)
     role_plan = plan_roles(context, destination, server, source, options, databases=wanted)
     new_roles = role_plan.new
@@ -216,6 +218,7 @@ def prepare(
     for item in () if destination.disposable else items:
         lacks += missing_rows(context, destination.login, source, item)
     notes += check_needs(destination, server, items, options)
+    notes += copies.notes(items, destination.login, force=options.force)
     notes += check_capacity(items, server.wal_growth)
 
     setting_statements, server_notes = server_setting_statements(
@@ -515,6 +518,8 @@ def _build_item(
     for row in entry["settings"]:
         supported = [setting for setting in row["config"] if server.parameters.accepts(setting)]
         settings.append({**row, "config": supported})
+    if options.is_copy:
+        settings = copies.settings_without_passwords(settings)
     return DatabaseRestore(
         name=options.rename or name,
         new_name=f"{NEW_PREFIX}{context.run.job}_{number}",

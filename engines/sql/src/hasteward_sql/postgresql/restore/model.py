@@ -8,6 +8,7 @@ from typing import Any
 
 from hasteward import AccessVerdict, Algorithm, ClusterRef, EngineContext, Plan, Section, ServerShare
 from hasteward_sql.postgresql.collect.client import Login
+from hasteward_sql.postgresql.facts.address import Address, Move
 from hasteward_sql.postgresql.facts.marks import RECORD_IN, AddedTable, RestoreRecord, has_our_name, read_mark
 from hasteward_sql.postgresql.facts.parameters import KnownParameters
 from hasteward_sql.postgresql.facts.quoting import setting_items
@@ -171,6 +172,7 @@ class ServerSurvey:
     has_replicas: bool = False
     #: The part of the server that is the cluster's.
     share: ServerShare = field(default_factory=ServerShare)
+    address: Address = field(default_factory=Address)
 
     @property
     def record(self) -> RestoreRecord:
@@ -200,6 +202,8 @@ class DatabaseRestore:
     subscribes: bool = False
     #: Whether `live` is set aside before the load.
     vacates: bool = False
+    #: Set if its jobs or foreign servers may name their own server under an address that has changed.
+    move: Move | None = None
 
     @property
     def subscriptions(self) -> list[str]:

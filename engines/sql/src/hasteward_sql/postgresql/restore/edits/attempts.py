@@ -21,6 +21,8 @@ class Notes(StrEnum):
     WARNINGS = "hasteward.notes"
     #: See `skipped_objects`.
     SKIPS = "hasteward.skips"
+    #: The materialized views of a copy that read what is switched off.
+    OFF = "hasteward.off"
 
     @property
     def sql(self) -> str:

@@ -17,7 +17,7 @@ from hasteward_sql.load_order import LoadOrder, Locks
 from hasteward_sql.postgresql.facts import spans as cuts
 from hasteward_sql.postgresql.facts.load_steps import LockFinder, Step, load_steps
 from hasteward_sql.postgresql.facts.spans import FOREIGN_KEY, Span, SpanKind
-from hasteward_sql.postgresql.facts.statements import END_OF_ROWS, Chunks, Edit, edited
+from hasteward_sql.postgresql.facts.statements import END_OF_ROWS, Chunks, Edit, RowEdits, edited
 from hasteward_sql.postgresql.restore.scripts.replay import ReplayedSection, unwrapped
 
 #: Up to this size a stream is kept in memory, and starts and ends sooner.
@@ -60,6 +60,10 @@ class Database(Protocol):
         """The function that rewrites each statement of the dump; None if the dump is sent unchanged."""
 
     @property
+    def row_edits(self) -> RowEdits | None:
+        """What rewrites the rows of some tables; None if nothing does. If it is set, `edit` is too."""
+
+    @property
     def resumed(self) -> bytes:
         """Statements that put a later session into the state that the first one had at its end."""
 
@@ -80,7 +84,7 @@ def load_whole(
 
     `stored` are the section's bytes. `work` is the estimated effort, for the progress and the stall timeout.
     """
-    content = ReplayedSection(stored, section, database.edit)
+    content = ReplayedSection(stored, section, database.edit, database.row_edits)
 
     def run(feed: Feed) -> None:
         """Replay the chunks from `feed` in one session, and report the progress."""
@@ -248,7 +252,7 @@ class ParallelLoad:
     def _edited(self, chunks: Chunks) -> Chunks:
         """Apply the database's statement edit to `chunks`, if it has one."""
         edit = self._database.edit
-        return edited(chunks, edit) if edit else chunks
+        return edited(chunks, edit, self._database.row_edits) if edit else chunks
 
     def _start_statements(self, step: Step) -> None:
         """Schedule one session for statements that must run in order."""
@@ -355,7 +359,10 @@ class ParallelLoad:
 
         def run(feed: Feed) -> None:
             """Load blocks of rows from the shared `feed` in one session."""
-            stream = _with_progress(workers, _script_of_blocks(opening, feed))
+            script: Chunks = _script_of_blocks(opening, feed)
+            if row_edits := self._database.row_edits:
+                script = edited(script, bytes, row_edits)
+            stream = _with_progress(workers, script)
             self._database.replay(SessionInput(stream, 0, short=length <= _SHORT_BYTES, only_rows=True))
 
         with workers.feed() as feed:

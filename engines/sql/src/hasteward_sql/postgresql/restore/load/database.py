@@ -46,13 +46,15 @@ from hasteward_sql.postgresql.facts.money import read_as_dumped
 from hasteward_sql.postgresql.facts.obstacles import beyond_load_role
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
 from hasteward_sql.postgresql.facts.quoting import connect
-from hasteward_sql.postgresql.facts.statements import Edit, edited
+from hasteward_sql.postgresql.facts.statements import Edit, RowEdits, all_row_edits, edited
 from hasteward_sql.postgresql.facts.table.links import links_in
 from hasteward_sql.postgresql.facts.upgrade import Upgrade, lost_privileges
-from hasteward_sql.postgresql.names import AIDS_TRIGGER, CRON
+from hasteward_sql.postgresql.names import AIDS_TRIGGER
 from hasteward_sql.postgresql.restore.edits import attempts
 from hasteward_sql.postgresql.restore.edits.failed_object import ObjectLines
 from hasteward_sql.postgresql.restore.edits.function_settings import FunctionSettings
+from hasteward_sql.postgresql.restore.edits.inert_copy import InertCopy
+from hasteward_sql.postgresql.restore.edits.own_server import OwnServer
 from hasteward_sql.postgresql.restore.edits.postponed_checks import PostponedChecks
 from hasteward_sql.postgresql.restore.edits.publications import Publications
 from hasteward_sql.postgresql.restore.edits.skipped_objects import ObjectSkipper
@@ -99,6 +101,11 @@ _NEVER_SKIPPED = (
     "only indexes, constraints and views are skipped, and no table, function, trigger or policy that needs"
     " them; --table restores the tables one by one"
 )
+_ANALYZE_LOCAL_TABLES = """
+SELECT pg_catalog.format('ANALYZE %s', c.oid::pg_catalog.regclass) FROM pg_catalog.pg_class c
+ WHERE relkind IN ('r', 'p', 'm') AND NOT relisshared AND pg_catalog.pg_has_role(relowner, 'USAGE')
+ AND NOT (relhassubclass AND EXISTS (SELECT FROM pg_catalog.pg_foreign_table)) \\gexec
+"""
 _NO_FINDINGS = {"checked": 0, "views": 0}
 
 
@@ -157,6 +164,15 @@ class DatabaseLoader:
         self._tablespaces = [name for name in target.tablespaces if name != item.entry["tablespace"]]
         self._publications = Publications()
         self._notes: list[str] = []
+        self._own_server = OwnServer(item.move) if item.move else None
+        self._inert = None
+        #: The lines about what is off in a copy, besides those of `_inert`.
+        self._off: list[str] = []
+        if item.copy:
+            self._inert = InertCopy(
+                item.name, dumped_as=item.dumped_as, encoding=item.entry["encoding"], job=context.run.job
+            )
+            self._off = copies.start_settings(item)
         self._skipping = ObjectSkipper(item.name, item.entry["encoding"], leave_out=target.leave_out)
         #: The sections that follow the content (``sequences`` and ``rights``), by kind.
         self.sections: dict[str, bytes] = {}
@@ -167,11 +183,25 @@ class DatabaseLoader:
         self.begun = False
         #: The line in the result that says how the loaded database compares with the dump.
         self.check = ""
-        self.switched_off: list[str] = []
         #: A line for each sequence that was behind its rows.
         self.advanced: list[str] = []
         self.skipped: list[SkippedObject] = []
         self.lacks: list[Lack] = []
+
+    @property
+    def switched_off(self) -> list[str]:
+        """The result's line for each thing that is off in a copy, with the way to switch it on."""
+        return [*self._inert.lines, *self._off] if self._inert else []
+
+    @property
+    def aimed(self) -> list[str]:
+        """The result's line for each thing that was aimed at the dumped server, and now is at this one."""
+        return [f"{self.name}: {line}" for line in self._own_server.changes] if self._own_server else []
+
+    @cached_property
+    def row_edits(self) -> RowEdits | None:
+        """What rewrites the rows of schedulers' tables; None if all rows are sent unchanged."""
+        return all_row_edits([edit.rows for edit in (self._own_server, self._inert) if edit])
 
     @cached_property
     def edit(self) -> Edit | None:
@@ -212,6 +242,7 @@ class DatabaseLoader:
     def _edits(self) -> Iterator[Edit]:
         """Yield the edits that the statements of this dump need, in the order in which they apply."""
         entry = self.item.entry
+        yield from filter(None, (self._own_server, self._inert))
         if policies := entry.get("policies"):  # rewritten for --owner
             replacements = {encoded(dumped): encoded(changed) for dumped, changed in policies.items()}
             yield lambda statement: replacements.get(statement, statement)
@@ -422,7 +453,7 @@ class DatabaseLoader:
         item = self.item
         context = self._context
         argv = self._replay_command(stream)
-        reports = [self._report_sql.encode()] if self._target.leave_out or self._target.may_skip else []
+        reports = [self._session_report.encode()] if self._session_report else []
         lines = ObjectLines(item.entry["encoding"], skipped=stream.skipped)
         chunks = stream.chunks if stream.only_rows else lines.follow(stream.chunks)
         # A digest that is known in advance was computed with the backup's algorithm.
@@ -526,7 +557,10 @@ class DatabaseLoader:
         role = self.role
         name = self.item.loaded_as
         login = self._destination.login
-        self._switch_off_copy()
+        if item.copy and item.entry["extensions"]:
+            self._off += copies.start_functions(
+                item.name, query(self._context, login, copies.DISABLED, database=name)
+            )
         if findings["checked"]:
             self._run_as_load_role(RUN_CHECKS, f"evaluating the CHECK constraints of {name}")
             for what in printable(query(self._context, login, FINDINGS, database=name))["broken"]:
@@ -557,7 +591,9 @@ class DatabaseLoader:
         pages that ANALYZE writes a second time.
         """
         if self._target.analyse:
-            self._run_as_load_role("ANALYZE;\n", f"analyzing {self.item.loaded_as}")
+            # A copy cannot sample the foreign partitions of a table.
+            script = _ANALYZE_LOCAL_TABLES if self.item.copy else "ANALYZE;\n"
+            self._run_as_load_role(script, f"analyzing {self.item.loaded_as}")
 
     def rights(self, edit: Edit = bytes) -> str:
         """Return the script that sets the sequences, and then restores the owners and privileges.
@@ -622,6 +658,11 @@ class DatabaseLoader:
             script += attempts.report(f"{self.item.new_name} skips", attempts.Notes.SKIPS)
         return script
 
+    @property
+    def _session_report(self) -> str:
+        """The statements that end each session which loads content; "" if it has nothing to report."""
+        return self._report_sql if self._target.leave_out or self._target.may_skip else ""
+
     def _take_report(self, output: str) -> None:
         """Collect advanced sequences and omissions from a session's `output`; warn of lost privileges."""
         self.advanced += [
@@ -664,32 +705,6 @@ class DatabaseLoader:
             self.check = f"{name}: {sum(expected.values())} objects of {len(expected)} kinds, as dumped"
         reporter.emit(StepDone("restore", f"database {name}: loaded, digest verified", routine=True))
 
-    def _switch_off_copy(self) -> None:
-        """Disable the pg_cron jobs and subscriptions of a copy, and record how to enable them again.
-
-        The loading role changes the jobs, because their table may have triggers from the dump.
-        """
-        item = self.item
-        if not item.copy:
-            return
-        context = self._context
-        name = item.loaded_as
-        if item.uses(CRON) and query(context, self._load_login, copies.HAS_JOBS, database=name):
-            jobs = query(context, self._load_login, copies.ACTIVE_JOBS, database=name)
-            self._run_as_load_role(copies.stop_jobs(item), f"switching off the jobs of {item.name}")
-            if jobs:
-                self.switched_off.append(copies.start_jobs(item, jobs))
-        if self.role:  # The loading role cannot have created a subscription.
-            return
-        subscriptions = printable(
-            query(context, self._destination.login, copies.SUBSCRIPTIONS, database=name)
-        )
-        if subscriptions:
-            what = f"switching off the subscriptions of {item.name}"
-            self._run_script(ANY_BYTES + copies.WITHOUT_SLOTS, what, database=name)
-            for subscription in subscriptions:
-                self.switched_off.append(copies.start_subscription(item, subscription, context.run.job))
-
     def _refresh_views(self, rights: str) -> None:
         """Run the script `rights`, which restores the owners, and refresh materialized views as those owners.
 
@@ -708,6 +723,9 @@ class DatabaseLoader:
             try:
                 self._run_as_load_role(refresh([view]), f"the refresh of {shown}")
             except RunFailed as error:
+                if item.copy and copies.needs_what_is_off(error.message):
+                    self._off.append(copies.start_view(item.name, shown))
+                    continue
                 reason = f"the materialized view could not be filled: {reason_in(error.message)}"
                 remedy = f"REFRESH MATERIALIZED VIEW {shown};"
                 self.lacks.append(Lack(LackKind.ROWS, f"{item.name}.{shown}", reason, remedy))

@@ -13,11 +13,19 @@ from typing import Any
 from hasteward import RunFailed
 from hasteward_sql.postgresql.facts.encoding import codec_of, decoded, encoded, printable
 from hasteward_sql.postgresql.facts.errors import sqlstate, what_to_provide
+from hasteward_sql.postgresql.facts.outside import is_wrapper
 from hasteward_sql.postgresql.facts.quoting import do_block, identifier, literal
 from hasteward_sql.postgresql.facts.statements import NAME, Edit, Part, parts, unquoted
-from hasteward_sql.postgresql.restore.edits.attempts import AttemptedContent, procedure
+from hasteward_sql.postgresql.restore.edits.attempts import (
+    AttemptedContent,
+    Notes,
+    parse_report,
+    procedure,
+    report,
+)
 from hasteward_sql.postgresql.restore.edits.search_path import ApplicationPath
 from hasteward_sql.postgresql.restore.load.database import DatabaseLoader
+from hasteward_sql.postgresql.restore.scripts import copies
 from hasteward_sql.postgresql.restore.scripts.databases import (
     create_database,
     disable_encoding_conversion,
@@ -111,6 +119,39 @@ class NonSuperuserLoader(DatabaseLoader):
         yield _tolerate_provider_extensions
         if self._target.leave_out:
             yield self._attempted
+        if self._may_refresh_from_outside:
+            yield copies.attempt_refresh
+
+    @property
+    def _may_refresh_from_outside(self) -> bool:
+        """Whether the dump of a copy may refresh a materialized view from something that is switched off."""
+        reaches_outside = any(is_wrapper(row["name"]) for row in self.item.entry["extensions"])
+        return self.item.copy and reaches_outside and self.item.may_have("materialized_views")
+
+    @property
+    def _session_report(self) -> str:
+        """The usual statements that end a session of the load, and one for the views that stay empty."""
+        return super()._session_report + self._views_report
+
+    @property
+    def _views_report(self) -> str:
+        return report(self._views_tag, Notes.OFF) if self._may_refresh_from_outside else ""
+
+    @property
+    def _views_tag(self) -> str:
+        return f"{self.item.new_name} off"
+
+    def comparison(self) -> str:
+        """Return the usual script. A database that is filled in place has no other end of its session."""
+        return super().comparison() + self._views_report
+
+    def _take_report(self, output: str) -> None:
+        """Collect the usual notes from a session's `output`, and the views that stay empty in a copy."""
+        super()._take_report(output)
+        if f"<{self._views_tag} " in output:
+            self._off += [
+                copies.start_view(self.name, view) for view in parse_report(output, self._views_tag)
+            ]
 
     def create(self, *, rows: bool = True) -> None:  # noqa: ARG002  only a scratch server has no rows
         """Create the empty database."""
@@ -169,11 +210,10 @@ class NonSuperuserLoader(DatabaseLoader):
         return b"".join([*lines, pending_revoke])
 
     def last_steps(self, findings: Mapping[str, Any]) -> str:  # noqa: ARG002  no trigger has found anything
-        """Switch off a copy's jobs and run ANALYZE if needed. Return the script that finishes the database.
+        """Run ANALYZE if needed. Return the script that finishes the database.
 
         The script restores the privileges, compares the object counts, and hands the database to its owner.
         """
-        self._switch_off_copy()
         self._analyse()
         alter = f"ALTER DATABASE {identifier(self.item.loaded_as)}"
         script = self.rights() + disable_encoding_conversion(self._destination.login) + self.comparison()

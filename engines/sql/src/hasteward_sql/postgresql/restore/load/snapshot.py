@@ -153,7 +153,7 @@ class SnapshotLoader:
 
         self.checks += [database.check for database in self._databases if database.check]
         for database in self._databases:
-            self.checks += database.advanced
+            self.checks += [*database.advanced, *database.aimed]
             self.lacks += database.lacks
             self.switched_off += database.switched_off
         self.checks.append(f"{count} sections verified by digest in {self._destination.texts.where}")

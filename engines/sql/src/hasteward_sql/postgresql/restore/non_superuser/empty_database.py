@@ -17,7 +17,7 @@ from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, ServerSurvey
 from hasteward_sql.postgresql.restore.preflight.builtin_databases import has_content
-from hasteward_sql.postgresql.restore.scripts import copies, timescale
+from hasteward_sql.postgresql.restore.scripts import timescale
 
 _POSTGRES, _TEMPLATE = BUILTIN_DATABASES
 _EXTENSION_MEMBERS = "(SELECT classid, objid FROM pg_depend WHERE deptype = 'e')"
@@ -92,10 +92,9 @@ def _can_connect(context: EngineContext, login: Login, name: str) -> bool:
 def loads_in_one_session(item: DatabaseRestore) -> bool:
     """Return whether a single session can restore `item`, as filling a database in place requires.
 
-    TimescaleDB, and the jobs and subscriptions of a copy, need another session before or after the load.
+    TimescaleDB needs another session before and after the load.
     """
-    # There are notes only for a copy that has jobs or subscriptions to switch off.
-    return not copies.notes([item]) and not timescale.uses(item)
+    return not timescale.uses(item)
 
 
 def database_to_fill(

@@ -117,8 +117,14 @@ def fill(locked: LockedServer, target: PreparedRestore, source: RestoreSource) -
             raise RunFailed(f"psql reported success, but {item.name} was not filled")
     loader.finished(output)
     proof = f"verified by digest in {destination.texts.where} before the commit"
-    checks = (loader.check, *loader.advanced, proof)
-    return RestoreOutcome((item.name,), checks=checks, in_place=True, skipped=tuple(loader.skipped))
+    checks = (loader.check, *loader.advanced, *loader.aimed, proof)
+    return RestoreOutcome(
+        (item.name,),
+        checks=checks,
+        in_place=True,
+        switched_off=tuple(loader.switched_off),
+        skipped=tuple(loader.skipped),
+    )
 
 
 def _is_filled(locked: LockedServer, target: PreparedRestore) -> bool:
@@ -196,7 +202,7 @@ def _transaction(
             yield encoded("\n".join([*statements, ""]))
             yield f"\\restrict {restrict_key}\n".encode() if restricted else b""
             content = ReplayedSection(
-                stored, section, lambda statement: edit(_without_begin_commit(statement))
+                stored, section, lambda statement: edit(_without_begin_commit(statement)), loader.row_edits
             )
             yield from _without_opening_lines(content)
             yield loader.closing()

@@ -1,70 +1,144 @@
-"""Disables the subscriptions and pg_cron jobs of a restored copy, so that it cannot act as its original."""
+"""What makes a copy inert besides the edits of its dump (`edits.inert_copy`): its functions and settings."""
+
+# ruff: noqa: S608 - every name and value is quoted
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final
 
-from hasteward_sql.postgresql.facts.quoting import identifier, literal
-from hasteward_sql.postgresql.names import CRON, NAME_BYTES
+from hasteward import Refused
+from hasteward_sql.postgresql.collect.client import Login
+from hasteward_sql.postgresql.facts.encoding import decoded, encoded
+from hasteward_sql.postgresql.facts.outside import (
+    CHANNELS,
+    STOPPED_BY_DEFINITIONS,
+    is_wrapper,
+    with_functions_to_disable,
+)
+from hasteward_sql.postgresql.facts.passwords import REMOVED, code_without_passwords
+from hasteward_sql.postgresql.facts.quoting import byte_literal, do_block, literal
+from hasteward_sql.postgresql.restore.edits import attempts
 from hasteward_sql.postgresql.restore.model import DatabaseRestore
 
 OF_DATABASE: Final = (
     "FROM pg_subscription WHERE subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())"
 )
-SUBSCRIPTIONS: Final = f"SELECT coalesce(json_agg(subname ORDER BY subname), '[]') {OF_DATABASE}"
-#: A dump creates subscriptions disabled, but with the original's slot. Enabling such a subscription would
-#: consume the original's changes, and dropping it would drop that slot.
-WITHOUT_SLOTS: Final = (
+#: A database with a subscription cannot be dropped. Without its slot, the publisher is not contacted.
+UNSUBSCRIBE: Final = (
     f"SELECT format('ALTER SUBSCRIPTION %I SET (slot_name = NONE)', subname) {OF_DATABASE} \\gexec\n"
+    f"SELECT format('DROP SUBSCRIPTION %I', subname) {OF_DATABASE} \\gexec\n"
 )
-#: A database with a subscription cannot be dropped; the publisher is not contacted.
-UNSUBSCRIBE: Final = WITHOUT_SLOTS + f"SELECT format('DROP SUBSCRIPTION %I', subname) {OF_DATABASE} \\gexec\n"
-#: The extension may have been left out.
-HAS_JOBS: Final = f"SELECT count(*) FROM pg_extension WHERE extname = '{CRON}'"  # noqa: S608  a constant
-ACTIVE_JOBS: Final = "SELECT coalesce(json_agg(jobid ORDER BY jobid), '[]') FROM cron.job WHERE active"
+
+#: Put before the symbol of a C function, so that no library has it. The server's error shows it. Privileges
+#: would stop neither a superuser nor a superuser's function, and a view would follow a new name.
+_OFF = "off_in_this_copy_"
+_FUNCTIONS = """pg_extension x JOIN pg_depend d ON d.refclassid = x.tableoid AND d.refobjid = x.oid
+  AND d.deptype = 'e' AND d.classid = 'pg_proc'::regclass"""
+_CALLING = " OR ".join(
+    f"extname = {literal(channel.extension)} AND proname ~ {literal(f'^({channel.functions})$')}"
+    for channel in CHANNELS
+    if channel.functions
+)
+#: The body of an event trigger that disables an extension's functions as soon as it is created.
+DISABLE_FUNCTIONS: Final = f"""
+BEGIN
+  UPDATE pg_proc p SET prosrc = '{_OFF}' || prosrc FROM {_FUNCTIONS}
+    WHERE p.oid = d.objid AND probin IS NOT NULL AND NOT starts_with(prosrc, '{_OFF}') AND ({_CALLING}
+      OR prorettype = 'fdw_handler'::regtype
+      AND extname NOT IN ({", ".join(map(literal, STOPPED_BY_DEFINITIONS))}));
+END
+"""
+#: The libraries of the disabled functions, by extension.
+DISABLED: Final = f"""
+SELECT coalesce(json_object_agg(extname, probin ORDER BY extname), '{{}}') FROM {_FUNCTIONS}
+ JOIN pg_proc p ON p.oid = d.objid WHERE starts_with(prosrc, '{_OFF}')
+"""
+#: Errors of a query that needs what is off: a user mapping, a handler, a function, a file or an empty view.
+_OFF_ERRORS = ("user mapping not found", "has no handler", "off_in_this_copy", "has not been populated")
+#: The same, for a login whose messages may be in any language.
+_OFF_CONDITIONS = b"undefined_object OR object_not_in_prerequisite_state OR undefined_file"
+_WAS_REMOVED = re.compile(rb"=.*(?:= *%s\b|:%s@)" % (REMOVED, REMOVED))
+_REFRESH = b"REFRESH MATERIALIZED VIEW "
 
 
-def notes(items: Sequence[DatabaseRestore]) -> list[str]:
-    """Return the plan's notes about the subscriptions and jobs that are disabled in each copy.
+def notes(items: Sequence[DatabaseRestore], login: Login, *, force: bool) -> list[str]:
+    """Return the plan's notes on what is off in each copy, as far as the manifest shows it.
 
-    A copy's original may still run, and the copy must not consume its changes or repeat its jobs.
+    Raises Refused if a copy has functions that reach outside, which only a superuser can disable.
     """
     lines = []
     for item in items:
         if not item.copy:
             continue
-        # The manifest lists subscriptions among the objects that only a superuser can create.
-        disabled = [name for name in item.entry["superuser"] if name.startswith("subscription ")]
-        if item.uses(CRON):
-            disabled.append("the jobs of pg_cron")
-        if disabled:
-            lines.append(f"switched off in {item.name}: {', '.join(disabled)}")
+        extensions = [row["name"] for row in item.entry["extensions"]]
+        staying = [] if login.superuser else with_functions_to_disable(extensions)
+        if staying:
+            lines.append(_check_staying(item, login, staying, force=force))
+        off = [f"subscription {name}" for name in item.subscriptions]
+        off += [row.title for row in CHANNELS if row.extension in extensions and row.extension not in staying]
+        off += [f"tables of {name}" for name in extensions if is_wrapper(name) and name not in staying]
+        if off:
+            lines.append(f"switched off in {item.name}: {', '.join(off)}")
     return lines
 
 
-def stop_jobs(item: DatabaseRestore) -> str:
-    """Return the SQL that deactivates all pg_cron jobs, and points the original's jobs at the copy."""
-    moved = f"CASE database WHEN {literal(item.dumped_as)} THEN {literal(item.name)} ELSE database END"
-    return f"UPDATE cron.job SET active = false, database = {moved};\n"  # noqa: S608  quoted
+def _check_staying(item: DatabaseRestore, login: Login, extensions: Iterable[str], *, force: bool) -> str:
+    """Refuse a copy whose `extensions` stay able to reach outside. With `force`, return a note instead."""
+    risk = (
+        f"the copy {item.name} could reach other servers through {', '.join(extensions)},"
+        f" which {login.user} cannot switch off"
+    )
+    if not force:
+        hint = "give a superuser with --db-user; --force leaves that on, without the passwords in its code"
+        raise Refused(risk, hint=hint, code="restore.needs_superuser").forcible()
+    return risk
 
 
-def start_jobs(item: DatabaseRestore, jobs: Sequence[int]) -> str:
-    """Return the line that tells the user how to reactivate these pg_cron `jobs` in a copy."""
-    listed = ", ".join(str(int(job)) for job in jobs)
-    return f"jobs of pg_cron in {item.name}: UPDATE cron.job SET active = true WHERE jobid IN ({listed});"  # noqa: S608  numbers
+def start_functions(database: str, libraries: Mapping[str, str]) -> list[str]:
+    """Return the result's lines for the answer to `DISABLED`."""
+    titles = {channel.extension: channel.title for channel in CHANNELS}
+    return [
+        f"{titles.get(extension, f'tables of {extension}')} in {database}, as superuser: UPDATE pg_proc"
+        f" SET prosrc = replace(prosrc, '{_OFF}', '') WHERE probin = {literal(library)};"
+        for extension, library in libraries.items()
+    ]
 
 
-def start_subscription(item: DatabaseRestore, name: str, job: str) -> str:
-    """Return the line that tells the user how to enable a copy's subscription with a new slot.
+def settings_without_passwords(settings: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    """Return the dumped `settings` of a database without the passwords of connection strings and URLs."""
+    return [{**row, "config": list(map(_setting_without_password, row["config"]))} for row in settings]
 
-    The old slot belongs to the original database. `job`, the run's start time, makes the new name unique.
-    """
-    slot = literal(re.sub("[^a-z0-9]", "_", f"copy_{job}_{name}".lower())[:NAME_BYTES])
-    alter = f"ALTER SUBSCRIPTION {identifier(name)}"
+
+def _setting_without_password(setting: str) -> str:
+    return decoded(code_without_passwords(encoded(setting)))
+
+
+def start_settings(item: DatabaseRestore) -> list[str]:
+    """Return the result's line for each setting of the copy `item` that has lost its password."""
+    settings = (setting for row in item.entry["settings"] for setting in row["config"])
+    names = [setting.partition("=")[0] for setting in settings if _WAS_REMOVED.search(encoded(setting))]
+    return [f"the password in setting {name} in {item.name}: set it as in the original" for name in names]
+
+
+def needs_what_is_off(error: str) -> bool:
+    """Return whether this `error` of a view's refresh comes from something that is off in the copy."""
+    return any(words in error for words in _OFF_ERRORS)
+
+
+def attempt_refresh(statement: bytes) -> bytes:
+    """Let the refresh of a view fail if it needs what is off, and note the view in `attempts.Notes.OFF`."""
+    if not statement.startswith(_REFRESH):
+        return statement
+    view = byte_literal(statement.removeprefix(_REFRESH).removesuffix(b";\n"))
+    note = attempts.note("view_name", attempts.Notes.OFF).encode()
+    body = b"DECLARE view_name text := %s; BEGIN %s EXCEPTION WHEN %s THEN %s END"
+    return do_block(body % (view, statement, _OFF_CONDITIONS, note))
+
+
+def start_view(database: str, view: str) -> str:
+    """Return the result's line for a materialized view that is empty because it reads what is off."""
     return (
-        f"subscription {name} in {item.name}, after SELECT pg_create_logical_replication_slot({slot},"
-        f" 'pgoutput') on its publisher: {alter} SET (slot_name = {slot}); {alter} ENABLE;"
-        f" {alter} REFRESH PUBLICATION WITH (copy_data = false);"
+        f"materialized view {view} in {database}, once what it reads is on: REFRESH MATERIALIZED VIEW {view};"
     )

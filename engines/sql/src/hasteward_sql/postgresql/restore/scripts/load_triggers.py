@@ -7,6 +7,7 @@ parsed here; instead these event triggers are active in the database while its c
 - an extension is created as soon as its schema exists, before any other content;
 - rows are copied, and expressions planned, with the search path of the application and its extensions, so
   that functions find what they reference;
+- in a copy, an extension's functions that reach other servers are disabled as soon as they exist;
 - a CHECK that calls functions is evaluated when all rows are loaded;
 - a materialized view is only recorded, and refreshed when its owner is restored.
 """
@@ -21,7 +22,7 @@ from typing import Any, NamedTuple
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.names import AIDS_SCHEMA as SCHEMA
 from hasteward_sql.postgresql.restore.model import DatabaseRestore
-from hasteward_sql.postgresql.restore.scripts import timescale
+from hasteward_sql.postgresql.restore.scripts import copies, timescale
 
 #: The setting in which a DO block tells the triggers which statement of the dump it runs.
 STATEMENT = "hasteward.statement"
@@ -278,6 +279,7 @@ _TRIGGERS = (
         as_superuser=False,
         events={_START: ("REFRESH MATERIALIZED VIEW",), _END: ("REFRESH MATERIALIZED VIEW",)},
     ),
+    _Trigger("inert", copies.DISABLE_FUNCTIONS, as_superuser=True, events={_END: ("CREATE EXTENSION",)}),
     _Trigger("schemas", _SCHEMAS, as_superuser=True, events={_END: ("CREATE SCHEMA",)}),
 )
 
@@ -357,6 +359,8 @@ def install_triggers(
     wanted = {"path"}
     if needs_tables:
         lines.append(_CREATE_TABLES)
+    if item.copy and item.entry["extensions"]:
+        wanted.add("inert")
     if needs_tables and rows:
         wanted |= {"checks", "views"}
     # A superuser can let the dump create the extensions. But a dump names no version, and TimescaleDB needs

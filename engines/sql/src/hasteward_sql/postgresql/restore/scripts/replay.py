@@ -21,7 +21,7 @@ from dataclasses import replace
 
 from hasteward import FED_DESCRIPTOR, EngineContext, Hint, Section, SectionBytes, Suggestion, Unproven
 from hasteward_sql.postgresql.collect.client import LOAD_SETTINGS, Login, psql
-from hasteward_sql.postgresql.facts.statements import Edit, edited
+from hasteward_sql.postgresql.facts.statements import Edit, RowEdits, edited
 from hasteward_sql.postgresql.restore.model import Destination
 
 _HEAD_BYTES = 2048
@@ -124,14 +124,17 @@ class ReplayedSection:
     ends, and the upload compares what was sent with what has arrived.
     """
 
-    def __init__(self, stored: SectionBytes, section: Section, edit: Edit | None = None) -> None:
+    def __init__(
+        self, stored: SectionBytes, section: Section, edit: Edit | None = None, rows: RowEdits | None = None
+    ) -> None:
         r"""Read ahead in the `stored` dump, to count the opening lines that psql must not get.
 
-        `edit` rewrites each statement; the digest of what is sent is then unknown in advance. Raises Unproven
-        if the dump starts with ``\restrict`` but does not end with ``\unrestrict``.
+        `edit` rewrites each statement, and with it `rows` the rows; the digest of what is sent is then
+        unknown in advance. Raises Unproven if the dump starts with ``\restrict`` but does not end with
+        ``\unrestrict``.
         """
         self._pieces: Iterator[bytes | memoryview] = (
-            stored.fed() if edit is None else edited(_verified_body(stored, section), edit)
+            stored.fed() if edit is None else edited(_verified_body(stored, section), edit, rows)
         )
         self._head = b""
         while len(self._head) < _HEAD_BYTES:

@@ -20,6 +20,7 @@ from hasteward_sql.postgresql.collect.client import Login, Query, json_query, ru
 from hasteward_sql.postgresql.collect.lock import HOLDERS
 from hasteward_sql.postgresql.collect.lock_diagnosis import STANDBYS, missing_standby
 from hasteward_sql.postgresql.collect.machine import ask_machine
+from hasteward_sql.postgresql.facts.address import ADDRESS, Address
 from hasteward_sql.postgresql.facts.marks import (
     KEPT_OF_D,
     RECORDS,
@@ -101,12 +102,14 @@ SELECT json_build_object(
       AND usesysid IS NOT NULL AND coalesce(backend_type, 'client backend') = 'client backend'
       AND (datname <> 'postgres' OR usesysid <> 10)
       AND (state = 'idle' AND state_change < now() - interval '10 min') IS NOT TRUE)),
+ 'address', $address,
  'parameters', (SELECT json_agg(name) FROM pg_settings),
  'major', current_setting('server_version_num')::int / 10000,
  'autovacuum', current_setting('autovacuum') = 'on' AND current_setting('track_counts') = 'on',
  'committed', CASE WHEN current_setting('track_commit_timestamp') = 'on'
     THEN (SELECT timestamp FROM pg_last_committed_xact()) END)
 """.replace("$kept", KEPT_OF_D)
+    .replace("$address", ADDRESS)
     .replace("$trusted", TRUSTED_V)
     .replace("$standbys", STANDBYS)
     .replace("$is_replica", IS_REPLICA)
@@ -159,6 +162,7 @@ def survey_server(context: EngineContext, login: Login, *, loading: bool = False
         has_replicas=document["has_replicas"],
         createdb=document["createdb"],
         share=context.share,
+        address=Address.of(document["address"]),
     )
 
 

@@ -37,6 +37,7 @@ from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.facts.table.privileges import ObjectPrivileges, read_privileges
 from hasteward_sql.postgresql.facts.table.related_objects import WholeTable, whole_table
 from hasteward_sql.postgresql.names import NEW_PREFIX, section_keys
+from hasteward_sql.postgresql.restore.edits.inert_copy import InertCopy
 from hasteward_sql.postgresql.restore.gates import (
     check_commits,
     check_name,
@@ -73,6 +74,7 @@ from hasteward_sql.postgresql.restore.table.dropped_table import (
     resolve_name_conflicts,
 )
 from hasteward_sql.postgresql.restore.table.existing_table import read_existing
+from hasteward_sql.postgresql.restore.table.inert_table import with_inert_definitions, with_inert_rows
 from hasteward_sql.postgresql.restore.table.key_check import doubts_of_parents, doubts_of_restore
 from hasteward_sql.postgresql.restore.table.large_objects import plan_large_objects
 from hasteward_sql.postgresql.restore.table.load import TableBuild, TableLoad
@@ -129,6 +131,8 @@ class _TableWork:
     size: int
     replacement: RowReplacement | None = None
     lacks: tuple[Lack, ...] = ()
+    #: What switches off the webhooks and jobs of another cluster's table.
+    inert: InertCopy | None = None
 
 
 def restore_table(
@@ -162,7 +166,7 @@ def restore_table(
     dumped = read_table(source, database, options.table, whole=not options.rename)
     if owner:
         dumped = _given_to(owner, dumped, manifest, database)
-    work = _prepare(context, destination, source, dumped, options)
+    work = _prepare_inert(context, destination, source, dumped, options)
     parent_doubts = doubts_of_parents(context, destination.login, database, dumped.whole, source)
     notes = [*notes_for(()), *parent_doubts.notes, *printable(work.notes)]
     if owner and dumped.whole and not work.replacement:
@@ -205,7 +209,11 @@ def restore_table(
         checks.append(replica_status)
     kept = work.replacement.kept_names if work.replacement else ()
     return RestoreOutcome(
-        (f"{database}.{QualifiedName(table.schema, work.build.name)}",), kept, tuple(checks), lacks=lacks
+        (f"{database}.{QualifiedName(table.schema, work.build.name)}",),
+        kept,
+        tuple(checks),
+        switched_off=tuple(work.inert.lines if work.inert else ()),
+        lacks=lacks,
     )
 
 
@@ -316,6 +324,32 @@ def _given_to(owner: NewOwner, dumped: DumpedTable, manifest: Manifest, database
         whole=whole_table(table) if dumped.whole else None,
         rights={name: privileges.given_to(owner.name) for name, privileges in dumped.rights.items()},
     )
+
+
+def _prepare_inert(
+    context: EngineContext,
+    destination: Destination,
+    source: RestoreSource,
+    dumped: DumpedTable,
+    options: RestoreOptions,
+) -> _TableWork:
+    """Like `_prepare`, but switch off the webhooks and jobs of another cluster's table.
+
+    Under another name, a table has no triggers, and no scheduler reads it.
+    """
+    if dumped.whole is None or not options.is_copy:
+        return _prepare(context, destination, source, dumped, options)
+    database = options.databases[0]
+    encoding = source.manifest.catalog["databases"][database]["encoding"]
+    new_edit = partial(InertCopy, database, dumped_as=database, encoding=encoding, job=context.run.job)
+    inert = new_edit()
+    table = with_inert_definitions(dumped.whole, inert)
+    work = _prepare(
+        context, destination, source, replace(dumped, table=table, whole=whole_table(table)), options
+    )
+    if work.replacement:  # The live table keeps its own triggers.
+        inert = new_edit()
+    return replace(work, build=with_inert_rows(work.build, inert), inert=inert)
 
 
 def _prepare(
