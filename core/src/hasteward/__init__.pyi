@@ -225,6 +225,7 @@ from .kit.scratch.folder import ScratchLocation as ScratchLocation
 from .kit.scratch.folder import scratch_folder as scratch_folder
 from .kit.scratch.folder import like_scratch as like_scratch
 from .kit.scratch.folder import require_scratch_space as require_scratch_space
+from .kit.scratch.network import warn_of_network as warn_of_network
 from .kit.scratch.shell import SERVER_FUNCTIONS as SERVER_FUNCTIONS
 from .kit.scratch.kept_servers import keep_scratch as keep_scratch
 from .kit.scratch.kept_servers import scratch_command as scratch_command

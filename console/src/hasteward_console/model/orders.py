@@ -14,12 +14,13 @@ import hasteward as hw
 from hasteward_console.model.overview import Cluster
 
 _SOURCES = ("snapshot", "from_cluster", "at", "zone", "before")
+_CHOICES = ("skip_broken", "original_is_gone")
 #: The commands that become runs, and all that a request can set of each. None of these is a path, a URL,
 #: a prefix or a program, and none overrides a safety check. `entry` is only looked up in the snapshot.
 ACTS: dict[str, tuple[str, ...]] = {
     "backup": ("cluster", "repository"),
     "verify": ("cluster", "repository", "snapshot"),
-    "restore": ("cluster", "repository", *_SOURCES, "database", "table", "as", "entry", "skip_broken"),
+    "restore": ("cluster", "repository", *_SOURCES, "database", "table", "as", "entry", *_CHOICES),
     "undo": ("cluster", "run"),
     "repair": ("cluster", "repository"),
     "accept": ("cluster", "repository", "gap"),

@@ -346,6 +346,13 @@ def test_an_edit_makes_a_new_plan_and_one_that_comes_with_the_old_token_does_not
     assert (reason(site.state("back")), site.swaps) == (("Failed", "PlanChanged"), 0)
 
 
+def test_a_restore_can_say_that_the_original_is_gone(site: Site) -> None:
+    site.done(RESTORES, "takeover", originalIsGone=True)
+
+    assert site.confirm("takeover")["phase"] == "Succeeded"
+    assert site.toy.toy.given[-1].original_is_gone
+
+
 def test_a_bad_object_names_the_field_that_goes_on_without_it(site: Site) -> None:
     break_index(site.toy.toy)
     site.done(RESTORES, "exact")
@@ -713,6 +720,8 @@ def test_a_clone_needs_the_consent_of_its_source_until_it_starts_and_no_policy_o
 
     site.annotate_neighbour(restore_to="db")
     assert (site.state("clone")["phase"], site.servers.live) == ("Succeeded", THEIRS)
+    takeover = site.done(RESTORES, "takeover", fromCluster="prod/shop", originalIsGone=True)
+    assert reason(takeover) == ("Pending", "NoConsent")
 
 
 MALFORMED = [
@@ -723,6 +732,7 @@ MALFORMED = [
     ({"as": "a\0b"}, "spec.as: String should match"),
     ({"snapshot": "/etc/passwd"}, "spec.snapshot: String should match"),
     ({"repository": "s3:https://example.com/bucket"}, "spec.repository: String should match"),
+    ({"originalIsGone": True, "databases": ["box"], "as": "old"}, "originalIsGone excludes"),
     ({"undo": "latest", "databases": ["box"]}, "undo excludes repository"),
 ]
 

@@ -18,6 +18,7 @@ from hasteward.kit.kubernetes.admission import Provisions, find_container
 from hasteward.kit.kubernetes.helper_pods import Helper
 from hasteward.kit.kubernetes.permissions import require_scratch_permissions
 from hasteward.kit.scratch.folder import ScratchLocation, scratch_folder
+from hasteward.kit.scratch.network import warn_of_network
 from hasteward.kit.scratch.pod import scratch_namespace, scratch_pod
 from hasteward.ports.context import EngineContext
 from hasteward.ports.drill import DrillOptions, ScratchServer
@@ -102,7 +103,9 @@ def on_this_machine(
     programs = ":".join(filter(None, (options.programs or kind.programs(manifest), of_prefix)))
     room = kind.room(manifest)
     with scratch_folder(context, programs, room, as_root=kind.as_root) as location:
-        yield kind.start(context, cluster, manifest, options, location)
+        server = kind.start(context, cluster, manifest, options, location)
+        warn_of_network(context, location)
+        yield server
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,6 +14,7 @@ from hasteward.domain.restore.kept_data import KeptData, KeptKind, require_liste
 from hasteward.kit.processes.questions import capture
 from hasteward.kit.scratch.folder import ScratchLocation
 from hasteward.kit.scratch.host import KEPT_FILE, RECOVERY_PREFIX, as_user, find_folders, remove_folder
+from hasteward.kit.scratch.network import warn_of_network
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef
 
@@ -47,6 +48,7 @@ def keep_scratch(context: EngineContext, cluster: ClusterRef, location: ScratchL
         raise RunFailed(f"cannot keep {folder}: {answer.stderr.strip()}", code="scratch.folder")
     if answer.stdout.strip() == b"tmpfs" or folder.startswith("/tmp/"):  # noqa: S108 - only compared
         context.reporter.emit(Warned("scratch.volatile", f"{folder} may not outlast a reboot"))
+    warn_of_network(context, location)
     return folder
 
 

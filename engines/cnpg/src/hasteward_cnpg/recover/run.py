@@ -6,7 +6,6 @@ import contextlib
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from functools import partial
 from typing import NamedTuple
 
 from hasteward import (
@@ -16,6 +15,7 @@ from hasteward import (
     EngineContext,
     InvalidInput,
     Json,
+    KeptServer,
     Plan,
     PlannedRecovery,
     RecoveryOptions,
@@ -392,7 +392,11 @@ class _Recovery:
                     code="recovery.not_reached",
                 )
             roll_back_prepared(context, login)
-            keep_server = partial(keep_scratch_cluster, context, scratch, member)
+
+            def keep_server() -> KeptServer:
+                known = query(context, login, "SELECT json_agg(name) FROM pg_settings")
+                return keep_scratch_cluster(context, scratch, member, known)
+
             server = connect(context, login)
             yield RecoveredPostgres(context, server, commit, keep_server, for_restore=self.options.saves)
 

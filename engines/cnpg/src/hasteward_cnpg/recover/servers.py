@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 
@@ -52,6 +52,7 @@ from hasteward_cnpg.resources import (
     all_pods_selector,
     pod_of,
 )
+from hasteward_sql.postgresql import NO_EVENT_TRIGGERS, NO_FOREIGN_TABLES
 
 
 def require_role(context: EngineContext, namespace: str, *verbs: str) -> None:
@@ -205,14 +206,20 @@ def _read_log(context: EngineContext, pod: Json, name: str, *, previous: bool = 
     return log.value if isinstance(log, Known) else ""
 
 
-def keep_scratch_cluster(context: EngineContext, scratch: ClusterRef, member: str) -> KeptServer:
-    """Label the scratch Cluster as kept, so that only `discard` removes it, and return how to connect to
-    it.
+def keep_scratch_cluster(
+    context: EngineContext, scratch: ClusterRef, member: str, known: Collection[str] = ()
+) -> KeptServer:
+    """Label the scratch Cluster as kept, so that only `discard` removes it, and return how to connect.
+
+    People will query it, so its foreign tables and login triggers are turned off, as far as these settings
+    are `known` to its server. An unknown one would keep it from starting.
     """
     namespace = scratch.namespace
-    context.kubernetes.patch(
-        CLUSTERS, namespace, scratch.name, {"metadata": {"labels": {LABEL_KEPT: "true"}}}
-    )
+    settings = {
+        name: value for name, value in (NO_FOREIGN_TABLES | NO_EVENT_TRIGGERS).items() if name in known
+    }
+    patch = {"metadata": {"labels": {LABEL_KEPT: "true"}}, "spec": {"postgresql": {"parameters": settings}}}
+    context.kubernetes.patch(CLUSTERS, namespace, scratch.name, patch)
     return KeptServer(scratch.name, kubectl(f"exec -n {namespace} {member} -it -c postgres -- psql"))
 
 

@@ -48,6 +48,8 @@ from .facts.capacity import producer_limit as producer_limit
 from .facts.marks import KEPT_OF_D as KEPT_OF_D
 from .facts.marks import marked_loading as marked_loading
 from .facts.marks import read_kept as read_kept
+from .facts.outside import NO_EVENT_TRIGGERS as NO_EVENT_TRIGGERS
+from .facts.outside import NO_FOREIGN_TABLES as NO_FOREIGN_TABLES
 from .facts.quoting import literal as literal
 from .facts.release import Release as Release
 from .facts.role import ServerRole as ServerRole

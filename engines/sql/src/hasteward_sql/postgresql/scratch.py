@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from hasteward import (
     OBJECT_FAILED,
+    SERVER_FUNCTIONS,
     Captured,
     ClusterRef,
     DependencyError,
@@ -52,6 +53,13 @@ from hasteward_sql.postgresql.facts.configuration import (
 from hasteward_sql.postgresql.facts.errors import is_constraint_violation, what_to_provide
 from hasteward_sql.postgresql.facts.excluded_rows import ExcludedRows
 from hasteward_sql.postgresql.facts.inventory import Blocks, Columns, DumpInventory
+from hasteward_sql.postgresql.facts.outside import (
+    NO_CONNECTIONS,
+    NO_FOREIGN_TABLES,
+    NO_SUBSCRIPTIONS,
+    NO_WORKERS,
+    is_wrapper,
+)
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.restore import execute, prepare
 from hasteward_sql.postgresql.restore.gates import source_major
@@ -67,7 +75,7 @@ ISOLATED: Final = {
     "port": "5432",
     "archive_mode": "off",
     "max_wal_senders": "0",
-    "max_logical_replication_workers": "0",
+    **NO_SUBSCRIPTIONS,
     "restart_after_crash": "off",
 }
 _DEFAULT_SETTINGS: Final = {
@@ -82,9 +90,11 @@ _DEFAULT_SETTINGS: Final = {
     "full_page_writes": "off",
 }
 #: Arguments: the folder, the superuser, the major version, the server's options, lines of postgresql.conf. A
-#: line that starts with "?" is left out, and printed, if the server rejects it. The server runs without
-#: network if we may create a network namespace; otherwise the script prints "open".
-_START_SCRIPT = r"""
+#: line that starts with "?" is left out, and printed, if the server rejects it. So is a line with "~", but
+#: silently. The server runs without network if we may create a network namespace.
+_START_SCRIPT = (
+    SERVER_FUNCTIONS
+    + r"""
 d=$1 u=$2 m=$3 o=$4; shift 4
 v=$(initdb --version) || exit 3
 case $v in *") $m"[!0-9]* | *") $m") ;; *) echo "$v" >&2; exit 4 ;; esac
@@ -95,19 +105,19 @@ initdb -D "$d/data" -U "$u" -A trust -E UTF8 --locale=C --no-sync >"$d/log" 2>&1
 f=$d/data/postgresql.conf
 for c do
   case $c in
-    \?*) c=${c#?}; printf '%s\n' "$c" >"$d/one.conf"
+    [?~]*) k=$c c=${c#?}; printf '%s\n' "$c" >"$d/one.conf"
       postgres -D "$d/data" -c config_file="$d/one.conf" -C port >/dev/null 2>&1 ||
-        { printf 'without %s\n' "$c"; continue; } ;;
+        { [ "$k" = "~$c" ] || printf 'without %s\n' "$c"; continue; } ;;
   esac
   printf '%s\n' "$c" >>"$f"
 done
-for n in "unshare --net" "unshare --map-current-user --net" ""; do $n true 2>/dev/null && break; done
+n=$(without_network)
 $n pg_ctl -D "$d/data" -l "$d/log" -w -t 120 -o "-c unix_socket_directories=$d/run $o" start >/dev/null ||
   { grep -E 'FATAL|PANIC|invalid value|unrecognized|outside the valid' "$d/log" | tail -n 3 | grep . >&2 ||
     tail -n 3 "$d/log" >&2; exit 1; }
 head -n 1 "$d/data/postmaster.pid" >"$d/pid"
-[ -n "$n" ] || echo open
 """
+)
 #: exit statuses of `_START_SCRIPT`
 _NO_PROGRAMS = 3
 _OTHER_VERSION = 4
@@ -323,6 +333,7 @@ def start(
     argv = [
         "env",
         "LC_ALL=C",
+        *NO_CONNECTIONS,
         "sh",
         "-c",
         _START_SCRIPT,
@@ -335,14 +346,6 @@ def start(
     answer = capture(context, place, [*argv, *lines])
     output = _check_started(answer, major)
     in_pod = isinstance(place, PodRef)
-    if "open" in output and not in_pod:
-        text = "the scratch server has network access, so code in the dump could connect to other machines"
-        context.reporter.emit(
-            Warned(
-                "scratch.open",
-                f"{text}; test a backup that you do not trust in a pod, or on an isolated machine",
-            )
-        )
     rejected = ", ".join(line.removeprefix("without ") for line in output if line.startswith("without "))
     if rejected:
         text = f"the scratch server does not accept these settings of the source: {rejected}"
@@ -382,9 +385,10 @@ def _configuration_lines(
     source_settings = _source_settings(context, manifest, place)
     defaults = dict(_DEFAULT_SETTINGS)
     if "shared_preload_libraries" in source_settings | user_settings:
-        # Extensions such as pg_cron must get no workers. This also turns off parallel index builds.
-        defaults["max_worker_processes"] = "0"
+        defaults |= NO_WORKERS
     lines = [configuration_line(name, value) for name, value in defaults.items()]
+    if any(is_wrapper(name) for name in _extensions(manifest)):
+        lines += [f"~{configuration_line(name, value)}" for name, value in NO_FOREIGN_TABLES.items()]
     for name, value in source_settings.items():
         if name.lower() not in user_settings:
             lines.append(f"?{configuration_line(name, value)}")
@@ -397,16 +401,19 @@ def _source_settings(context: EngineContext, manifest: Manifest, place: Place) -
 
     maintenance_work_mem is limited by the free memory in `place`, where the scratch server runs.
     """
-    extensions: set[str] = set()
-    for entry in manifest.catalog["databases"].values():
-        extensions.update(str(row["name"]) for row in entry["extensions"])
     recorded = manifest.catalog.get("configuration")
     free_bytes = None
     if "maintenance_work_mem" in str(recorded):
         reading = free_memory(context, place, str(place))
         if isinstance(reading, Known):
             free_bytes = reading.value
-    return settings_like_source(recorded, extensions, free_bytes)
+    return settings_like_source(recorded, _extensions(manifest), free_bytes)
+
+
+def _extensions(manifest: Manifest) -> set[str]:
+    """Return the extensions of all databases in the backup."""
+    entries = manifest.catalog["databases"].values()
+    return {str(row["name"]) for entry in entries for row in entry["extensions"]}
 
 
 def _check_started(answer: Captured, major: int) -> list[str]:

@@ -34,6 +34,11 @@ from hasteward_vault.plan import RestoreFacts, restore_plan
 from hasteward_vault.resources import DUMP_FORMAT, KEPT_PREFIX, pod_of
 
 MIB = 1024 * 1024
+#: A snapshot is encrypted and is installed as a whole, so nothing in it can be switched off.
+_ACTS_AS_ORIGINAL = (
+    "it revokes the backup's leases and rotates its credentials in other systems, so block its network if"
+    " the original still runs"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +76,7 @@ def prepare(
         raise Refused(
             f"the snapshot does not match this cluster: {'; '.join(mismatches)}",
             hint=f"--force installs it anyway; afterwards only the unseal keys of {manifest.started}"
-            " unseal the cluster",
+            f" unseal the cluster, and {_ACTS_AS_ORIGINAL}",
             code="restore.other_cluster",
         )
     folder = evidence.stateful_set.data
@@ -203,6 +208,7 @@ def _access_notes(manifest: Manifest, status: Status, token_access: Access) -> l
             f"{token} will stop working if it is newer than the snapshot, or the snapshot older than its TTL"
         ]
     notes = [f"{token} and this cluster's root token will stop working; those of the backup's cluster apply"]
+    notes.append(f"this cluster acts as the original: {_ACTS_AS_ORIGINAL}")
     if identity.get("seal_type") == "shamir":
         notes.append(
             f"the members will seal themselves; you must unseal them with {_describe_keys(manifest)}"

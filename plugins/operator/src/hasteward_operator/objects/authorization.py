@@ -95,6 +95,9 @@ def _authorize_restore(
         # One text for both cases, so that a tenant cannot find out which clusters exist elsewhere.
         text = f"{spec.from_cluster} does not exist, or its annotation {CONSENT} does not name {namespace}"
         return ObjectObstacle("NoConsent", text)
+    if spec.original_is_gone and source.namespace != namespace:
+        # A source that consents still exists, and has not consented to its jobs and passwords being used.
+        return ObjectObstacle("NoConsent", f"{spec.from_cluster} still exists, so omit originalIsGone")
     allowed: tuple[str, ...] = ()
     for policy in (known.policy(source), known.policy(cluster)):
         if policy:

@@ -16,7 +16,7 @@ from pydantic.alias_generators import to_camel
 from hasteward.cli.shared import SNAPSHOT, TABLE
 from hasteward.config.setting import Setting
 from hasteward.domain.option import Value
-from hasteward_commands.restore.command import AS, AT, BEFORE, FROM_CLUSTER, SKIP_BROKEN
+from hasteward_commands.restore.command import AS, AT, BEFORE, FROM_CLUSTER, ORIGINAL_IS_GONE, SKIP_BROKEN
 from hasteward_operator.policies.models import Conditions, Name, Part
 
 _LABEL = "[a-z0-9]([a-z0-9.-]*[a-z0-9])?"
@@ -96,6 +96,11 @@ class DatabaseRestoreSpec(Spec):
         f"({_LABEL}/){{1,2}}{_LABEL}",
         "A source in another namespace must list this namespace in its annotation restore-to.",
     )
+    original_is_gone: bool = Field(
+        default=False,
+        description=f"{ORIGINAL_IS_GONE.help} All its roles are restored. Without it, fromCluster makes a"
+        " copy in which all that is off. The source must be in this namespace.",
+    )
     databases: tuple[Annotated[str, Field(pattern=f"^{_TEXT}+$", max_length=_MAX_TEXT)], ...] = Field(
         (), max_length=100, description="Only these databases; by default all of the backup."
     )
@@ -123,6 +128,13 @@ class DatabaseRestoreSpec(Spec):
         return self
 
     @model_validator(mode="after")
+    def _only_databases_take_over(self) -> Self:
+        """Reject ``originalIsGone`` for what cannot take the place of the original."""
+        if self.original_is_gone and (self.table or self.rename or self.undo):
+            raise ValueError("originalIsGone excludes table, as and undo")
+        return self
+
+    @model_validator(mode="after")
     def _moment_is_the_only_source(self) -> Self:
         """Reject ``at`` or ``before`` together with any other source of the data."""
         has_snapshot = self.snapshot not in {"", SNAPSHOT.default} and self.at != "latest"
@@ -143,6 +155,8 @@ class DatabaseRestoreSpec(Spec):
         given: dict[str, Value] = {setting.name: text for setting, text in texts.items() if text}
         if self.skip_broken:
             given[SKIP_BROKEN.name] = True
+        if self.original_is_gone:
+            given[ORIGINAL_IS_GONE.name] = True
         return {"database": self.databases, AT.name: self.at, BEFORE.name: self.before, **given}
 
 

@@ -267,6 +267,13 @@ def test_no_configuration_leads_the_scratch_server_out_of_its_folder(bare: Site)
         asked = shlex.join(["-XAtd", "shop", "-c", "TABLE orders", "-c", workers, "-c", "SHOW fsync"])
         assert site.tool.shell(f"{kept['connect']} {asked} 2>/dev/null").stdout == "1\n2\n0\non\n"
         (scratch,) = site.scratch()
+        to_live = f"CREATE EXTENSION dblink; SELECT dblink_connect('host={folder} port=5439')"
+        reach = ["-XAt", "-c", "SHOW restrict_nonsystem_relation_kind", "-c", to_live]
+        answer = site.tool.shell(f"{kept['connect']} {shlex.join(reach)} 2>&1; :").stdout
+        assert "foreign-table" in answer
+        assert "a-scratch-server-connects-to-nothing" in answer
+        devices = Path(f"/proc/{(scratch / 'pid').read_text().strip()}/net/dev")
+        assert devices.stat().st_ino != Path("/proc/self/net/dev").stat().st_ino
         assert [path.resolve() for path in scratch.rglob("*") if path.is_symlink()] == [
             scratch / "spaces/far"
         ]

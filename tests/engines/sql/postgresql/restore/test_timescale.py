@@ -79,6 +79,25 @@ def test_a_hypertable_is_verified_and_comes_back_with_its_jobs_running(
     assert server.psql(f"BEGIN; SET ROLE meter; {new_chunk}; ROLLBACK", "meter") == "1"
 
 
+def test_the_jobs_of_a_copy_are_not_scheduled(server: Postgres, keep: Any) -> None:
+    # The edition that Debian has lacks add_job().
+    jobs = "_timescaledb_config.bgw_job"
+    columns = (
+        "application_name, schedule_interval, max_runtime, max_retries, retry_period, proc_schema, proc_name"
+    )
+    values = "'retention', '1 day', '0', 0, '1 day', 'public', 'expire'"
+    server.psql(f"INSERT INTO {jobs} ({columns}) VALUES ({values})", "meter")  # noqa: S608  constants
+    keeper = keep(server)
+    keeper.backup()
+    server.psql(f"DELETE FROM {jobs} WHERE id >= 1000", "meter")  # noqa: S608  constants
+
+    (line,) = keeper.restore("meter", rename="copy").outcome.switched_off
+
+    assert line.startswith("jobs of TimescaleDB in copy: SELECT alter_job(")
+    assert server.psql(f"SELECT scheduled FROM {jobs} WHERE id >= 1000", "copy") == "f"  # noqa: S608  constants
+    server.psql("DROP DATABASE copy WITH (FORCE)")
+
+
 def test_the_rows_of_chunks_return_through_their_hypertable(
     server: Postgres, keep: Any, tmp_path: Path
 ) -> None:

@@ -61,6 +61,7 @@ class Channel:
 
 #: Without workers, a preloaded library runs no job. This also turns off parallel index builds.
 NO_WORKERS: Final = {"max_worker_processes": "0"}
+NO_SUBSCRIPTIONS: Final = {"max_logical_replication_workers": "0"}
 #: No foreign table of any wrapper can be used. Releases from before August 2024 lack the setting.
 NO_FOREIGN_TABLES: Final = {"restrict_nonsystem_relation_kind": "foreign-table"}
 #: Since PostgreSQL 17, which has brought login triggers.
@@ -92,11 +93,7 @@ _DBMS_JOBS: Final = JobTable(
 )
 
 CHANNELS: Final = (
-    Channel(
-        "subscriptions",
-        definitions=(Definition.SUBSCRIPTION,),
-        settings={"max_logical_replication_workers": "0"},
-    ),
+    Channel("subscriptions", definitions=(Definition.SUBSCRIPTION,), settings=NO_SUBSCRIPTIONS),
     Channel(
         "foreign servers",
         definitions=(

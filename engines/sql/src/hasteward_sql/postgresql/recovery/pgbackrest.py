@@ -44,7 +44,7 @@ from hasteward_sql.postgresql.recovery.history import BaseBackup, choose_backup,
 from hasteward_sql.postgresql.recovery.live_server import WalState, archive_now, read_wal_state
 from hasteward_sql.postgresql.recovery.plan import with_restore
 from hasteward_sql.postgresql.recovery.recovered_server import RecoveredPostgres
-from hasteward_sql.postgresql.recovery.replay import SPARE, ReplaySetup, read_setup, replay
+from hasteward_sql.postgresql.recovery.replay import SPARE, ReplaySetup, leave_network, read_setup, replay
 from hasteward_sql.postgresql.recovery.stanza import Stanza, find_stanza, not_set_up_error
 from hasteward_sql.postgresql.recovery.wal import BATCH, OVERLAP, WalReader, archive_error
 from hasteward_sql.postgresql.restore.model import Destination
@@ -276,7 +276,8 @@ def _require_history_file(wal: WalReader, directory: str) -> None:
 def _keep_server(
     context: EngineContext, cluster: ClusterRef, location: ScratchLocation, login: Login
 ) -> KeptServer:
-    """Let the recovered server outlive the run, with fsync and autovacuum on; return how to connect."""
+    """Let the recovered server outlive the run, durable and without network; return how to connect."""
     run_script(context, login, _DURABLE, what="making the recovered server durable")
+    leave_network(context, location)
     psql = ["psql", "-h", login.host, "-p", "5432", "-U", login.user, "-d", login.home]
     return KeptServer(keep_scratch(context, cluster, location), scratch_command(location, psql))

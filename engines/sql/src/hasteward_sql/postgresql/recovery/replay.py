@@ -8,27 +8,31 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from hasteward import (
+    SERVER_FUNCTIONS,
+    Algorithm,
     DrillOptions,
     EngineContext,
     HostRef,
     InvalidInput,
     Progress,
     Refused,
+    ScratchLocation,
     Untried,
     capture,
+    download,
 )
 from hasteward_sql.postgresql.collect.catalog import CONFIGURATION
 from hasteward_sql.postgresql.collect.client import Login, one_line, query
 from hasteward_sql.postgresql.collect.server import Server, connect
 from hasteward_sql.postgresql.facts.configuration import configuration_line
+from hasteward_sql.postgresql.facts.outside import NO_CONNECTIONS, NO_WORKERS, scratch_settings
 from hasteward_sql.postgresql.recovery.history import format_lsn, parse_lsn
 from hasteward_sql.postgresql.recovery.recovered_server import require_on_history, roll_back_prepared
 from hasteward_sql.postgresql.recovery.wal import FREE, WalCommit, WalReader, archive_error
 from hasteward_sql.postgresql.scratch import ISOLATED
 
 #: Without hot standby, the limits of the source need not be matched, however they were raised in the WAL.
-#: Without workers, a preloaded library runs no job.
-_FIXED_SETTINGS = ISOLATED | {"hot_standby": "off", "max_worker_processes": "0", "lc_messages": "C"}
+_FIXED_SETTINGS = ISOLATED | NO_WORKERS | {"hot_standby": "off", "lc_messages": "C"}
 #: settings that name a path or a command, or steer the replay or the log that we read
 _RESERVED = re.compile(r"(recovery_target|include|primary_|log).*|.*_(file|directory|directories|command)")
 _DEFAULT_SETTINGS = {
@@ -37,12 +41,12 @@ _DEFAULT_SETTINGS = {
     "fsync": "off",
     "autovacuum": "off",
 }
-_LOGIN_TRIGGERS_FROM = 17
 #: The bootstrap superuser is preferred, because our own role may not have existed at the recovered moment.
 _LIVE = f"""
 SELECT json_build_array((SELECT setting FROM pg_config WHERE name = 'BINDIR'), {CONFIGURATION},
  coalesce((SELECT rolname FROM pg_roles WHERE oid = 10 AND rolcanlogin), user),
- current_setting('max_prepared_transactions')::int)
+ current_setting('max_prepared_transactions')::int,
+ array(SELECT name FROM pg_settings WHERE name = ANY ('{{{",".join(scratch_settings())}}}')))
 """  # noqa: S608  constants
 _VERSIONS = 'trap : TERM; PATH=$1:$PATH; for p in postgres pg_ctl pg_waldump; do "$p" --version || exit; done'
 #: $1 folder, $2 and $3 name and text of the history file, $4 the command that fetches WAL; the settings are
@@ -75,6 +79,18 @@ done 2>/dev/null
 echo "$s" "$(free)" "$(exec grep -c 'restored log file' log)" "$(exec wc -c <log)"
 [ $s != ended ] || grep -E 'FATAL|PANIC|ERROR|signal|invalid value|unrecognized' log | head -n 3 >&2
 """
+#: $1 is the folder. The replay needed the network for the archive. The dots count as progress.
+_RESTART = (
+    SERVER_FUNCTIONS
+    + r"""trap 'exit 143' TERM
+cd "$1/data" || exit
+n=$(without_network)
+[ -n "$n" ] || exit 0
+pg_ctl -D "$1/data" -m fast -w -t 3600 stop || exit
+$n pg_ctl -D "$1/data" -l "$1/log" -w -t 120 start >/dev/null 2>&1 || explain_exit $? ../log 'FATAL|PANIC'
+head -n 1 postmaster.pid >../pid
+"""
+)
 #: bytes that must stay free, because the live server may be on the same disk
 SPARE = 256 * 1024**2
 
@@ -100,7 +116,7 @@ def read_setup(context: EngineContext, place: HostRef, server: Server, options: 
         raise InvalidInput(
             f"{', '.join(fixed)} cannot be set: the scratch server must stay isolated", code="setting.invalid"
         )
-    programs, recorded, superuser, prepared = query(context, server.login, _LIVE)
+    programs, recorded, superuser, prepared, known = query(context, server.login, _LIVE)
     programs = options.programs or programs
     answer = capture(context, place, ["sh", "-c", _VERSIONS, "sh", programs])
     versions = {int(version) for version in re.findall(rb"\(PostgreSQL\) (\d+)", answer.stdout)}
@@ -113,8 +129,7 @@ def read_setup(context: EngineContext, place: HostRef, server: Server, options: 
     # `recorded` are settings of the live server. max_prepared_transactions gets a margin, because it may have
     # been higher at the recovered moment.
     settings = _DEFAULT_SETTINGS | recorded | {"max_prepared_transactions": str(prepared + 100)}
-    if major >= _LOGIN_TRIGGERS_FROM:
-        settings["event_triggers"] = "off"
+    settings |= {name: value for name, value in scratch_settings().items() if name in known}
     return ReplaySetup(programs, settings | user_settings | _FIXED_SETTINGS, superuser)
 
 
@@ -128,7 +143,8 @@ def replay(wal: WalReader, setup: ReplaySetup, last: WalCommit | None) -> Server
     folder = wal.location.folder
     arguments = (folder, wal.history.file, wal.history.text, shlex.join(wal.stanza.archive_get(folder)))
     configuration = _replay_configuration(wal, setup, last)
-    answer = capture(context, place, ["sh", "-c", _START, "sh", *arguments], feed=f"{configuration}\n")
+    argv = ["env", *NO_CONNECTIONS, "sh", "-c", _START, "sh", *arguments]
+    answer = capture(context, place, argv, feed=f"{configuration}\n")
     if answer.exit_status:
         raise Untried(f"the scratch server did not start: {one_line(answer.stderr)}")
     end = last.position if last else wal.backup.stop
@@ -142,6 +158,13 @@ def replay(wal: WalReader, setup: ReplaySetup, last: WalCommit | None) -> Server
     _require_target_reached(wal, server.login, last)
     roll_back_prepared(context, server.login)
     return server
+
+
+def leave_network(context: EngineContext, location: ScratchLocation) -> None:
+    """Start the promoted server again without network, if its machine allows that."""
+    argv = ["env", *NO_CONNECTIONS, "sh", "-c", _RESTART, "sh", location.folder]
+    what = "the restart of the recovered server"
+    download(context, location.place, argv, lambda _: None, what=what, algorithm=Algorithm.SHA256)
 
 
 def _replay_configuration(wal: WalReader, setup: ReplaySetup, last: WalCommit | None) -> str:

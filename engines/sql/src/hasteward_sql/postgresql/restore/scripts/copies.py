@@ -139,6 +139,5 @@ def attempt_refresh(statement: bytes) -> bytes:
 
 def start_view(database: str, view: str) -> str:
     """Return the result's line for a materialized view that is empty because it reads what is off."""
-    return (
-        f"materialized view {view} in {database}, once what it reads is on: REFRESH MATERIALIZED VIEW {view};"
-    )
+    start = f"REFRESH MATERIALIZED VIEW {view};"
+    return f"materialized view {view} in {database}, once what it reads is on: {start}"
