@@ -104,6 +104,12 @@ spec:
                   type: string
                   maxLength: 600
                   pattern: ^(([a-z0-9]([a-z0-9.-]*[a-z0-9])?/){1,2}[a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$
+                originalIsGone:
+                  description: Confirm that the server that was backed up is permanently gone, so that its database
+                    events, jobs and subscriptions may run here. All its roles are restored. Without it, fromCluster
+                    makes a copy in which all that is off. The source must be in this namespace.
+                  type: boolean
+                  default: false
                 databases:
                   description: Only these databases; by default all of the backup.
                   type: array
