@@ -201,6 +201,8 @@ def test_a_drill_runs_no_program_of_file_fdw(clean: Any, keeper: Any) -> None:
     )
     keeper.backup()
 
-    with pytest.raises(Untried, match="has no handler") as caught:
+    with pytest.raises(Untried, match="foreign table is restricted"):
         drill(keeper)
+    with pytest.raises(Untried, match="has no handler") as caught:
+        drill(keeper, settings=(("restrict_nonsystem_relation_kind", ""),))
     assert "--as-superuser" in caught.value.hint

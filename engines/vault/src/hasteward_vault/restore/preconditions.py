@@ -207,8 +207,10 @@ def _access_notes(manifest: Manifest, status: Status, token_access: Access) -> l
         return [
             f"{token} will stop working if it is newer than the snapshot, or the snapshot older than its TTL"
         ]
-    notes = [f"{token} and this cluster's root token will stop working; those of the backup's cluster apply"]
-    notes.append(f"this cluster acts as the original: {_ACTS_AS_ORIGINAL}")
+    notes = [
+        f"this cluster will act as the original: {_ACTS_AS_ORIGINAL}",
+        f"{token} and this cluster's root token will stop working; those of the backup's cluster apply",
+    ]
     if identity.get("seal_type") == "shamir":
         notes.append(
             f"the members will seal themselves; you must unseal them with {_describe_keys(manifest)}"

@@ -46,6 +46,10 @@ _HINTS: Final = (
     (r"unrecognized configuration parameter \"([^\"]*)", "{set} {0}=VALUE"),
     (r"memory required is (\d+) MB, maintenance_work_mem", "{set} maintenance_work_mem={0}MB"),
     (r"\b(maintenance_work_mem|max_locks_per_transaction|max_stack_depth)\b", "{set} {0}=MORE"),
+    (
+        r"access to non-system foreign table is restricted",
+        "a scratch server reads no foreign table; to allow it: {set} restrict_nonsystem_relation_kind=",
+    ),
     (r"tablespace \"([^\"]*)\" does not exist", "create the tablespace {0} first"),
     (r"\b53100: |No space left on device", "give the server more disk space"),
     (
