@@ -385,9 +385,8 @@ def test_after_a_restart_a_kept_schema_is_compared_by_checksum_or_counts_as_used
     (written,) = steward.restore().outcome.kept
     (unsummed,) = steward.restore().outcome.kept
     server.sql(f"UPDATE {written}.a SET n = n + 100")
-    server.sql(
-        f"UPDATE {unsummed}.hasteward_kept SET body = JSON_REMOVE(CAST(body AS CHAR), '$.checksums') WHERE part = 'baseline'"
-    )
+    older_baseline = "JSON_REMOVE(CAST(body AS CHAR), '$.checksums')"
+    server.sql(f"UPDATE {unsummed}.hasteward_kept SET body = {older_baseline} WHERE part = 'baseline'")
     server.sql("FLUSH ENGINE LOGS; SHUTDOWN")
     server.process.wait()
     server.start()

@@ -115,7 +115,7 @@ def in_use(context: EngineContext, server: Server, chosen: Sequence[KeptData]) -
                 used[name] = f"it was written to after it was set aside ({some_of(tables)})"
             elif tables := _unchecked_tables(context, server, survey.schemas[name], survey.marks[name]):
                 used[name] = (
-                    f"since its restart, the server cannot tell whether {some_of(tables)} has changed"
+                    f"the server has forgotten whether {some_of(tables)} was written to, as after a restart"
                 )
         except RunFailed as error:
             if "ERROR 1205" in error.message:
@@ -167,7 +167,7 @@ def _unchecked_tables(
 ) -> list[str]:
     """Return the InnoDB tables without a checksum, if the server has forgotten their change times.
 
-    That is so if it has started after the marker table was made.
+    That shows in the marker table, which was written to when the schema was set aside.
     """
     checksums = json.loads(marks.get(_BASELINE, b"{}")).get("checksums", {})
     tables = [
@@ -175,13 +175,8 @@ def _unchecked_tables(
     ]
     if not tables:
         return []
-    uptime = int(server.plain(context, "SHOW GLOBAL STATUS LIKE 'Uptime'").split()[-1])
-    older = (
-        f"SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_NAME = {literal(MARKER_TABLE)}"
-        f" AND CAST(TABLE_SCHEMA AS BINARY) = {literal(schema.name)}"
-        f" AND UPDATE_TIME IS NULL AND CREATE_TIME <= NOW() - INTERVAL {uptime} SECOND"
-    )
-    return tables if int(server.plain(context, f"{_IN_UTC} {older}")) else []
+    changed = _change_times(context, server, [schema.name], or_created=False)[schema.name]
+    return tables if changed.get(MARKER_TABLE) == "" else []
 
 
 def _checksums(
@@ -195,18 +190,18 @@ def _checksums(
         listed = ", ".join(qualified(schema, table) for schema, table in batch)
         output = server.plain(context, f"SET lock_wait_timeout = 2; CHECKSUM TABLE {listed}")
         # Each row has a table's name, a tab and its checksum.
-        sums = re.findall(r"\t(\d+|NULL)$", output, re.MULTILINE)
+        sums = re.findall(r"\t(\w+)$", output, re.MULTILINE)
         for (schema, table), checksum in zip(batch, sums, strict=False):
             checksums[schema][table] = checksum
     return checksums
 
 
 def _change_times(
-    context: EngineContext, server: Server, schemas: Sequence[str]
+    context: EngineContext, server: Server, schemas: Sequence[str], *, or_created: bool = True
 ) -> dict[str, dict[str, str]]:
     """Return when each table was last changed, by schema and table: ``2026-01-02 03:04:05``, or "".
 
-    The marker table always has a time, if only the time of its creation.
+    With `or_created`, the marker table always has a time, if only the time of its creation.
     """
     columns = ", ".join(map(as_hex, ("TABLE_SCHEMA", "TABLE_NAME", "UPDATE_TIME", "CREATE_TIME")))
     names = ", ".join(map(literal, schemas))
@@ -215,7 +210,7 @@ def _change_times(
     )
     times: dict[str, dict[str, str]] = defaultdict(dict)
     for schema, table, updated, created in server.rows(context, f"{_IN_UTC} {select}"):
-        fallback = created if table == MARKER_TABLE else None
+        fallback = created if or_created and table == MARKER_TABLE else None
         times[str(schema)][str(table)] = updated or fallback or ""
     return times
 
