@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from hasteward.domain.errors import Refused, RunFailed
+from hasteward_sql.mysql.dump import run as dump_run
 
 from tests.engines.standalone.support import standalone_kit
 
@@ -202,8 +203,14 @@ def test_an_older_snapshot_that_drops_and_selects_its_schema_leaves_the_live_one
 
 
 @pytest.mark.long
-def test_a_storage_engine_that_the_server_lacks_is_named(mariadb: Any, steward: Any, tmp_path: Path) -> None:
-    """The test packages have no removable engine, so the dump is rewritten to name an unknown one."""
+def test_a_storage_engine_that_the_server_lacks_is_named(
+    mariadb: Any, steward: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The test packages have no removable engine, so the backup is rewritten to name an unknown one."""
+    entry_of = dump_run._schema_entry
+    monkeypatch.setattr(
+        dump_run, "_schema_entry", lambda *known: entry_of(*known) | {"tables": {"t": "Gone"}}
+    )
     try:
         mariadb.sql("CREATE DATABASE s; CREATE TABLE s.t (n INT)")
         edited_backup(steward, tmp_path, "s/=InnoDB/=Gone/")

@@ -128,12 +128,16 @@ def test_a_clone_of_a_tenth_of_the_suite_is_what_the_raw_tools_give(files: list[
         steward.via = standalone_kit.HostRef(other.prefix)
         moved = restored(steward, from_cluster=standalone_kit.CLUSTER).switched_off
         for server, lines in ((source, renamed), (other, moved)):
-            server.sql("SET NAMES utf8mb4;" + "".join(f"{line[line.index('ALTER ') :]};" for line in lines))
+            events = [line[line.index("ALTER ") :] for line in lines if line.startswith("event ")]
+            server.sql("SET NAMES utf8mb4;" + "".join(f"{sql};" for sql in events))
         after = objects(source)
         assert {name: said for name, said in after.items() if not name.startswith(COPY)} == before
-        for clone in (of_copies(after), objects(other)):
-            by_us = differences(before, clone)
-            assert {name: pair for name, pair in by_us.items() if name not in by_raw} == {}
+        for clone, lines in ((of_copies(after), renamed), (objects(other), moved)):
+            titles = [line.partition(", which ")[0] for line in lines if not line.startswith("event ")]
+            off = "".join(f"{title.replace(COPY, '')}." for title in titles)
+            assert len(titles) < len(before) / 10
+            by_us = {name: pair for name, pair in differences(before, clone).items() if name not in by_raw}
+            assert {name: pair for name, pair in by_us.items() if f" {name}." not in off} == {}
     finally:
         stop(servers)
 
