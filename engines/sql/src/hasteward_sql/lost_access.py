@@ -25,5 +25,6 @@ def warn(context: EngineContext, lines: Iterable[str]) -> None:
     """Put the access that is lost into the result of the run."""
     for line in lines:
         #: A role or account has lost access that it had before the restore or undo. Grant it again, or undo.
+        #: Or a revoked privilege has come back with its object: revoke it again.
         #: In PostgreSQL, `restore --owner ROLE` gives the data to a role of the target.
         context.reporter.emit(Warned("restore.access", line))

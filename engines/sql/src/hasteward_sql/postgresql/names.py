@@ -17,6 +17,8 @@ AIDS_SCHEMA: Final = "hasteward_aids"
 AIDS_TRIGGER: Final = "hasteward_[a-z]+_ddl_command_"
 #: databases that every server has; `restore.preflight.builtin_databases` decides whether they are restored
 BUILTIN_DATABASES: Final = ("postgres", "template1")
+#: The tables that Zalando's and Crunchy's operators keep in "postgres", by a role that shows the operator.
+OPERATOR_TABLES: Final = {"robot_zmon": "public.postgres_log*", "ccp_monitoring": "monitor.*"}
 #: PostgreSQL truncates longer names
 NAME_BYTES: Final = 63
 CRON: Final = "pg_cron"

@@ -85,3 +85,18 @@ def test_a_lost_database_gets_its_login_back_unless_other_data_is_public(
     server.psql("GRANT SELECT ON salaries TO PUBLIC", "payroll")
     restore_wiki(keeper)
     assert lacks(keeper) == [(LackKind.LOGIN, "editor", 'ALTER ROLE "editor" LOGIN;')]
+
+
+def test_a_revoked_privilege_keeps_its_role_out_of_a_copy_and_is_named_in_a_restore(
+    server: Postgres, keeper: Steward
+) -> None:
+    may_connect = "SELECT has_database_privilege('bob', 'copy', 'CONNECT')"
+    server.psql("REVOKE alice FROM bob; REVOKE SELECT ON pages FROM bob", "wiki")
+
+    (off,) = restore_wiki(keeper, rename="copy").switched_off
+    assert server.psql(may_connect) == "f"
+    assert server.psql(off.partition(": ")[2] + may_connect) == "t"
+
+    restore_wiki(keeper)
+    regained = "role bob gets back what it has lost in wiki: SELECT on table public.pages"
+    assert keeper.approval.plans[-1].notes[0] == regained

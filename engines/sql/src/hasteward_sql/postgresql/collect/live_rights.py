@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from hasteward import AccountRights, EngineContext, HastewardError
 from hasteward_sql.postgresql.collect.catalog import FIRST_OWN_OID, USER_SCHEMA
 from hasteward_sql.postgresql.collect.client import Login, query, query_each
+from hasteward_sql.postgresql.names import OPERATOR_TABLES
 
 #: The predefined roles (pg_...) give rights in every database, or on the server's files.
 _ROLES = """
@@ -22,13 +23,17 @@ SELECT json_build_object(
   FROM pg_roles r LEFT JOIN uses ON refobjid = r.oid),
  'public', array(SELECT datname FROM pg_database WHERE has_database_privilege('public', oid, 'CONNECT')))
 """
-#: In "postgres", a provider keeps tables that the login does not own, and Spilo its view of the log.
+_OF_OPERATORS = " OR ".join(
+    f"to_regrole('{role}') IS NOT NULL AND relnamespace::regnamespace || '.' || relname LIKE '{like}'"
+    for role, like in ((role, pattern.replace("*", "%")) for role, pattern in OPERATOR_TABLES.items())
+)
+#: In "postgres", operators keep tables, and so do providers, whose tables the login does not own.
 _CONTENT = f"""
 WITH s AS (SELECT oid FROM pg_namespace WHERE {USER_SCHEMA}),
  e AS (SELECT classid, objid FROM pg_depend WHERE refclassid = 'pg_extension'::regclass AND deptype = 'e'),
  r AS (SELECT oid, relkind, relnamespace FROM pg_class WHERE oid >= {FIRST_OWN_OID}
   AND relnamespace IN (TABLE s) AND ('pg_class'::regclass, oid) NOT IN (TABLE e)
-  AND (current_database() <> 'postgres' OR pg_has_role(relowner, 'USAGE') AND relname <> 'postgres_log'))
+  AND (current_database() <> 'postgres' OR pg_has_role(relowner, 'USAGE') AND NOT ({_OF_OPERATORS})))
 SELECT json_build_object(
  'data', EXISTS (SELECT FROM r WHERE relkind IN ('r', 'p', 'm'))
   OR EXISTS (SELECT FROM pg_largeobject_metadata),

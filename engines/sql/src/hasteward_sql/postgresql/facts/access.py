@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
@@ -224,6 +224,15 @@ def lost_access(before: Access, after: Access, roles: Roles, joined: Sequence[Me
     return Losses(by_role, owner, _lost_settings(before, after))
 
 
+def regained_access(live: Access, incoming: Access, roles: Roles) -> dict[str, str]:
+    """Describe, by role, what it may do in the `incoming` database but not with the same `live` objects."""
+    comparison = _Comparison(replace(incoming, extensions={}), live, roles, roles)
+    holders = incoming.roles
+    concerned = [role for role in sorted(roles.names) if roles.can_lose(role, holders)]
+    described = {role: comparison.describe(role, with_gone=False) for role in (*concerned, PUBLIC)}
+    return {role: text for role, text in described.items() if text}
+
+
 def _lost_settings(before: Access, after: Access) -> dict[str, list[str]]:
     """Return the names of each role's settings that are missing afterwards, or have another value."""
     later = _setting_values(after)
@@ -289,8 +298,8 @@ class _Comparison:
                 acting.add(DATABASE_OWNER)
         return earlier - {PUBLIC}, later - {PUBLIC}
 
-    def describe(self, role: str) -> str:
-        """Describe what `role` loses; "" if nothing."""
+    def describe(self, role: str, *, with_gone: bool = True) -> str:
+        """Describe what `role` loses; "" if nothing. `with_gone` counts missing objects too."""
         subjects_by_loss: dict[str, list[str]] = defaultdict(list)
         # A privilege that needs SET ROLE afterwards is lost to an application that did not need it before.
         views = [self._acting(role, set_role=False), self._acting(role, set_role=True)]
@@ -300,7 +309,7 @@ class _Comparison:
                     subjects_by_loss[lost] += subjects
                     break
         earlier, later = views[-1]
-        if not subjects_by_loss and not later & (self.after.roles | _PREDEFINED.keys()):
+        if with_gone and not subjects_by_loss and not later & (self.after.roles | _PREDEFINED.keys()):
             objects = self.before.objects or {}
             if held := [subject for subject, acl in objects.items() if self._is_gone(subject, acl, earlier)]:
                 subjects_by_loss["all its privileges, which are on"] = held

@@ -70,6 +70,7 @@ from hasteward_sql.postgresql.restore.plan import (
 from hasteward_sql.postgresql.restore.preflight import counter_forecast
 from hasteward_sql.postgresql.restore.preflight.admission import check_admission, connection_notes
 from hasteward_sql.postgresql.restore.preflight.builtin_databases import select_databases, skipped_data
+from hasteward_sql.postgresql.restore.preflight.closed_copy import closed_copy
 from hasteward_sql.postgresql.restore.preflight.lost_access import AccessCheck, Incoming, check_restore
 from hasteward_sql.postgresql.restore.preflight.missing_rows import missing_rows
 from hasteward_sql.postgresql.restore.preflight.new_owner import check_owner, reowned, settings_to_keep
@@ -128,6 +129,10 @@ def restore_snapshot(
     target = prepare(
         context, destination, server, source, options, notes_for=notes_for, check_capacity=check_capacity
     )
+    closed: tuple[str, ...] = ()
+    original = server.databases.get(target.items[0].dumped_as)
+    if options.rename and original and not (options.from_cluster or target.in_place):
+        target, closed = closed_copy(context, source, target, original)
     access = _check_access(context, destination, source, target)
     plan = replace(target.plan, notes=(*owner_notes, *target.plan.notes), after=restores_of(server).last)
     roles = target.role_plan
@@ -161,7 +166,7 @@ def restore_snapshot(
 
     access.report(context, destination)
     confined = roles.verdict.switched_off(roles.remedies)
-    outcome = replace(outcome, switched_off=(*outcome.switched_off, *confined))
+    outcome = replace(outcome, switched_off=(*outcome.switched_off, *confined, *closed))
     replica_status = wait_for_standbys(context, destination.login)
     if replica_status:
         return replace(outcome, checks=(*outcome.checks, replica_status))

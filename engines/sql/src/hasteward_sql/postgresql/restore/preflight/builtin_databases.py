@@ -29,7 +29,7 @@ from hasteward_sql.postgresql.facts.marks import has_our_name
 from hasteward_sql.postgresql.facts.table.definition import table_names
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.facts.table.privileges import read_privileges
-from hasteward_sql.postgresql.names import BUILTIN_DATABASES, FORMAT
+from hasteward_sql.postgresql.names import BUILTIN_DATABASES, FORMAT, OPERATOR_TABLES
 from hasteward_sql.postgresql.restore.model import ServerSurvey
 from hasteward_sql.postgresql.stored import read_section
 
@@ -38,8 +38,6 @@ _POSTGRES = BUILTIN_DATABASES[0]
 _IGNORED = ("schemas", "extensions")
 #: With this role, CloudNativePG puts the function user_search into "postgres".
 _POOLER = "cnpg_pooler_pgbouncer"
-#: The tables that Zalando's and Crunchy's operators keep, by a role that shows the operator.
-_OPERATOR_TABLES = {"robot_zmon": "public.postgres_log*", "ccp_monitoring": "monitor.*"}
 _JOBS = "cron.job"
 _MAY_HAVE_JOBS = f"SELECT to_json(coalesce(pg_relation_size(to_regclass('{_JOBS}')), 0) > 0)"
 _LIVE_TABLES = f"""
@@ -88,7 +86,7 @@ def has_user_data(source: RestoreSource, database: str, login: Login) -> bool:
 
 def _without_operators(tables: Iterable[QualifiedName], roles: Collection[str]) -> list[QualifiedName]:
     """Return the `tables` that are not those of an operator which has one of these `roles`."""
-    patterns = [pattern for role, pattern in _OPERATOR_TABLES.items() if role in roles]
+    patterns = [pattern for role, pattern in OPERATOR_TABLES.items() if role in roles]
     return [table for table in tables if not any(fnmatchcase(str(table), pattern) for pattern in patterns)]
 
 

@@ -1,4 +1,4 @@
-"""Finds the roles that lose access when a restore or an undo replaces databases."""
+"""Finds the roles that lose or regain access when a restore or an undo replaces databases."""
 
 from __future__ import annotations
 
@@ -20,8 +20,10 @@ from hasteward_sql.postgresql.facts.access import (
     database_acl,
     lost_access,
     object_acls,
+    regained_access,
 )
-from hasteward_sql.postgresql.facts.rights import Action, rights_in
+from hasteward_sql.postgresql.facts.encoding import printable
+from hasteward_sql.postgresql.facts.rights import PUBLIC, Action, rights_in
 from hasteward_sql.postgresql.restore.model import DatabaseExchange, Destination, LiveDatabase, ServerSurvey
 
 
@@ -44,11 +46,15 @@ class AccessCheck:
     postponed: Mapping[str, Access] = field(default_factory=dict)
     #: Before a recovery: the id of the earlier backup that has stood in for the recovered data.
     judged_by: str = ""
+    #: By database and role, the privileges that were revoked since, and come back with their objects.
+    regained: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    #: The server's roles, if they were read.
+    roles: Roles = field(default_factory=lambda: Roles(frozenset(), frozenset()))
 
     @property
     def notes(self) -> list[str]:
-        """The plan's notes; none if nobody loses anything."""
-        lines = _lines(self.losses)
+        """The plan's notes; none if nobody loses or regains anything."""
+        lines = [*_lines(self.losses), *regained_lines(self.regained)]
         if self.judged_by:
             lines = shared.as_estimate(lines, self.judged_by)
         return [*lines, *self.limits]
@@ -86,11 +92,21 @@ class AccessCheck:
                         losses[name] = lost_access(self.postponed[name], live.access, now.roles)
         except HastewardError as error:  # The restore has succeeded all the same.
             problems.append(_unread_note(", ".join(self.postponed), error.message))
-        shared.warn(context, [*_lines(losses), *problems])
+        shared.warn(context, [*_lines(losses), *regained_lines(self.regained), *problems])
 
 
 def _lines(losses: Mapping[str, Losses]) -> list[str]:
     return [line for name, lost in losses.items() for line in lost.lines(name)]
+
+
+def regained_lines(regained: Mapping[str, Mapping[str, str]]) -> list[str]:
+    """Return a line for each role that gets privileges in a database which it does not have there now."""
+    lines = []
+    for database, by_role in regained.items():
+        for role, privileges in by_role.items():
+            who = "every role (PUBLIC)" if role == PUBLIC else f"role {role}"
+            lines.append(f"{who} gets back what it has lost in {database}: {privileges}")
+    return printable(lines)
 
 
 def _unread_note(database: str, problem: str) -> str:
@@ -119,10 +135,12 @@ def check_restore(
     *,
     grants: Iterable[Mapping[str, Any]] = (),
     foreign: Collection[str] = (),
+    thorough: bool = False,
 ) -> AccessCheck:
     """Compare the access to the live databases with what the snapshot's `incoming` databases will give.
 
     `grants` are the memberships that the restore adds. What the `foreign` roles owned stays with the login.
+    If `thorough`, single objects are compared even if nobody can lose access to them.
     """
     # Nobody has access to a database that is half dropped or half loaded.
     replacing = [item for item in incoming if not (item.live.invalid or item.live.incomplete)]
@@ -131,13 +149,16 @@ def check_restore(
     server = _read_live(context, destination, [item.live for item in replacing])
     replacing = [item for item in replacing if item.live.name in server.databases]
     relevant = [
-        item for item in replacing if _objects_matter(server.databases[item.live.name], item, server.roles)
+        item
+        for item in replacing
+        if thorough or _objects_matter(server.databases[item.live.name], item, server.roles)
     ]
     sections = _rights_sections(source, relevant, server)
     joined = [Membership(row["role"], row["member"], inherits=row["inherit"] is not False) for row in grants]
     losses = {}
     limits = []
     postponed = {}
+    regained = {}
     for item in replacing:
         name = item.live.name
         live = server.databases[name]
@@ -162,7 +183,8 @@ def check_restore(
             postponed[name] = live.access
             limits.append(shared.postponed_note(f"single objects of {name}"))
         losses[name] = lost_access(live.access, after, server.roles, joined)
-    return AccessCheck(losses, limits, postponed)
+        regained[name] = regained_access(live.access, after, server.roles)
+    return AccessCheck(losses, limits, postponed, regained=regained, roles=server.roles)
 
 
 def _objects_matter(live: LiveAccess, item: Incoming, roles: Roles) -> bool:
@@ -175,6 +197,9 @@ def _objects_matter(live: LiveAccess, item: Incoming, roles: Roles) -> bool:
     if any(right.action is Action.GRANT for right in rights_in([live.rights])):
         return True
     owners = {acl.owner for acl in live.access.objects.values()} - {DATABASE_OWNER}
+    # An existing role that the snapshot names may get a revoked privilege back.
+    if roles.names.intersection(item.entry.get("roles", ())) - owners - roles.superusers:
+        return True
     if owners <= roles.superusers:
         return False
     return len(owners) > 1 or owners != set(item.entry.get("roles", ())) - {DATABASE_OWNER}
@@ -239,6 +264,7 @@ def check_undo(
     access = _read_live(context, destination, [server.databases[name] for name in names])
     losses = {}
     limits = []
+    regained = {}
     for name, kept_name in kept_by_name.items():
         if name not in access.databases or kept_name not in access.databases:
             continue  # It was dropped just now, so the undo will refuse.
@@ -250,4 +276,5 @@ def check_undo(
             losses[name] = lost_access(known, after.access, access.roles)
         else:
             losses[name] = lost_access(before.access, after.access, access.roles)
-    return AccessCheck(losses, limits)
+        regained[name] = regained_access(before.access, after.access, access.roles)
+    return AccessCheck(losses, limits, regained=regained)
