@@ -41,7 +41,7 @@ from hasteward_sql.mysql.collect.catalog import (
     read_accounts,
     read_public,
 )
-from hasteward_sql.mysql.collect.client import Server
+from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
 from hasteward_sql.mysql.collect.history import Survey, may_record
 from hasteward_sql.mysql.collect.marks import FAILED
 from hasteward_sql.mysql.collect.owed_grants import OwedGrants, read_owed
@@ -240,7 +240,14 @@ class _Planner:
             for account in saved
         ]
         open_to_all = public.everywhere or bool(public.databases & (occupied - restored))
+        open_to_all = open_to_all or (bool(occupied - restored) and self._has_mandatory_roles())
         return replace(evidence, saved=saved, live=self._read_live(), open_to_all=open_to_all)
+
+    def _has_mandatory_roles(self) -> bool:
+        """Return whether MySQL gives some roles to every account."""
+        if self.server.flavour is Flavour.MARIADB or self.server.is_mysql_5:
+            return False
+        return self.server.rows(self.context, f"SELECT {as_hex('@@mandatory_roles')}") != [("",)]
 
     def _read_saved(self, saved: Sequence[AccountRights]) -> tuple[set[str], dict[str, set[str]]]:
         """Return the `saved` accounts that were locked, and the restored schemas of each definer."""

@@ -73,6 +73,9 @@ def _needed_by_schema(
         privileges = list(TABLE_PRIVILEGES)
         for kind in _object_kinds(item):
             privileges += _PRIVILEGES_BY_KIND[kind]
+        # MySQL creates no foreign key without it, even within one schema.
+        if server.flavour is Flavour.MYSQL and item.entry.get("referenced") and not item.table:
+            privileges.append("REFERENCES")
         schemas = [names.live, names.new]
         if options.only_adds and options.keep_old:
             schemas.append(names.old)
@@ -80,6 +83,16 @@ def _needed_by_schema(
         if not (names.fresh or item.table):
             needs[names.live] += needed_to_replace(server, item.live)
     return needs
+
+
+def check_tablespaces(server: Server, missing: Sequence[str]) -> None:
+    """Raise Refused if the user may not create the `missing` general tablespaces."""
+    if missing and server.privileges.lacks(["CREATE TABLESPACE"]):
+        raise Refused(
+            f"the database user {server.user} cannot create the missing tablespaces {some_of(missing)}",
+            hint=f"create them, or GRANT CREATE TABLESPACE ON *.* TO {server.grantee}",
+            code="sql.privileges",
+        )
 
 
 def _incoming_definitions(source: RestoreSource, items: Sequence[RestoreItem]) -> Iterable[bytes]:

@@ -60,7 +60,7 @@ from hasteward_sql.mysql.restore.preflight.key_check import (
     notes_on_dropped_table,
 )
 from hasteward_sql.mysql.restore.preflight.lost_access import AccessCheck, check_restored_access
-from hasteward_sql.mysql.restore.preflight.non_superuser import check_restore, check_swap
+from hasteward_sql.mysql.restore.preflight.non_superuser import check_restore, check_swap, check_tablespaces
 from hasteward_sql.mysql.restore.preflight.replacement_plan import plan_restore
 from hasteward_sql.mysql.restore.preflight.replica_filters import ReplicaFilters, read_replica_filters
 from hasteward_sql.mysql.restore.programs.events import EventStates, live_events
@@ -175,6 +175,7 @@ def prepare(
     needed_servers = _needed_remote_servers(manifest, entries, options)
     servers = leave_out_servers(items, missing_servers(context, server, needed_servers))
     tablespaces = missing_tablespaces(context, server, catalog_of(manifest).get("tablespaces", ()))
+    check_tablespaces(server, tablespaces)
     first_steps = leftover_steps(survey, [item.names.live for item in items])
     first_steps += _creation_steps(accounts.to_create, servers, tablespaces)
     plan = _with_lacks(server, _plan(context, cluster, server, source, items=items, options=options), items)
