@@ -247,7 +247,7 @@ class _Planner:
         """Return whether MySQL gives some roles to every account."""
         if self.server.flavour is Flavour.MARIADB or self.server.is_mysql_5:
             return False
-        return self.server.rows(self.context, f"SELECT {as_hex('@@mandatory_roles')}") != [("",)]
+        return self.server.rows(self.context, f"SELECT {as_hex('LENGTH(@@mandatory_roles)')}") != [("0",)]
 
     def _read_saved(self, saved: Sequence[AccountRights]) -> tuple[set[str], dict[str, set[str]]]:
         """Return the `saved` accounts that were locked, and the restored schemas of each definer."""
