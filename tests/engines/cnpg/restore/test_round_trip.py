@@ -167,6 +167,7 @@ def test_the_manifest_and_the_argv_hold_no_password(
     single: LocalKubernetes, primary: Server, dump: Dump
 ) -> None:
     primary.psql("CREATE ROLE a PASSWORD 'x'; CREATE ROLE b PASSWORD 'y'; CREATE DATABASE d OWNER a")
+    primary.psql("GRANT CONNECT ON DATABASE d TO b")
     passwords = "SELECT rolpassword FROM pg_authid WHERE rolpassword IS NOT NULL ORDER BY rolname"
     hashes = primary.psql(passwords).splitlines()
     source = dump(single)

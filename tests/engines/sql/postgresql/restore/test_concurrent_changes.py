@@ -306,9 +306,9 @@ def test_a_login_with_one_connection_restores_without_the_lock(app: Postgres, ke
 
 
 def test_a_failed_restore_leaves_a_role_that_somebody_has_taken_over(app: Postgres, keeper: Any) -> None:
-    app.psql("CREATE ROLE clerk")
+    app.psql("CREATE ROLE clerk; GRANT SELECT ON t TO clerk", "app")
     keeper.backup()
-    app.psql("DROP ROLE clerk")
+    app.psql("DROP OWNED BY clerk; DROP ROLE clerk", "app")
     before(keeper, LOAD, lambda: app.psql("ALTER ROLE clerk PASSWORD 'mine'; CREATE DATABASE copy"))
 
     with pytest.raises(RunFailed, match="database copy was created"):

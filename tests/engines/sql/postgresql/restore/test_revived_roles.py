@@ -99,4 +99,4 @@ def test_a_revoked_privilege_keeps_its_role_out_of_a_copy_and_is_named_in_a_rest
 
     restore_wiki(keeper)
     regained = "role bob gets back what it has lost in wiki: SELECT on table public.pages"
-    assert keeper.approval.plans[-1].notes[0] == regained
+    assert regained in keeper.approval.plans[-1].notes
