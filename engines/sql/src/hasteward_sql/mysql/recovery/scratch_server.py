@@ -14,6 +14,7 @@ from hasteward import (
     DumpProof,
     DumpSink,
     EngineContext,
+    HostRef,
     KeptServer,
     LastCommit,
     Manifest,
@@ -27,6 +28,7 @@ from hasteward import (
     Untried,
     keep_scratch,
     scratch_command,
+    warn_of_network,
 )
 from hasteward_sql.mysql.collect.accounts import drop_accounts_sql
 from hasteward_sql.mysql.collect.catalog import RECOVERING, account_name, read_account_names, read_schemas
@@ -74,6 +76,8 @@ def start_scratch_like(
     variables = {**settings.variables, **_LENIENT[Flavour(catalog_of(manifest)["flavour"])]}
     options = replace(options, settings=(*variables.items(), *options.settings, ("secure_file_priv", files)))
     scratch = start(context, cluster, manifest, options, location, time_zones=settings.has_zones)
+    if isinstance(location.place, HostRef):
+        warn_of_network(context, location)
     server = scratch.server
     if not has_zones_of(context, server, settings):
         raise Untried(
