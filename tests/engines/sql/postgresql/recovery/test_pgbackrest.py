@@ -221,12 +221,14 @@ def test_an_existing_table_goes_back_to_a_moment_with_one_confirmation(site: Sit
 
 
 def test_all_databases_are_restored_and_a_younger_one_stays(site: Site) -> None:
+    site.db.psql("CREATE TABLE orders AS SELECT 7 AS id")
     moment = site.commit()
+    site.db.psql("DELETE FROM orders")
     site.commit(f"{ADD} CREATE DATABASE young")
     assert site.refusal(moment, "--database", "young", status=INVALID)["code"] == "recovery.no_such_database"
     argv = ("restore", *site.where, "--at", moment)
     site.tool.said(*argv, "--confirm", site.tool.json(*argv, "--dry-run")["plan"]["token"])
-    assert (site.orders(), site.db.psql("SELECT 1", "young")) == ("1,2", "1")
+    assert (site.orders(), site.orders("postgres"), site.db.psql("SELECT 1", "young")) == ("1,2", "7", "1")
 
 
 def test_no_configuration_leads_the_scratch_server_out_of_its_folder(bare: Site) -> None:
