@@ -141,6 +141,7 @@ def test_postgres_and_template1_come_back_when_named(
 
     assert outcome.restored == ("template1", "postgres")
     assert primary.dump_of("postgres") == before
+    primary.psql("DROP TABLE kept")
     assert primary.psql("SELECT datistemplate FROM pg_database WHERE datname = 'template1'") == "t"
     assert not primary.psql("SELECT datname FROM pg_database WHERE datname LIKE 'hasteward%'")
 

@@ -74,8 +74,3 @@ COMMENT ON TABLE shop.things IS 'things';
 CREATE TABLE ledger (id serial PRIMARY KEY, amount numeric NOT NULL);
 INSERT INTO ledger (amount) SELECT i FROM generate_series(1, 1000) i;
 ALTER TABLE ledger OWNER TO "Owner B";
-
-\connect postgres
-CREATE TABLE IF NOT EXISTS kept (id int);
-TRUNCATE kept;
-INSERT INTO kept VALUES (1);

@@ -28,7 +28,7 @@ from tests.engines.sql.postgresql.support import postgres_kit
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 long = pytest.mark.long
-REFUSED, INVALID, UNTRIED, UNPROVEN = 21, 3, 4, 22
+REFUSED, INVALID, UNTRIED, UNPROVEN, PARTIAL = 21, 3, 4, 22, 5
 ADD = "INSERT INTO orders SELECT max(id) + 1 FROM orders;"
 
 
@@ -337,16 +337,11 @@ def test_unlogged_tables_replace_rows_only_by_force(site: Site) -> None:
     moment = site.commit("CREATE UNLOGGED TABLE carts AS SELECT 7 AS id")
     assert site.refusal(moment, "--dry-run")["code"] == "restore.empties"
     assert "public.carts: it is unlogged" in site.tool.said(*site.argv(moment, "--dry-run", "--force"))
-    again = (
-        "restore",
-        *site.where,
-        "--yes",
-        "--snapshot",
-        site.restore(moment, "--as", "past")["data"]["snapshot"],
-    )
+    copied = site.tool.answer(*site.argv(moment, "--as", "past"), "--yes", status=PARTIAL)
+    again = ("restore", *site.where, "--yes", "--snapshot", copied["data"]["snapshot"])
     site.commit("ALTER TABLE carts SET LOGGED")
-    assert "would replace rows in shop: public.carts" in site.tool.said(*again, status=REFUSED)
-    site.tool.said(*again, "--force")
+    assert "would replace the rows of shop.public.carts with none" in site.tool.said(*again, status=REFUSED)
+    site.tool.said(*again, "--force", status=PARTIAL)
     assert site.orders(table="carts") == ""
     assert "(recovered, last commit " in site.tool.said(*again, "--dry-run")
 

@@ -22,14 +22,14 @@ from hasteward import (
     RestoreSource,
     Suggestion,
 )
-from hasteward_sql.postgresql.collect.catalog import USER_SCHEMA, read_counts
+from hasteward_sql.postgresql.collect.catalog import EXTENSION_INDEXES, USER_SCHEMA, read_counts
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.dump.gaps import PROVIDER_DATABASES
 from hasteward_sql.postgresql.facts.marks import has_our_name
 from hasteward_sql.postgresql.facts.table.definition import table_names
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.facts.table.privileges import read_privileges
-from hasteward_sql.postgresql.names import BUILTIN_DATABASES, FORMAT, OPERATOR_TABLES
+from hasteward_sql.postgresql.names import BUILTIN_DATABASES, CRON, FORMAT, OPERATOR_TABLES
 from hasteward_sql.postgresql.restore.model import ServerSurvey
 from hasteward_sql.postgresql.stored import read_section
 
@@ -39,6 +39,8 @@ _IGNORED = ("schemas", "extensions")
 #: With this role, CloudNativePG puts the function user_search into "postgres".
 _POOLER = "cnpg_pooler_pgbouncer"
 _JOBS = "cron.job"
+#: a server has it only if it has preloaded pg_cron
+_CRON_SETTING = "cron.database_name"
 _MAY_HAVE_JOBS = f"SELECT to_json(coalesce(pg_relation_size(to_regclass('{_JOBS}')), 0) > 0)"
 _LIVE_TABLES = f"""
 SELECT to_json(array(SELECT ARRAY[nspname, relname] FROM pg_class c, pg_namespace n
@@ -102,7 +104,10 @@ def _needs_rest_of_postgres(
     counts = dumped[_POSTGRES].get("counts", {})
     if counts and any(role["name"] == _POOLER for role in manifest.catalog.get("roles", [])):
         counts = {**counts, "functions": max(0, counts["functions"] - 1)}
-    runs_cron = "cron.database_name" in server.parameters.names
+    runs_cron = _CRON_SETTING in server.parameters.names
+    if counts and not runs_cron and any(row["name"] == CRON for row in dumped[_POSTGRES]["extensions"]):
+        # The extension cannot be created here, so its tables' indexes are no reason to try.
+        counts = _without_indexes(counts)
     runs_jobs = runs_cron and _has_lost_jobs(context, login, manifest, server, options)
     if not has_content(counts) and not runs_jobs:
         return False
@@ -114,7 +119,15 @@ def _needs_rest_of_postgres(
     if "recovered" in manifest.catalog and not user_databases(server):
         # The plan that was confirmed before the recovery has named it, as the server's only database.
         return True
-    return options.original_is_gone or not has_content(read_counts(context, login, _POSTGRES))
+    if options.original_is_gone:
+        return True
+    live_counts = read_counts(context, login, _POSTGRES)
+    return not has_content(_without_indexes(live_counts) if runs_jobs else live_counts)
+
+
+def _without_indexes(counts: Mapping[str, int]) -> dict[str, int]:
+    """Return `counts` without indexes. Only extensions have any in a database without users' tables."""
+    return {kind: number for kind, number in counts.items() if kind not in {"indexes", EXTENSION_INDEXES}}
 
 
 def _has_lost_jobs(
@@ -167,8 +180,12 @@ def skipped_data(
         "restore", snapshot=source.snapshot_id[:8], from_cluster=options.from_cluster or None
     )
     if _POSTGRES not in restored and _has_lost_jobs(context, login, source.manifest, server, options):
-        remedy = Hint("preload pg_cron, then: ", restore.with_flags(database=_POSTGRES))
-        yield Lack(LackKind.ROWS, f"{_POSTGRES}.{_JOBS}", "the server does not run pg_cron", remedy)
+        runs_cron = _CRON_SETTING in server.parameters.names
+        reason = (
+            f"{_POSTGRES} has other content here" if runs_cron else "the server has not preloaded pg_cron"
+        )
+        remedy = Hint("for the jobs of pg_cron: ", restore.with_flags(database=_POSTGRES))
+        yield Lack(LackKind.ROWS, f"{_POSTGRES}.{_JOBS}", reason, remedy)
     if login.superuser:
         return
     for name in source.manifest.catalog["databases"]:
