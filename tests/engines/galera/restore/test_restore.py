@@ -53,7 +53,7 @@ def test_the_password_is_in_no_argument_and_is_fed_to_every_client(site: Site) -
 def test_every_member_counts_the_checksums_of_every_table_before_anything_is_swapped(site: Site) -> None:
     result = site.restore(ENGINE)
 
-    asked = [word for argv in site.database.argvs for word in argv if "CHECKSUM" in word]
+    asked = [word for argv in site.database.argvs for word in argv if "CHECKSUM TABLE `hasteward_new" in word]
     assert len(asked) == 3
     assert set(asked) == {asked[0]}
     assert asked[0].startswith("SET SESSION wsrep_sync_wait = 15; CHECKSUM TABLE ")

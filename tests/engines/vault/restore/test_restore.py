@@ -271,3 +271,23 @@ def test_a_restored_cluster_that_does_not_know_our_token_is_told(stage: Stage, s
 
     assert "does not accept the token" in outcome.checks[-1]
     assert [event.code for event in stage.reporter.events if isinstance(event, Warned)] == ["restore.token"]
+
+
+def test_after_a_second_try_only_the_first_copy_is_the_way_back(stage: Stage, store: FakeRepository) -> None:
+    stage.context = replace(stage.context, run=Run("a" * 16, stage.context.run.started))
+    stage.world.unanswered = "context deadline exceeded"
+    with pytest.raises(RunFailed):
+        run(stage, store)
+    stage.world.unanswered = ""
+    stage.context = replace(stage.context, run=Run("b" * 16, stage.context.run.started))
+
+    kept = run(stage, store).outcome.kept
+
+    first, second = sorted(
+        ENGINE.hooks.kept(context=stage.context, cluster=CLUSTER), key=lambda data: data.run
+    )
+    assert kept == (second.name, f"{first.name} (the data from before the first try)")
+    assert [(bool(data.way_back), bool(data.caution)) for data in (first, second)] == [
+        (True, True),
+        (False, False),
+    ]
