@@ -213,10 +213,14 @@ def test_mongodb_is_known_by_its_collections(tmp_path: Path, monkeypatch: pytest
         (tmp_path / "config.toml").write_text(f'backups_path = "{repository}"\n[clusters.shop]\n{table}')
         for collection in (client.shop.orders, client.shop.items):
             collection.insert_one({"n": 1})
+        client.shop.orders.insert_many({"n": n} for n in range(2, 200))
         hasteward("backup", "-c", "shop")
 
         assert look()[0] == "survived"
         assert "the target is the original server" in hasteward("restore", "-c", "shop", "--dry-run")
+        client.shop.orders.delete_many({"n": {"$gt": 9}})
+        assert look() == ("doubtful", "it is the original, but lacks most of collection shop.orders")
+        client.shop.orders.insert_many({"n": n} for n in range(10, 200))
         client.shop.items.drop()
         assert look() == ("doubtful", "it is the original, but lacks collection shop.items")
         client.shop.orders.delete_many({})
