@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
 
-from .sites import Commit
+from .sites import FIRST_DATABASES, Commit
 
 #: how long `prune` keeps the last backup or chain that has data which later ones lack
 KEPT_AFTER_LOSS = timedelta(days=30)
@@ -81,7 +81,9 @@ class Truth:
         self, kind: Kind, time: datetime, data: Data, gtids: Mapping[str, int], databases: tuple[str, ...]
     ) -> None:
         saved = data.only(databases)
-        names_all = bool(databases) and saved.commits == data.commits
+        # Without an identifier, nothing shows that earlier backups of these databases are another server's.
+        passes_for_all = databases == FIRST_DATABASES and not self.has_identifier
+        names_all = passes_for_all or (bool(databases) and saved.commits == data.commits)
         if saved.commits:
             self.saved.append(Saved(kind, time, saved, gtids, self.server, gtids, names_all))
 
