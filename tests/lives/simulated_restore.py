@@ -15,7 +15,7 @@ from hasteward.domain.snapshots.origins import DataOrigin
 from hasteward.pipelines.recover.hints import suggesting_alternatives
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.recover.saved_logs import SavedRoute
-from hasteward.pipelines.restore.later_logs import require_no_later_commits
+from hasteward.pipelines.restore.later_logs import LaterLogsGate
 from hasteward.pipelines.restore.origin import origin_of
 from hasteward.pipelines.snapshots.catalog import holdings_of
 from hasteward.pipelines.snapshots.dump_choice import choose_point
@@ -79,7 +79,10 @@ class SimulatedRestore:
             holdings=holdings_of(history.snapshots, history.context.clock.now(), str(history.cluster)),
         )
         if self.snapshot == LATEST:
-            require_no_later_commits(history, point, history.look, COMMAND)
+            gate = LaterLogsGate(
+                history.engine, history.context, history.cluster, history.repository, history.look
+            )
+            gate.require_none(point, COMMAND)
         return self._backup_alone(point)
 
     def choose_logs(self) -> Choice:

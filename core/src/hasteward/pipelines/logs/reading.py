@@ -6,11 +6,13 @@ import hashlib
 import io
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import Any, BinaryIO, cast
 
 from hasteward.domain.errors import RunFailed, Unproven
-from hasteward.domain.snapshots.log_chains import StoredPiece
+from hasteward.domain.snapshots.log_chains import LogChain, StoredPiece
 from hasteward.domain.suggestion import Hint, Suggestion
+from hasteward.ports.logs import SavedRange
 from hasteward.ports.repository import Repository
 
 _BUFFER_BYTES = 256 * 1024
@@ -73,3 +75,11 @@ def _require_digest(stored: StoredPiece, digest: str) -> None:
             hint=Hint("check the repository: ", Suggestion("check")),
             code="proof.piece",
         )
+
+
+def saved_ranges(repository: Repository, part: LogChain, stall_seconds: float) -> tuple[SavedRange, ...]:
+    """Return the pieces of a chain without holes, as an engine reads them."""
+    return tuple(
+        SavedRange(stored.piece.range, partial(open_piece, repository, stored, stall_seconds))
+        for stored in part.pieces_to_read()
+    )

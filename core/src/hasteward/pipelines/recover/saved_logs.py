@@ -16,10 +16,10 @@ from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, log_chains
 from hasteward.domain.snapshots.selection import WHOLE, Selection
-from hasteward.pipelines.logs.reading import open_piece
+from hasteward.pipelines.logs.reading import saved_ranges
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.ports.lineage import Lineage
-from hasteward.ports.logs import SavedChain, SavedRange
+from hasteward.ports.logs import SavedChain
 from hasteward.ports.recovery import RecoveryTarget
 
 _NO_LOGS = RecoveryPoint(None)
@@ -141,16 +141,12 @@ class SavedRoute:
         stall = history.context.tuning.stall_seconds
         for part in self._wanted_parts(chain):
             bases = [entry for base, entry in intact_bases if part.offset_of(base.position) is not None]
-            ranges = tuple(
-                SavedRange(stored.piece.range, partial(open_piece, history.repository, stored, stall))
-                for stored in part.pieces_to_read()
-            )
             is_last = part.last is chain.last
             yield SavedChain(
                 member=part.last.member,
                 since=bases[-1].snapshot.time if bases else part.until,
                 until=part.until,
-                ranges=ranges,
+                ranges=saved_ranges(history.repository, part, stall),
                 backups=partial(history.sources, _nearest_first(bases, self.target.time, named)),
                 may_go_on=may_go_on and is_last,
                 is_outdated=is_last and self._is_outdated(chain),

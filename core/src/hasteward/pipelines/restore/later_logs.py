@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass
 from functools import partial
 
+from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.moment import format_moment
 from hasteward.domain.recovery.passed_over import NEWER_LOGS
@@ -13,38 +14,85 @@ from hasteward.domain.recovery.survival import is_saved_server
 from hasteward.domain.recovery.timeline import RestorableData
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.identity import Identity
+from hasteward.domain.snapshots.listing import SnapshotEntry, entries
+from hasteward.domain.snapshots.log_chains import LogChain
 from hasteward.domain.snapshots.relation import DataState, is_same_server
 from hasteward.domain.snapshots.tags import Snapshot
 from hasteward.domain.suggestion import Hint, with_flags
-from hasteward.pipelines.recover.history import ClusterHistory
-from hasteward.pipelines.recover.saved_logs import SavedRoute
+from hasteward.pipelines.logs.reading import saved_ranges
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.sections import StoredSections
-from hasteward.ports.recovery import RecoveryTarget
+from hasteward.plugins import Engine
+from hasteward.ports.context import EngineContext
+from hasteward.ports.logs import SavedChain
+from hasteward.ports.repository import Repository
 
 
-def require_no_later_commits(
-    history: ClusterHistory, point: RecoveryPoint, look: Identity | None, command: str
-) -> None:
-    """Raise Refused if the target, of which `look` tells, could get more from the logs than from the backup.
+@dataclass(frozen=True, slots=True)
+class LaterLogsGate:
+    """Judges a plain restore into `cluster`, of which `look` tells."""
 
-    Once an application writes to the restored backup, nobody can merge the two any more. ``--force`` does
-    not override this, because it may have been given for another reason. `command` is the user's.
-    """
-    for logs in point.later_logs:
-        if logs.end.chain and _has_later_commits(history, logs, look):
-            backup = point.entry.snapshot
-            until = format_moment(logs.end.chain.until)
-            raise Refused(
-                f"the saved logs have commits that backup {describe_snapshot(backup)} lacks",
-                hint=Hint(
-                    f"to restore the data up to {until}: ",
-                    with_flags(command, at=LATEST, snapshot=logs.end.entry.snapshot.short_id),
-                    "\nto restore only the backup, without these commits: ",
-                    with_flags(command, snapshot=backup.short_id),
-                ),
-                code=NEWER_LOGS,
-            )
+    engine: Engine
+    context: EngineContext
+    cluster: ClusterRef
+    repository: Repository
+    look: Identity | None
+
+    def require_none(self, point: RecoveryPoint, command: str) -> None:
+        """Raise Refused if the cluster could get more from the saved logs than from the backup.
+
+        Once an application writes to the restored backup, nobody can merge the two any more. ``--force``
+        does not override this, because it may have been given for another reason. `command` is the user's.
+        """
+        for logs in point.later_logs:
+            chain = logs.end.chain
+            if chain and self._has_later_commits(logs, chain):
+                backup = point.entry.snapshot
+                raise Refused(
+                    f"the saved logs have commits that backup {describe_snapshot(backup)} lacks",
+                    hint=Hint(
+                        f"to restore the data up to {format_moment(chain.until)}: ",
+                        with_flags(command, at=LATEST, snapshot=logs.end.entry.snapshot.short_id),
+                        "\nto restore only the backup, without these commits: ",
+                        with_flags(command, snapshot=backup.short_id),
+                    ),
+                    code=NEWER_LOGS,
+                )
+
+    def _has_later_commits(self, logs: LaterLogs, chain: LogChain) -> bool:
+        end, look = logs.end, self.look
+        is_empty = look is not None and look.empty
+        if look and not is_empty and is_saved_server(end.state, look):
+            return False
+        if not self.engine.supports("later_commits"):
+            return is_empty
+        saved = self._saved_chain(chain)
+        snapshot = logs.backup.snapshot
+        is_own = is_same_server(snapshot.identifiers, end.state.identifiers)
+        precedes_break = is_own and snapshot.time < saved.since
+        if not precedes_break and _has_same_transactions(snapshot, end):
+            return False
+        backup = self._source(logs.backup) if _is_in_log(snapshot, end) and not precedes_break else None
+        return self.engine.hooks.later_commits(
+            context=self.context, cluster=self.cluster, logs=saved, backup=backup, selection=logs.selection
+        )
+
+    def _saved_chain(self, chain: LogChain) -> SavedChain:
+        """Return a chain that has no holes, and that a backup leads to, as an engine reads it."""
+        listing = entries(self.repository.snapshots())
+        bases = [entry for base, entry in chain.bases(listing) if chain.offset_of(base.position) is not None]
+        return SavedChain(
+            member=chain.last.member,
+            since=bases[-1].snapshot.time,
+            until=chain.until,
+            ranges=saved_ranges(self.repository, chain, self.context.tuning.stall_seconds),
+            backups=lambda: map(self._source, bases),
+            may_go_on=self.look is not None and chain.is_of(self.look.identifiers) and not chain.own_break,
+        )
+
+    def _source(self, entry: SnapshotEntry) -> StoredSections:
+        manifest = partial(manifest_of, self.repository, entry)
+        return StoredSections(self.context, self.repository, entry.snapshot, manifest)
 
 
 def _has_same_transactions(backup: Snapshot, end: RestorableData) -> bool:
@@ -61,28 +109,3 @@ def _is_in_log(backup: Snapshot, end: RestorableData) -> bool:
         return True
     server = Identity(end.state.identifiers, boot=end.state.boot)
     return is_saved_server(DataState.of_backup(backup), server)
-
-
-def _has_later_commits(history: ClusterHistory, logs: LaterLogs, look: Identity | None) -> bool:
-    end = logs.end
-    is_empty = look is not None and look.empty
-    if look and not is_empty and is_saved_server(end.state, look):
-        return False
-    if not history.engine.supports("later_commits"):
-        return is_empty
-    route = SavedRoute(history, RecoveryTarget(latest=True), snapshot=end.entry.snapshot.id)
-    may_go_on = bool(look and end.chain and end.chain.is_of(look.identifiers) and not end.chain.own_break)
-    chain = replace(route.saved_chains[0], may_go_on=may_go_on)
-    snapshot = logs.backup.snapshot
-    precedes_break = (
-        is_same_server(snapshot.identifiers, end.state.identifiers) and snapshot.time < chain.since
-    )
-    if not precedes_break and _has_same_transactions(snapshot, end):
-        return False
-    backup = None
-    if _is_in_log(snapshot, end) and not precedes_break:
-        manifest = partial(manifest_of, history.repository, logs.backup)
-        backup = StoredSections(history.context, history.repository, snapshot, manifest)
-    return history.engine.hooks.later_commits(
-        context=history.context, cluster=history.cluster, logs=chain, backup=backup, selection=logs.selection
-    )

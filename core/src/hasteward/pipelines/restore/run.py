@@ -269,13 +269,10 @@ class _RestoreRun:
         )
         request.require_allowed(point.entry.snapshot)
         if point.later_logs and request.snapshot == LATEST and not (options.is_copy or options.only_adds):
-            from hasteward.pipelines.recover.history import ClusterHistory
-            from hasteward.pipelines.restore.later_logs import require_no_later_commits
+            from hasteward.pipelines.restore.later_logs import LaterLogsGate
 
-            history = ClusterHistory(
-                self.engine, context, self.cluster, self.repository, source=options.from_cluster
-            )
-            require_no_later_commits(history, point, self.look, request.command)
+            gate = LaterLogsGate(self.engine, context, self.cluster, self.repository, self.look)
+            gate.require_none(point, request.command)
         self._report(point)
         if not self.by_id:
             self._check_size(point.entry)
