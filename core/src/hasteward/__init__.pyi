@@ -139,8 +139,8 @@ from .domain.restore.access import AccessEvidence as AccessEvidence
 from .domain.restore.access import AccessVerdict as AccessVerdict
 from .domain.restore.access import AccountRights as AccountRights
 from .domain.restore.access import decide_access as decide_access
-from .domain.restore.lacks import Lack as Lack
-from .domain.restore.lacks import LackKind as LackKind
+from .domain.lacks import Lack as Lack
+from .domain.lacks import LackKind as LackKind
 from .domain.restore.skipped_objects import MAY_SKIP as MAY_SKIP
 from .domain.restore.skipped_objects import OBJECT_FAILED as OBJECT_FAILED
 from .domain.restore.skipped_objects import SkippedObject as SkippedObject

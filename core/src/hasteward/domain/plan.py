@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from hasteward.domain.errors import Refused
-from hasteward.domain.restore.lacks import Lack
+from hasteward.domain.lacks import Lack
 
 
 class Reversal(StrEnum):

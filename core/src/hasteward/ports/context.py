@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Event
+from hasteward.domain.lacks import Lack
 from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
 from hasteward.domain.repair import Record
 from hasteward.domain.report import TriageReport
-from hasteward.domain.restore.lacks import Lack
 from hasteward.domain.restore.server_share import ServerShare
 from hasteward.domain.restore.skipped_objects import SkippedObject
 from hasteward.domain.snapshots.manifest import Manifest, Section

@@ -11,8 +11,8 @@ from typing import Literal, assert_never
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import LackData, PlanData, StepData
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone, Warned
+from hasteward.domain.lacks import Lack
 from hasteward.domain.plan import Plan
-from hasteward.domain.restore.lacks import Lack
 
 
 @dataclass(frozen=True, slots=True)

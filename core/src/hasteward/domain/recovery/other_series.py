@@ -6,9 +6,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
+from hasteward.domain.lacks import Lack, LackKind
 from hasteward.domain.recovery.current_series import current_backups, databases_in
 from hasteward.domain.recovery.request import PassedOver
-from hasteward.domain.restore.lacks import Lack, LackKind
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.suggestion import Hint

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from hasteward.domain.restore.lacks import Lack, LackKind
+from hasteward.domain.lacks import Lack, LackKind
 from hasteward.domain.units import some_of
 
 _REASON = "this server has other data, and the account may have been dropped on purpose"

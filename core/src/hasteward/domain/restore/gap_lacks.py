@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
-from hasteward.domain.restore.lacks import Lack, LackKind
+from hasteward.domain.lacks import Lack, LackKind
 from hasteward.domain.snapshots.gaps import FORKED, SHRUNK, STALE, BackupGap
 from hasteward.domain.snapshots.torn import EVERYTHING, is_used
 from hasteward.domain.suggestion import Hint, with_flags

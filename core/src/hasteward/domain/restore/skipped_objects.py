@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from hasteward.domain.lacks import Lack, LackKind
+
 #: the code of the error that names the first object which cannot be created
 OBJECT_FAILED = "restore.object_failed"
 #: the note in the plan of a restore with `RestoreOptions.may_skip`
@@ -26,3 +28,9 @@ class SkippedObject:
     name: str
     reason: str
     sql: str
+
+
+def lack_of_skipped(skipped: SkippedObject) -> Lack:
+    """Return the lack of an object that a restore has gone on without."""
+    name = f"{skipped.kind} {skipped.name} in {skipped.database}"
+    return Lack(LackKind.OBJECT, name, skipped.reason, skipped.sql)

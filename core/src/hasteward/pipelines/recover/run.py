@@ -15,6 +15,7 @@ from functools import partial
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, Refused, Untried
 from hasteward.domain.events import Gap, Planned, StepDone, Warned
+from hasteward.domain.lacks import Lack, LackKind
 from hasteward.domain.moment import format_moment
 from hasteward.domain.plan import Plan, Reversal, Step, outdated
 from hasteward.domain.recovery.named import snapshot_by_id
@@ -22,7 +23,6 @@ from hasteward.domain.recovery.passed_over import OF_OTHER_HISTORY
 from hasteward.domain.recovery.request import LATEST, PassedOver, RecoveryPoint
 from hasteward.domain.recovery.survival import newer_data_note
 from hasteward.domain.restore.gap_lacks import RestoredPart, is_lack
-from hasteward.domain.restore.lacks import Lack, LackKind
 from hasteward.domain.restore.skipped_objects import MAY_SKIP
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE, BackupGap

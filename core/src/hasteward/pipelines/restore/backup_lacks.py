@@ -6,9 +6,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from hasteward.domain.errors import Refused
+from hasteward.domain.lacks import Lack, one_list
 from hasteward.domain.plan import Plan
 from hasteward.domain.restore.gap_lacks import RestoredPart, accepted_subjects, lacks_of_gap
-from hasteward.domain.restore.lacks import Lack, lack_of_skipped, one_list
+from hasteward.domain.restore.skipped_objects import lack_of_skipped
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE, BackupGap
 from hasteward.domain.suggestion import Hint
 from hasteward.domain.units import some_of

@@ -8,7 +8,7 @@ from functools import cached_property
 
 from hasteward.domain.capability import Feature
 from hasteward.domain.errors import InvalidInput, Refused
-from hasteward.domain.restore.lacks import Lack, LackKind
+from hasteward.domain.lacks import Lack, LackKind
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.lost_data import NAMED_LOSSES

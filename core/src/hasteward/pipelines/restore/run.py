@@ -15,13 +15,13 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import StepDone, Warned
+from hasteward.domain.lacks import Lack
 from hasteward.domain.plan import Plan
 from hasteward.domain.recovery.other_series import lacking_databases
 from hasteward.domain.recovery.owner import SnapshotOwner
 from hasteward.domain.recovery.point import OTHER_BRANCH
 from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, PassedOver, Recipient, RecoveryPoint
 from hasteward.domain.recovery.survival import newer_data_note
-from hasteward.domain.restore.lacks import Lack
 from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
 from hasteward.domain.server_states import DataOperation, ServerState, reaction_to
 from hasteward.domain.snapshots.gaps import SHRUNK, BackupGap

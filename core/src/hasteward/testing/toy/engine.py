@@ -14,12 +14,12 @@ from hasteward.domain.check import Check
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import Event, Warned
+from hasteward.domain.lacks import Lack
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.reading import Known, Reading
 from hasteward.domain.repair import RepairPlan, Target, Treatment
 from hasteward.domain.report import Diagnosis, Health, Remediation, TriageReport
 from hasteward.domain.restore.kept_data import KeptData, require_listed
-from hasteward.domain.restore.lacks import Lack
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import Selection

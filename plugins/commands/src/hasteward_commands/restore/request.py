@@ -16,7 +16,7 @@ from hasteward.app.output.results import ClusterData, ErrorData, LackData, PlanD
 from hasteward.app.storage.error_order import repository_errors_first
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, InvalidInput
-from hasteward.domain.restore.lacks import Lack, LackKind, errors_about
+from hasteward.domain.lacks import Lack, LackKind, errors_about
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.suggestion import with_flags
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore

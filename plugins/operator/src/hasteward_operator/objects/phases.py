@@ -20,8 +20,8 @@ from hasteward.app.output.document import stamp
 from hasteward.app.output.gaps import gaps_of
 from hasteward.cli.render.plain_hints import read_line
 from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.lacks import LackKind
 from hasteward.domain.recovery.request import LATEST
-from hasteward.domain.restore.lacks import LackKind
 from hasteward.domain.restore.skipped_objects import OBJECT_FAILED
 from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP, SHRUNK
 from hasteward.domain.suggestion import kubectl, suggestions_in

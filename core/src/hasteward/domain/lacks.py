@@ -8,7 +8,6 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from hasteward.domain.errors import RunFailed
-from hasteward.domain.restore.skipped_objects import SkippedObject
 from hasteward.domain.suggestion import Hint
 from hasteward.domain.units import some_of
 
@@ -85,12 +84,6 @@ class Lack:
         if self.kind is LackKind.GAP:
             return self.reason
         return f"{_WORDINGS[self.kind].subject}{self.name}: {self.reason}"
-
-
-def lack_of_skipped(skipped: SkippedObject) -> Lack:
-    """Return the lack of an object that a restore has gone on without."""
-    name = f"{skipped.kind} {skipped.name} in {skipped.database}"
-    return Lack(LackKind.OBJECT, name, skipped.reason, skipped.sql)
 
 
 def one_list(

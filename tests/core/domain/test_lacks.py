@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hasteward import Hint, Lack, LackKind, Suggestion
-from hasteward.domain.restore.lacks import errors_about, one_list
+from hasteward.domain.lacks import errors_about, one_list
 
 OLDER = Hint("for older data: ", Suggestion("restore", snapshot="4f2a9c1e"))
 OF_GAP = Lack(LackKind.GAP, "shop.carts", "this backup has a gap: it is unlogged", OLDER)
