@@ -358,6 +358,7 @@ from .domain.units import short_age as short_age
 from .domain.units import counted as counted
 from .domain.units import some_of as some_of
 from .kit.small_file import read_small as read_small
+from .kit.machine import identify_machine as identify_machine
 from .kit.fstab import unmounted_volume as unmounted_volume
 from .domain.text import text_of as text_of
 from .domain.text import NotText as NotText

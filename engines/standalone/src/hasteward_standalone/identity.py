@@ -24,7 +24,7 @@ def identify(context: EngineContext, cluster: ClusterRef) -> Identity | None:
     """Read the identifiers that tell this server from another of the same name.
 
     They are the server's own, and the UID of its StatefulSet if that stands for this server alone. Returns
-    None for directories and MongoDB, which have none.
+    None for MongoDB and the directories of a pod, which have none.
     """
     wanted = parse_settings(context.options, some_paths=True)
     context = short(context)

@@ -180,7 +180,7 @@ class StandaloneEngine(EngineSpec):
 
     @hookimpl
     def identify(self, context: EngineContext, cluster: ClusterRef) -> Identity | None:
-        """Read the server's identifiers. Return None for directories and MongoDB, which have none."""
+        """Read the identifiers of the server, or of the machine with the directories; None for MongoDB."""
         from hasteward_standalone.identity import identify
 
         return identify(context, cluster)

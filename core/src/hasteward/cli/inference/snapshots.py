@@ -22,6 +22,7 @@ from hasteward.config.resolve import Origin
 from hasteward.config.tables import tables
 from hasteward.domain.capability import DumpLayout
 from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.hosts.machine import is_of_machine
 from hasteward.domain.hosts.prefix import host_name, is_place, only_switches_account
 from hasteward.domain.snapshots.identity import IdentityMatch, match_identity
 from hasteward.domain.snapshots.tags import EXCLUDED, Snapshot, SnapshotType, tag_text, text_tag
@@ -221,7 +222,8 @@ def _target_flags(typed: TypedCommand, snapshot: Snapshot, member: str) -> FlagV
 
 def is_account_prefix(snapshot: Snapshot, member: str) -> bool:
     """Return whether `member`, the source of a database's snapshot, is another account of this host."""
-    return bool(snapshot.identifiers) and _is_of_this_host(snapshot) and only_switches_account(member)
+    is_database = bool(snapshot.identifiers) and not is_of_machine(snapshot.identifiers)
+    return is_database and _is_of_this_host(snapshot) and only_switches_account(member)
 
 
 def _was_taken_from(member: str, via: HostRef) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from statistics import median_low
 
+from hasteward.domain.hosts.machine import differ_in_domain
 from hasteward.domain.snapshots.identity import IdentityMatch, match_identity
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.series import SHRINK_RATIO
@@ -30,6 +31,7 @@ def usual_size(
         entry.snapshot
         for entry in found
         if entry.proven and wanted.matches(entry.snapshot) and entry.snapshot.id != but
+        if not differ_in_domain(identity or {}, entry.snapshot.identifiers)
     ]
     same_cluster = {IdentityMatch.SAME, IdentityMatch.CHANGED}
     own = [

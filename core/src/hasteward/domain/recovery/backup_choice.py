@@ -6,7 +6,9 @@ from collections.abc import Mapping, Sequence
 
 from hasteward.domain.backups.history import own_backups
 from hasteward.domain.errors import Refused, Unproven
+from hasteward.domain.hosts.machine import differ_in_domain, is_of_machine, may_be_same_machine
 from hasteward.domain.recovery.completeness import most_complete
+from hasteward.domain.recovery.owner import SnapshotOwner
 from hasteward.domain.recovery.request import Holdings, Recipient
 from hasteward.domain.recovery.timeline import Timeline
 from hasteward.domain.snapshots.descriptions import describe_origin, describe_snapshot
@@ -142,22 +144,45 @@ def _of_target_cluster(
 ) -> SnapshotEntry | None:
     """Return the newest backup that the target may take. Raise Refused if it may be another cluster's."""
     if target.owner:
-        return target.owner.newest_allowed(backups, wanted, origins)
+        allowed = target.owner.newest_allowed(backups, wanted, origins)
+        if allowed and _is_new_machine(target.owner, allowed.snapshot):
+            _require_no_namesake(allowed.snapshot, backups, target.command)
+        return allowed
     newest = newest_proven(backups, *wanted)
     if newest and target.refuses_namesakes:
         _require_no_namesake(newest.snapshot, backups, target.command)
     return newest
 
 
-def _require_no_namesake(ours: Snapshot, backups: Sequence[SnapshotEntry], command: str) -> None:
-    """Raise Refused if another cluster with this name was backed up during the same period as `ours`."""
+def _is_new_machine(owner: SnapshotOwner, backup: Snapshot) -> bool:
+    """Return whether nothing but the name leads from the target's machine to the machine of the backup."""
+    machines = (owner.identity.identifiers, backup.identifiers)
+    is_origin = backup.identifiers == owner.origin
+    return all(map(is_of_machine, machines)) and not (is_origin or may_be_same_machine(*machines))
+
+
+def namesake_of(ours: Snapshot, backups: Sequence[SnapshotEntry]) -> Snapshot | None:
+    """Return the last backup of another cluster with this name that is no predecessor of `ours`, or None.
+
+    It is none if it was backed up during the same period, or if its machine is in another domain. `backups`
+    are newest first.
+    """
     own_ids = {entry.snapshot.id for entry in own_backups(backups, ours.tags.identity)}
-    others = [entry for entry in backups if entry.snapshot.id not in own_ids]
     oldest_own = min(
         entry.position for entry in backups if entry.snapshot.tags.identity == ours.tags.identity
     )
-    if others and others[0].position >= oldest_own:
-        theirs = others[0].snapshot
+    for entry in backups:
+        is_beside = entry.position >= oldest_own or differ_in_domain(
+            entry.snapshot.identifiers, ours.identifiers
+        )
+        if is_beside and entry.snapshot.id not in own_ids:
+            return entry.snapshot
+    return None
+
+
+def _require_no_namesake(ours: Snapshot, backups: Sequence[SnapshotEntry], command: str) -> None:
+    """Raise Refused if another cluster is backed up under the same name as `ours`."""
+    if theirs := namesake_of(ours, backups):
         raise Refused(
             f"two clusters are backed up as {ours.cluster}: {describe_origin(ours)},"
             f" and {describe_origin(theirs)}",

@@ -9,6 +9,7 @@ from hasteward.domain.backups.latest_backup import latest
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.events import Warned
+from hasteward.domain.hosts.machine import is_of_machine
 from hasteward.domain.reading import Unread, why_not
 from hasteward.domain.server_states import DataOperation, ServerState, reaction_to
 from hasteward.domain.snapshots.descriptions import describe_snapshot
@@ -70,6 +71,8 @@ class SnapshotOwner:
             case IdentityMatch.UNKNOWN if taken.identifiers and isinstance(self.identity.data, Unread):
                 code = "snapshot.no_identity"
                 text = f"{self.cluster} could not be identified, so only its name links it to {about}"
+            case IdentityMatch.UNKNOWN if is_of_machine(self.identity.identifiers):
+                return  # as for all directories in pods, and those that earlier releases have saved
             case IdentityMatch.UNKNOWN:
                 code = "snapshot.no_identity"
                 text = f"{about} does not identify its cluster; it is used because the name matches"

@@ -11,6 +11,7 @@ from datetime import datetime
 from enum import StrEnum
 from typing import NamedTuple
 
+from hasteward.domain.hosts.machine import is_of_machine
 from hasteward.domain.moment import format_moment
 from hasteward.domain.option import Value
 from hasteward.domain.reading import Known, Reading, why_not
@@ -138,6 +139,8 @@ def _has_gone_back(saved: DataState, live: Identity, *, is_in_log: bool | None) 
 
 def is_saved_server(saved: DataState, live: Identity) -> bool:
     """Return whether an identifier, or a server that has not restarted, shows whose state was `saved`."""
+    if is_of_machine(live.identifiers):
+        return False  # A machine keeps its identifiers when its directories are lost.
     match = match_identity(live.identifiers, saved.identifiers)
     return match is IdentityMatch.SAME or (bool(saved.boot) and saved.boot == live.boot)
 

@@ -13,6 +13,7 @@ from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from hasteward.domain.hosts.machine import differ_in_domain
 from hasteward.domain.snapshots import order
 from hasteward.domain.snapshots.identity import IdentityMatch, from_tag, match_identity
 from hasteward.domain.snapshots.tags import Snapshot
@@ -93,6 +94,8 @@ def _continues(span: _IdentitySpan, cluster: Sequence[_IdentitySpan], *, for_rem
             IdentityMatch.CHANGED,
             IdentityMatch.OTHER,
         }
+        if differ_in_domain(earlier_identifiers, identifiers):
+            return False
         overlaps = earlier.last >= span.first
         if overlaps and (differs or for_removal):
             return False
@@ -155,6 +158,7 @@ def _predecessors_of_recreated(
             for final in final_backups
             if position(final) < position(first)
             and match_identity(final.identifiers, first.identifiers) is not IdentityMatch.SAME
+            and not differ_in_domain(final.identifiers, first.identifiers)
         ]
         for backup in cluster_backups:
             with_more_data = [final for final in candidates if _lacks_data(backup, final)]

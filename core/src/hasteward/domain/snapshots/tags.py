@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import sys
 from collections.abc import Iterable
 from dataclasses import dataclass, field, fields
@@ -9,7 +10,9 @@ from datetime import UTC, datetime
 from enum import StrEnum
 from urllib.parse import quote, unquote
 
-from hasteward.domain.snapshots.identity import from_tag
+from hasteward.domain.hosts.machine import machine_identifiers
+from hasteward.domain.hosts.prefix import host_name
+from hasteward.domain.snapshots.identity import from_tag, to_tag
 
 #: the `data` tag of a backup of a server that held no user data
 NO_DATA = "none"
@@ -125,7 +128,15 @@ class SnapshotTags:
         # interned to save memory: most values repeat across thousands of snapshots
         values = {key: sys.intern(value) for key, value in pairs.items() if key in cls.__slots__}
         required = {"engine": "", "cluster": "", "namespace": "", "type": ""}
+        if values.get("proof") == TREE_PROOF and "identity" not in values:
+            values["identity"] = _identity_of_host(values.get("host", ""), values.get("namespace", ""))
         return cls(**(required | values))
+
+
+@functools.lru_cache(maxsize=256)
+def _identity_of_host(host: str, namespace: str) -> str:
+    """Return the identity of a tree that has none recorded. It is of the machine that has saved it."""
+    return to_tag(machine_identifiers(host, "", namespace)) if namespace == host_name((), host) else ""
 
 
 @dataclass(frozen=True, slots=True)

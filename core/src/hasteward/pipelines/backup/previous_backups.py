@@ -11,6 +11,7 @@ from hasteward.domain.backups.contents import backups_to_probe
 from hasteward.domain.backups.history import by_selection, last_compared, own_backups, was_compared
 from hasteward.domain.backups.sizes import WHOLE, Sizes, comparable_sizes, sizes_of
 from hasteward.domain.events import Gap
+from hasteward.domain.hosts.machine import differ_in_domain
 from hasteward.domain.recovery.timeline import Timeline
 from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.forks import ForkedBranch, forked_branches, history_tag
@@ -78,6 +79,9 @@ class EarlierBackups:
         wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
         proven = [entry for entry in entries(listed, time) if entry.proven and wanted.matches(entry.snapshot)]
         new = Snapshot(id="", time=time, path=path, tags=tags, tree="")
+        proven = [
+            entry for entry in proven if not differ_in_domain(entry.snapshot.identifiers, new.identifiers)
+        ]
         given_up = acceptance_times(listed) | dict.fromkeys(accepted, time)
         with_new = [*proven_backups(proven), new]
         forks = forked_branches(with_new, given_up, history_tags(proven))

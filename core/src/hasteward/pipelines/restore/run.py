@@ -15,6 +15,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import StepDone, Warned
+from hasteward.domain.hosts.machine import has_given_namespace, is_of_machine
 from hasteward.domain.lacks import Lack
 from hasteward.domain.plan import Plan
 from hasteward.domain.recovery.other_series import lacking_databases
@@ -244,6 +245,8 @@ class _RestoreRun:
             origin = request.lineage.origin(self.identity.identifiers) if request.lineage else {}
             operation = DataOperation.ADD_TABLE if options.table else DataOperation.RESTORE
             force = reaction_to(ServerState.NAMESAKE, operation).admits(force=options.force)
+            if is_of_machine(identifiers):  # A person has said that it takes the place of another.
+                force |= options.original_is_gone or has_given_namespace(identifiers)
             self.owner = SnapshotOwner(self.cluster, self.identity, force, request.command, origin)
         target = Recipient(
             self.look,
@@ -312,7 +315,8 @@ class _RestoreRun:
         earlier_hint = Hint("for the data as it was before: ", with_flags(command, snapshot=last_good_id[:8]))
         hosts = {snapshot.id: snapshot.tags.host for snapshot in self.repository.snapshots()}
         is_new_host = hosts.get(last_good_id, "") not in {"", newest.tags.host}
-        if is_new_host and self.context.via is not None and not newest.identifiers:
+        is_identified = bool(newest.identifiers) and not is_of_machine(newest.identifiers)
+        if is_new_host and self.context.via is not None and not is_identified:
             raise Refused(
                 f"the newest backup, {newest.short_id}, is of a new host, and {text}",
                 hint=Hint(
@@ -485,7 +489,9 @@ class _RestoreRun:
             newer := newer_data_note(DataState.of_backup(snapshot), self.look, snapshot.time)
         ):
             notes.insert(0, newer)
-        original_may_run = not (options.original_is_gone or options.only_adds)
+        original_may_run = not (
+            options.original_is_gone or options.only_adds or is_of_machine(snapshot.identifiers)
+        )
         if original_may_run and self.owner and self.owner.is_foreign(entry.snapshot):
             notes.append(
                 "events and jobs in this backup will run here; if the original server still runs,"

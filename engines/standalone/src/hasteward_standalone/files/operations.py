@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hasteward import Check
+from hasteward import Check, HostRef, Identity, Known, identify_machine
 from hasteward_standalone.operations import DatabaseOperations, KeptDataOperations
 from hasteward_standalone.resources import layout, saved_folders
 
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
         EngineContext,
         ExportOptions,
         LiveData,
+        Place,
         RestoreOptions,
         RestoreOutcome,
         RestoreSource,
@@ -34,6 +35,20 @@ class Operations(DatabaseOperations):
         from hasteward_standalone.files.checks import directory_checks
 
         return directory_checks(self.context, self.place(), self.wanted)
+
+    def identify(self) -> tuple[Identity, Place] | None:
+        """Return the identifiers of the machine with the directories, and whether these have files."""
+        from hasteward_standalone.files.collect.shell import measure
+
+        where = self.context.via
+        if not isinstance(where, HostRef):
+            return None
+        identifiers = identify_machine(self.context, where, self.cluster.namespace)
+        if not identifiers:
+            return None
+        states = (measure(self.context, where, path, sized=False) for path in self.wanted.targets.values())
+        has_files = any(state.obstacle not in {"absent", "empty"} for state in states)
+        return Identity(identifiers, Known(has_files, str(where))), where
 
     def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
         """Back up the directories."""

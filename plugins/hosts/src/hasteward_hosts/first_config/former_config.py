@@ -31,6 +31,7 @@ from hasteward.pipelines.snapshots.manifests import read_manifest
 from hasteward.ports.host import HostRef
 from hasteward_hosts.containers.discovery import find_program
 from hasteward_hosts.first_config.file import Document, sections, table_name
+from hasteward_hosts.first_config.hosts import has_rival_machines
 from hasteward_hosts.first_config.survey import survey
 
 if TYPE_CHECKING:
@@ -67,6 +68,8 @@ class LastBackup:
     logs_chain: LogChain | None = None
     others: tuple[LastBackup, ...] = ()
     before_gaps: tuple[tuple[LastBackup, tuple[LostData, ...]], ...] = ()
+    #: whether another machine has backups under the same name, so that a restore must name this one
+    has_namesake: bool = False
 
     @property
     def taken(self) -> Snapshot:
@@ -239,6 +242,8 @@ def _last_backup(
         run.warn("config.broken", f"snapshot {snapshot.short_id} holds an invalid configuration")
         manifest = replace(manifest, configuration=None)
     backup = LastBackup(snapshot, manifest)
+    if has_rival_machines([other for other in holdings.entries if other.snapshot.path == snapshot.path]):
+        return replace(backup, has_namesake=True)
     # The restore may not know what the job excludes.
     wanted = replace(_filter_for(snapshot), selected=Selection(Selection.of(snapshot.selection).databases))
     try:

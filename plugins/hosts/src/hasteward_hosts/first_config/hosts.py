@@ -7,10 +7,12 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from hasteward.app.output.document import Result
-from hasteward.domain.backups.history import retirements
+from hasteward.domain.backups.history import by_cluster, retirements
 from hasteward.domain.backups.naming import name_of
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.hosts.machine import is_of_machine, machine_label
 from hasteward.domain.hosts.prefix import host_name
+from hasteward.domain.recovery.backup_choice import namesake_of
 from hasteward.domain.recovery.request import Holdings
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
 from hasteward.domain.snapshots.log_chains import cluster_of, log_chains
@@ -73,14 +75,34 @@ def hosts_in(snapshots: Sequence[Snapshot], kubernetes_only: Collection[str]) ->
     moved: dict[str, dict[str, str]] = defaultdict(dict)
     retired = retirements(snapshots)
     for name, backups in clusters.items():
-        if current := unretired(backups, retired.get(name, {})):
+        machines = _by_machine(unretired(backups, retired.get(name, {})))
+        names = [machine[0].snapshot.tags.host for machine in machines]
+        for current in machines:
             history = [entry.snapshot.tags for entry in current]
             # the distinct hosts; without a host tag the namespace is used, whose default is the host's name
             last, *earlier = dict.fromkeys(tag_text(tags.host) or tags.namespace for tags in history)
+            if names.count(history[0].host) > 1:
+                last += f".{machine_label(current[0].snapshot.identifiers)}"
             hosts[last].append(current)
             for host in earlier:
                 moved[host][history[0].cluster] = last
     return [BackedUpHost(name, hosts[name], moved[name], holdings) for name in sorted(hosts)]
+
+
+def _by_machine(backups: list[SnapshotEntry]) -> list[list[SnapshotEntry]]:
+    """Split the backups under one name if they are of machines that only share their short name."""
+    if not has_rival_machines(backups):
+        return [backups] if backups else []
+    newest_first = sorted(backups, key=lambda entry: entry.position, reverse=True)
+    machines = [{entry.snapshot.id for entry in machine} for machine in by_cluster(newest_first)]
+    return [[entry for entry in backups if entry.snapshot.id in ids] for ids in machines]
+
+
+def has_rival_machines(backups: Sequence[SnapshotEntry]) -> bool:
+    """Return whether `backups`, which have one name, are of several machines that exist side by side."""
+    of_machines = [entry for entry in backups if is_of_machine(entry.snapshot.identifiers)]
+    of_machines.sort(key=lambda entry: entry.position, reverse=True)
+    return bool(of_machines and namesake_of(of_machines[0].snapshot, of_machines))
 
 
 def takeover_hints(hosts: Sequence[HostData]) -> Iterator[str]:

@@ -178,7 +178,7 @@ class ClusterRestores:
         # and the original would replay its own log, with the loss.
         is_named = backup.fuller or look.survival.fate is Fate.DOUBTFUL or look.survival.is_original
         has_rivals = any(other.snapshot.selection != backup.snapshot.selection for other in backup.others)
-        is_named = is_named or (has_rivals and not backup.has_logs)
+        is_named = is_named or backup.has_namesake or (has_rivals and not backup.has_logs)
         command = self._command(is_whole=True).with_flags(
             at="latest" if backup.has_logs else None, snapshot=backup.taken.short_id if is_named else None
         )
@@ -222,7 +222,9 @@ class ClusterRestores:
         accident = self._accident(backup, restore.losses)
         command = self._command(is_whole=False).with_flags(**{**options, **restore.settings})
         dump = backup.snapshot.short_id
-        self._advice.commands.append(command.with_flags(before=accident) if accident else command.with_flags(snapshot=dump))
+        self._advice.commands.append(
+            command.with_flags(before=accident) if accident else command.with_flags(snapshot=dump)
+        )
         if accident:
             note = f"if the logs cannot be replayed, give --snapshot {dump} in place of --before {accident}"
             self._advice.notes.append(note)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.domain.backups.sizes import BackupPart, Sizes, sizes_of
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.hosts.machine import is_of_machine
 from hasteward.domain.reading import Known, Reading, Unread
 from hasteward.domain.recovery.live_losses import judge_losses
 from hasteward.domain.recovery.survival import (
@@ -73,6 +74,8 @@ def look_at(
     engine = run.engine(request)
     context = short(run.context(request))
     identity = read_identity(engine, context, request.cluster)
+    if identity and is_of_machine(identity.identifiers):
+        identity = None  # It says nothing about the files on that machine.
     live = identity or Identity()
     data: Reading[LiveData]
     if engine.supports("compare_live"):
