@@ -217,6 +217,10 @@ class TreeNode(NamedTuple):
     kind: str
     size: int | None
     modified: datetime | None
+    #: the permission bits, without setuid, setgid and the sticky bit
+    mode: int = 0
+    uid: int = 0
+    gid: int = 0
 
 
 class TreeSink(Protocol):

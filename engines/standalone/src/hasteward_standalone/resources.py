@@ -236,6 +236,15 @@ OPTIONS = (
         verbs=("restore",),
     ),
     OptionSpec(
+        "ownership_by_id",
+        "Keep the numeric ids of the owners, even if they mean other users now, as a container needs.",
+        Kind.BOOLEAN,
+        default=False,
+        in_file=False,
+        in_environment=False,
+        verbs=("restore",),
+    ),
+    OptionSpec(
         "into",
         "Restore files into this directory instead of their original location.",
         metavar="DIR",

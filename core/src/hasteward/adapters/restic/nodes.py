@@ -71,7 +71,8 @@ def list_tree(
         exact_path = parent.next_entry_path(node["name"]) if parent else path
         if kind == "directory":
             last_folder_by_depth[depth] = folder_at(exact_path)
-        yield TreeNode(exact_path, kind, node.get("size"), _parse_time(node.get("mtime", "")))
+        permissions = (node.get("mode", 0) & 0o777, node.get("uid", 0), node.get("gid", 0))
+        yield TreeNode(exact_path, kind, node.get("size"), _parse_time(node.get("mtime", "")), *permissions)
 
 
 def _exact_names(nodes: Iterator[bytes]) -> Iterator[str]:

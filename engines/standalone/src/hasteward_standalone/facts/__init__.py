@@ -19,7 +19,15 @@ from hasteward_standalone.resources import DEFAULT_USERS, MAX_TABLE_LOCK_SECONDS
 #: the members of a MongoDB replica set, as its tools take them: [SET/]HOST[:PORT],...
 _MEMBER = r"(?:\w[\w.-]*|\[[0-9a-fA-F:.]+\])(?::\d{1,5})?"
 _MEMBERS = re.compile(rf"(?:\w[\w.-]*/|(?=.*,)){_MEMBER}(?:,{_MEMBER})*", re.ASCII)
-_FILE_OPTIONS = ("path", "exclude_path", "may_be_empty", "include_path", "into", "ownership_by_name")
+_FILE_OPTIONS = (
+    "path",
+    "exclude_path",
+    "may_be_empty",
+    "include_path",
+    "into",
+    "ownership_by_name",
+    "ownership_by_id",
+)
 #: these have no point-in-time recovery
 WITHOUT_RECOVERY = frozenset(kind for kind, database in DATABASES.items() if not database.layout.recovers)
 
@@ -50,6 +58,7 @@ class StandaloneSettings(BaseModel):
     include_path: tuple[str, ...] = ()
     into: str | None = None
     ownership_by_name: bool = False
+    ownership_by_id: bool = False
     selector: str = ""
     primary_only: bool = False
     binlog_lock: bool = False
@@ -65,6 +74,8 @@ class StandaloneSettings(BaseModel):
         """Raise ValueError if options contradict each other, or do not apply to this ``--db-type``."""
         if self.secret_name and self.secret_file:
             raise ValueError("--secret-name and --secret-file exclude each other")
+        if self.ownership_by_name and self.ownership_by_id:
+            raise ValueError("--ownership-by-name and --ownership-by-id exclude each other")
         if self.container_login and (self.db_host or self.secret_name):
             raise ValueError("--container-login excludes --db-host and --secret-name")
         if self.auth_database and self.db_type not in {DbType.MONGO, DbType.POSTGRES}:

@@ -47,7 +47,7 @@ class FilesScratch:
         place = self.quarters.place
         options = RestoreOptions(keep_old=False)
         return restoring.restore(
-            self.context, self.cluster, place, source, options, into=self.into, exclude=None
+            self.context, self.cluster, place, source, options, into=self.into, is_test=True
         )
 
     def dump(self, sink: DumpSink) -> DumpProof:

@@ -85,6 +85,7 @@ class Operations(DatabaseOperations):
             include=self.wanted.include_path,
             exclude=self.wanted.exclude_path,
             ownership_by_name=self.wanted.ownership_by_name,
+            ownership_by_id=self.wanted.ownership_by_id,
         )
 
     def compare_live(self, source: RestoreSource) -> LiveData:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 import struct
-import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -19,7 +18,7 @@ from hasteward_standalone.files.collect.listing import local_files
 from hasteward_standalone.files.collect.new_host import is_system_directory
 from hasteward_standalone.files.collect.outline import Outline
 from hasteward_standalone.files.collect.owners import ChangedOwner, changed_owners, owner_ids_by_name
-from hasteward_standalone.files.restore.ownership import Ownership
+from hasteward_standalone.files.restore.ownership import Ownership, ids_by_name, renumber_files
 
 from tests.engines.standalone.support.standalone_kit import CLUSTER, Steward, engine, of_directory
 
@@ -83,35 +82,7 @@ def test_the_backup_of_a_default_page_is_not_taken_silently(page: Path, tmp_path
 def test_only_owners_whose_number_means_somebody_else_are_named() -> None:
     assert owner_ids_by_name({(0, 3_999_999)}) == {"user": {"root": 0}, "group": {}}
     changed = changed_owners({"user": {"root": 0}, "group": {"shop": 0}})
-    assert list(Ownership(changed).notes(["/srv"], were_empty=True)) == [
-        (
-            "the files of group shop keep the id 0, which is root here: to change that, create shop and"
-            " restore with --ownership-by-name"
-        )
-    ]
-
-
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root changes owners")
-def test_the_suggested_chown_keeps_swapped_owners_apart(tmp_path: Path) -> None:
-    swap = [("shop", 5001, 5002), ("wiki", 5002, 5001)]
-    ownership = Ownership([ChangedOwner(kind, *owner) for kind in ("user", "group") for owner in swap])
-    for name, saved_id, _ in swap:
-        (tmp_path / name).touch()
-        os.chown(tmp_path / name, saved_id, saved_id)
-
-    *_, advice = ownership.notes([str(tmp_path)], were_empty=True)
-    subprocess.run(["sh", "-c", advice.partition(": ")[2]], check=True)
-
-    owners = {path.name: (path.stat().st_uid, path.stat().st_gid) for path in tmp_path.iterdir()}
-    assert owners == {"shop": (5002, 5002), "wiki": (5001, 5001)}
-    assert "chown" not in str(list(ownership.notes(["/srv"], were_empty=False)))
-
-
-def test_no_chown_is_suggested_for_the_volume_of_a_container() -> None:
-    ownership, volume = Ownership([ChangedOwner("user", "lxd", 999, 998)]), "/var/lib/docker/volumes/db"
-
-    assert not list(ownership.notes([volume], were_empty=True))
-    assert list(ownership.notes(["/srv", volume], were_empty=True))[-1].endswith("998 /srv/")
+    assert list(Ownership(changed).notes()) == ["the files of group shop keep the id 0, which is root there"]
 
 
 def acl_of(rights_by_user: dict[int, int]) -> bytes:
@@ -130,24 +101,24 @@ def test_a_user_who_is_only_in_an_acl_is_recorded(page: Path) -> None:
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root changes owners")
-def test_an_owner_with_the_id_of_a_missing_user_keeps_its_own_rights(page: Path) -> None:
+def test_nobody_gets_the_rights_of_a_missing_user(page: Path) -> None:
     os.chown(page, 5002, 0)
     os.setxattr(page, "system.posix_acl_access", acl_of({5001: 7, 5002: 4}))
     page.chmod(0o4770)
-    owners = [ChangedOwner("user", "shop", 5002, 5001), ChangedOwner("user", "wiki", 5001, None)]
+    owners = [ChangedOwner("user", "shop", 5002, 5001), ChangedOwner("user", "wiki", 5001, None, "shop")]
 
-    Ownership(owners, by_name=True).apply(page.parent)
+    renumber_files(page.parent, ids_by_name(owners, [60800]))
 
     assert (page.stat().st_uid, page.stat().st_mode & 0o7777) == (5001, 0o4770)
-    assert os.getxattr(page, "system.posix_acl_access") == acl_of({5001: 4})
+    assert os.getxattr(page, "system.posix_acl_access") == acl_of({5001: 4, 60800: 7})
 
 
 def test_a_restore_refuses_what_the_snapshot_cannot_give(page: Path, tmp_path: Path) -> None:
     keeper = of_directory(page.parent, tmp_path / "locks")
     keeper.backup()
 
-    with pytest.raises(InvalidInput, match="this snapshot has only their ids"):
-        keeper.restore(ownership_by_name=True)
+    with pytest.raises(InvalidInput, match="exclude each other"):
+        keeper.restore(ownership_by_name=True, ownership_by_id=True)
     with pytest.raises(InvalidInput, match="is not inside"):
         keeper.restore(exclude_path=("/misspelt/uploads",))
 

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import os
+import re
 import struct
 from collections.abc import Mapping
 
-from hasteward_standalone.files.collect.owners import GROUP, USER
+from hasteward_standalone.files.collect.owners import GROUP, USER, Account
 
 ACL_ATTRIBUTES = ("system.posix_acl_access", "system.posix_acl_default")
 #: an ACL is a version, followed by entries of tag, permissions and id
 _HEADER_BYTES = 4
 _ENTRY = struct.Struct("<HHI")
-_USER_TAG, _GROUP_TAG = 0x02, 0x08
+_USER_TAG, _OWN_GROUP_TAG, _GROUP_TAG = 0x02, 0x04, 0x08
 _KIND_OF_TAG = {_USER_TAG: USER, _GROUP_TAG: GROUP}
+#: In a tar, an ACL is text. tar looks up an entry by itself if that has a name instead of a number.
+TAR_ACLS = ("SCHILY.acl.access", "SCHILY.acl.default")
+NUMBERED_ENTRY = re.compile(rf"\b({USER}|{GROUP}):(\d+):")
 
 
 def acl_owners(path: str, status: os.stat_result) -> set[tuple[int, int]]:
@@ -36,6 +40,16 @@ def acl_owners(path: str, status: os.stat_result) -> set[tuple[int, int]]:
             elif tag == _GROUP_TAG:
                 owners.add((status.st_uid, number))
     return owners
+
+
+def entering_by_acl(acl: bytes, gid: int) -> dict[Account, bool]:
+    """Return whether each user and group in the ACL of a directory of the group `gid` has the right ``x``."""
+    entering: dict[Account, bool] = {}
+    for tag, permissions, number in _ENTRY.iter_unpack(acl[_HEADER_BYTES:]):
+        if tag in {_USER_TAG, _OWN_GROUP_TAG, _GROUP_TAG}:
+            account = (GROUP, gid) if tag == _OWN_GROUP_TAG else (_KIND_OF_TAG[tag], number)
+            entering[account] = entering.get(account, False) or bool(permissions & os.X_OK)
+    return entering
 
 
 def renumbered_acl(acl: bytes, new_ids: Mapping[tuple[str, int], int]) -> bytes:

@@ -20,6 +20,8 @@ from hasteward_standalone.resources import folder_name
 FILES, SQLITE = "files", "sqlite"
 #: the key of the catalog for the directories that had nothing to save
 EMPTY = "empty"
+#: the key of the catalog for some of the pipes and devices in each directory of a tree
+DEVICES = "devices"
 _CHUNK_BYTES = 256 * 1024
 #: pax headers that would override the name or the size of a renamed or expanded entry
 _REWRITTEN = ("path", "linkpath", "size", "hdrcharset", "GNU.sparse")
@@ -120,12 +122,23 @@ class DirectoryBackup:
             raise Unproven(f"the tar of {folder} cannot be read: {error}", code="proof.section") from error
         stream.drain()
 
-    def repacked(self, folder: str, chunks: Chunks, wanted: Callable[[str], bool]) -> Chunks:
+    def repacked(
+        self,
+        folder: str,
+        chunks: Chunks,
+        wanted: Callable[[str], bool],
+        adjust: Callable[[TarEntry], None] = lambda _entry: None,
+    ) -> Chunks:
         """Yield a new tar of `folder` with only the `wanted` entries and their parent directories.
 
         Names begin with ``./``. Raise InvalidInput if a hard link is wanted without the file that it links
-        to.
+        to. `adjust` may change the header of each entry that is written.
         """
+
+        def packed(entry: TarEntry) -> Chunks:
+            adjust(entry)
+            return entry.packed(".")
+
         # A directory is held back until something in it is wanted. The top directory has the path "".
         pending_parents: list[TarEntry] = []
         for entry in self.entries(folder, chunks):
@@ -142,14 +155,14 @@ class DirectoryBackup:
                         code="restore.hard_link",
                     )
                 for parent in pending_parents:
-                    yield from parent.packed(".")
-                yield from entry.packed(".")
+                    yield from packed(parent)
+                yield from packed(entry)
                 pending_parents = []
             elif entry.header.isdir():
                 pending_parents.append(entry)
         if pending_parents and not pending_parents[0].path:
             # Nothing was wanted, so the top directory has not been written yet.
-            yield from pending_parents[0].packed(".")
+            yield from packed(pending_parents[0])
         yield END_OF_TAR
 
 

@@ -29,9 +29,6 @@ exit 0"""
 _STATUS = f"""cd -- "$1" || exit
 find . -name '{PREFIX}*' -prune -o -exec stat -c '%f %s %Y %Z %i %n/' {{}} + 2>/dev/null
 echo"""
-#: After this many entries, only the ACLs of directories are read, which files usually inherit. A further
-#: system call for each file would slow down the backup of a large tree.
-_ACL_ENTRIES = 10_000
 
 
 class FileStatus(NamedTuple):
@@ -117,19 +114,14 @@ def _parse_status(record: str) -> FileStatus | None:
         return None
 
 
-def _add_owners(outline: Outline, path: str, status: os.stat_result, entry_count: int) -> None:
-    """Add a file's owner, and the users and groups in its ACLs, to the directory's `outline`.
-
-    `entry_count` counts the entries walked so far. Past a limit, only the ACLs of directories are read, which
-    files usually inherit. That keeps large trees fast.
-    """
-    outline.owners.add((status.st_uid, status.st_gid))
-    if entry_count <= _ACL_ENTRIES or stat.S_ISDIR(status.st_mode):
-        outline.owners |= acl_owners(path, status)
-
-
 def local_files(
-    folder: str, exclude: Patterns, excluded: list[str], nested: set[str], outline: Outline
+    folder: str,
+    exclude: Patterns,
+    excluded: list[str],
+    nested: set[str],
+    outline: Outline,
+    *,
+    with_acls: bool = True,
 ) -> Iterator[tuple[str, os.stat_result]]:
     """Yield the relative path and the status of each regular file below a directory of this machine.
 
@@ -139,7 +131,6 @@ def local_files(
     """
     outline.time = int(time.time())
     waiting = [""]
-    entry_count = 0
     while waiting:
         below = waiting.pop()
         with contextlib.suppress(OSError), os.scandir(f"{folder}/{below}") as entries:
@@ -155,14 +146,26 @@ def local_files(
                     status = entry.stat(follow_symlinks=False)
                 except OSError:
                     continue
-                entry_count += 1
-                _add_owners(outline, entry.path, status, entry_count)
+                _add_to_outline(outline, entry, path, status, with_acls=with_acls)
                 if stat.S_ISDIR(status.st_mode):
                     waiting.append(f"{path}/")
-                    outline.inodes[entry.path] = f"{status.st_dev}:{status.st_ino}"
                 elif stat.S_ISREG(status.st_mode):
-                    if entry.name in SERVER_FILES:
-                        outline.server_files.add(entry.path)
                     yield path, status
-                elif stat.S_ISLNK(status.st_mode):
-                    outline.links.append(path)
+
+
+def _add_to_outline(
+    outline: Outline, entry: os.DirEntry[str], path: str, status: os.stat_result, *, with_acls: bool
+) -> None:
+    """Note an entry's owners and its kind. `path` is relative to the saved directory."""
+    outline.owners.add((status.st_uid, status.st_gid))
+    if with_acls:
+        outline.owners |= acl_owners(entry.path, status)
+    if stat.S_ISDIR(status.st_mode):
+        outline.inodes[entry.path] = f"{status.st_dev}:{status.st_ino}"
+    elif stat.S_ISREG(status.st_mode):
+        if entry.name in SERVER_FILES:
+            outline.server_files.add(entry.path)
+    elif stat.S_ISLNK(status.st_mode):
+        outline.links.append(path)
+    elif not stat.S_ISSOCK(status.st_mode):
+        outline.devices.append(path)

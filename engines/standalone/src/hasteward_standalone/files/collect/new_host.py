@@ -26,6 +26,8 @@ _SYSTEM = (
 )
 #: The ids in these are those of containers. That the old host had a name for one of them was chance.
 _CONTAINER_STORAGE = ("/var/lib/docker", "/var/lib/containers", "/var/lib/lxc", "/var/lib/incus")
+#: the same for rootless containers, below a home directory
+_ROOTLESS_STORAGE = ("/.local/share/containers/", "/.local/share/docker/")
 #: these must not be replaced as a whole, but a folder in them belongs to an application or a user
 _SHARED = ("/home", "/usr/share", "/var/cache", *_CONTAINER_STORAGE)
 
@@ -85,4 +87,5 @@ def is_container_storage(path: str) -> bool:
 
     Its files' user and group ids belong to containers, so a restore must not map them to this host's users.
     """
-    return any(Path(path).is_relative_to(storage) for storage in _CONTAINER_STORAGE)
+    is_rootless = any(storage in f"{path}/" for storage in _ROOTLESS_STORAGE)
+    return is_rootless or any(Path(path).is_relative_to(storage) for storage in _CONTAINER_STORAGE)

@@ -46,7 +46,9 @@ class Outline:
     inodes: dict[str, str] = field(default_factory=dict)
     server_files: set[str] = field(default_factory=set)
     links: list[str] = field(default_factory=list)
-    #: the uids and gids of its files, folders and links; only for a directory of this machine
+    #: its pipes and devices, like `links`
+    devices: list[str] = field(default_factory=list)
+    #: the uids and gids of its files, folders and links
     owners: set[tuple[int, int]] = field(default_factory=set)
 
 

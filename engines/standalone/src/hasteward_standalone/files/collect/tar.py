@@ -177,18 +177,12 @@ def needs_gnu_tar(context: EngineContext, where: Place, folder: str) -> bool:
     return answer.stdout.strip() != b"0"
 
 
-def check_readable(tar: Tar, where: Place, *, special: bool) -> list[str]:
-    """Return notes on what this tar cannot restore from an archive of GNU tar.
-
-    Raise Refused if the archive is `special` (sparse files, long names), because the files would be damaged.
-    """
-    if tar.gnu:
-        return []
-    if special:
+def check_readable(tar: Tar, where: Place, *, special: bool) -> None:
+    """Raise Refused if this tar would damage a `special` archive of GNU tar (sparse files, long names)."""
+    if special and not tar.gnu:
         raise Refused(
             f"the files were saved by GNU tar, with sparse files or long names that the tar in {where}"
             " cannot extract",
             hint="install GNU tar there (apk add tar), then run this again",
             code="files.other_tar",
         )
-    return [f"the tar in {where} does not restore ACLs, extended attributes or capabilities; GNU tar does"]

@@ -5,6 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 
+from hasteward_standalone.files.collect.acl import NUMBERED_ENTRY, TAR_ACLS
+from hasteward_standalone.files.collect.owners import USER
+
 _BLOCK = 512
 _PAX = b"x"
 _LONG_NAME = b"L"
@@ -17,10 +20,12 @@ class TarIndex:
     """Calls ``take(path, size, mtime)`` for each file of the tar that is written to it.
 
     `path` has no leading ``./``. It stops at the first bytes that are no header.
+    `owners` are the uids and gids of all entries, and of their ACLs.
     """
 
     def __init__(self, take: Callable[[str, int, int], object]) -> None:
         self._take = take
+        self.owners: set[tuple[int, int]] = set()
         self._buffer = bytearray()
         #: the bytes to pass over, and then the bytes to collect
         self._skipped = 0
@@ -69,12 +74,21 @@ class TarIndex:
         overrides, self._overrides = self._overrides, {}
         size = int(overrides.get(b"size", size))
         self._skipped = size + -size % _BLOCK
+        self._add_owners(block, overrides)
         if kind in _FILE_KINDS:
             name = overrides.get(b"GNU.sparse.name") or overrides.get(b"path") or _short_name(block)
             seconds, _, fraction = overrides.get(b"mtime", b"").partition(b".")
             # A float cannot hold nanoseconds, and would round the last of them up.
             mtime = math.floor(float(seconds + b"." + fraction[:3])) if seconds else _number(block[136:148])
             self._take(name.decode("utf-8", "surrogateescape").removeprefix("./"), size, mtime)
+
+    def _add_owners(self, header: bytes, overrides: dict[bytes, bytes]) -> None:
+        uid = int(overrides.get(b"uid") or _number(header[108:116]))
+        gid = int(overrides.get(b"gid") or _number(header[116:124]))
+        self.owners.add((uid, gid))
+        for name in TAR_ACLS:
+            for kind, number in NUMBERED_ENTRY.findall(overrides.get(name.encode(), b"").decode("latin-1")):
+                self.owners.add((int(number), gid) if kind == USER else (uid, int(number)))
 
 
 def _number(field: bytes) -> int:

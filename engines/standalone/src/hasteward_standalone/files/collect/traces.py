@@ -29,7 +29,9 @@ HELD = r"""held() {
 _READ = rf"""{HELD}
 show() {{
   printf '\0%s\0' "$2"
-  if [ -f "$1/{RECORD_FILE}" ] || {{ [ -d "$1/{RECORD}" ] && [ ! -x "$1/{RECORD}" ]; }}; then
+  if [ -d "$1/{RECORD}" ] && [ ! -x "$1/{RECORD}" ]; then # its time stands in for its writer
+    printf 'record at-%s\n' "$(stat -c %y "$1/{RECORD}" | tr ' ' _)"
+  elif [ -f "$1/{RECORD_FILE}" ]; then
     printf 'record %s\n' "$(head -n 1 "$1/{RECORD_FILE}" | tr -d '\000')"
   fi
   for e in "$1"/{PREFIX}*; do

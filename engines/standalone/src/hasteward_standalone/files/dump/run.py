@@ -53,7 +53,6 @@ from hasteward_standalone.files.collect.host_path import host_path
 from hasteward_standalone.files.collect.listing import FileStatus, Finder, local_files
 from hasteward_standalone.files.collect.mounts import LOST_AND_FOUND, DirectoryParts, find_parts
 from hasteward_standalone.files.collect.outline import Outline, live_servers, moved_folders, read_outline
-from hasteward_standalone.files.collect.owners import OWNERS, owner_ids_by_name
 from hasteward_standalone.files.collect.search import search
 from hasteward_standalone.files.collect.shell import (
     LOCK_PREFIX,
@@ -68,6 +67,7 @@ from hasteward_standalone.files.collect.shell import (
 from hasteward_standalone.files.collect.tar import GNU, PLAIN, READ, Tar, find_tar, needs_gnu_tar
 from hasteward_standalone.files.collect.tar_index import TarIndex
 from hasteward_standalone.files.collect.traces import read_traces
+from hasteward_standalone.files.dump.access import access_catalog
 from hasteward_standalone.files.dump.changes import Changes, saved_as
 from hasteward_standalone.files.dump.comparison import Comparison, MeasuredDirectory
 from hasteward_standalone.files.dump.gaps import (
@@ -212,20 +212,13 @@ def dump(
         surveyed = survey(changes)
         _check_empty(context, where, surveyed, may_be_empty, earlier)
     saving.report()
-    owners = {OWNERS: _owner_names(surveyed)} if trees else {}
-    proof = replace(proof, catalog={**proof.catalog, **owners})
+    access = (
+        access_catalog(context, where, {folder.name: folder.outline for folder in surveyed})
+        if databases
+        else {}
+    )
+    proof = replace(proof, catalog={**proof.catalog, **access})
     return comparison.conclude(proof) if comparison else proof
-
-
-def _owner_names(folders: Sequence[_Folder]) -> dict[str, dict[str, int]]:
-    """Return the ids of the users and groups that own files in the directories, by kind and name.
-
-    The backup stores them, so that a restore on another machine can give the files to the same names.
-    """
-    owners: set[tuple[int, int]] = set()
-    for folder in folders:
-        owners |= folder.outline.owners
-    return owner_ids_by_name(owners)
 
 
 def _require_no_restore(context: EngineContext, where: Place, paths: Sequence[str], before: set[str]) -> None:
@@ -549,7 +542,9 @@ class _BackupPass:
         measured = self._measure(folder, tar=None)
         outline = self._outlines_after[folder.name]
         changed = []
-        for path, full_status in local_files(folder.name, folder.exclude, [], folder.nested, outline):
+        for path, full_status in local_files(
+            folder.name, folder.exclude, [], folder.nested, outline, with_acls=False
+        ):
             status = FileStatus.of(path, full_status)
             self._changes.add_after(folder.name, status, folder.outline.time)
             if measured:
@@ -639,6 +634,7 @@ class _BackupPass:
             stderr = writer.stream(
                 FILES, folder.name, where, argv, end_marker=END_MARKER, feed=feed, watch=index.write
             )
+            folder.outline.owners |= index.owners
             paths = tar.changed(stderr)
             changed += [f"{folder.name}/{path}" for path in paths if not folder.exclude.matches(path)]
             self._copy_databases(folder, copy, torn=lambda: writer.torn)

@@ -16,6 +16,8 @@ from hasteward import (
     EngineContext,
     HastewardError,
     InvalidInput,
+    Lack,
+    LackKind,
     PhaseStarted,
     Place,
     Plan,
@@ -37,11 +39,17 @@ from hasteward import (
 )
 from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.files.collect.backup import EMPTY, DirectoryBackup
+from hasteward_standalone.files.collect.backup import DEVICES, EMPTY, DirectoryBackup
 from hasteward_standalone.files.collect.listing import Finder
 from hasteward_standalone.files.collect.live_data import with_newer_files
 from hasteward_standalone.files.collect.mounts import DirectoryPart
-from hasteward_standalone.files.collect.owners import OWNERS
+from hasteward_standalone.files.collect.owners import OWNERS, is_container
+from hasteward_standalone.files.collect.parents import (
+    PARENTS,
+    Permissions,
+    read_permissions,
+    saved_permissions,
+)
 from hasteward_standalone.files.collect.search import repository_above
 from hasteward_standalone.files.collect.shell import (
     RECORD,
@@ -53,9 +61,17 @@ from hasteward_standalone.files.collect.shell import (
 )
 from hasteward_standalone.files.collect.tar import GNU, Tar, check_readable, find_tar
 from hasteward_standalone.files.plan import SIDECARS, FileSelection
+from hasteward_standalone.files.restore.destination_access import DestinationAccess, plan_access
 from hasteward_standalone.files.restore.kept_data import delete, require_unneeded
 from hasteward_standalone.files.restore.kept_use import warn_of_holders
+from hasteward_standalone.files.restore.open_files import (
+    OpenFile,
+    describe_writers,
+    files_open_for_writing,
+    open_database_error,
+)
 from hasteward_standalone.files.restore.ownership import Ownership
+from hasteward_standalone.files.restore.privacy import create_parent, creation_hint
 from hasteward_standalone.files.restore.site import Site, record_line, store_records
 from hasteward_standalone.files.restore.staging import DirectoryTarget, Stage, StagedDirectory
 from hasteward_standalone.files.restore.swap import (
@@ -66,6 +82,7 @@ from hasteward_standalone.files.restore.swap import (
     swap_all,
     with_recovery,
 )
+from hasteward_standalone.files.restore.tar_attributes import LostAttributes
 from hasteward_standalone.resources import folder_name
 
 #: the free space that a restore needs, as a multiple of the saved size
@@ -90,20 +107,21 @@ def restore(
     *,
     into: Mapping[str, str],
     include: Sequence[str] = (),
-    exclude: Sequence[str] | None = (),
+    exclude: Sequence[str] = (),
     ownership_by_name: bool = False,
+    ownership_by_id: bool = False,
+    is_test: bool = False,
 ) -> RestoreOutcome:
     """Restore directories: check, show the plan, extract and verify beside the live files, and swap.
 
     `into` maps each saved directory to its destination, which is created if it is missing. Files that match
-    `exclude`, or were excluded from the backup, stay as they are. If `exclude` is None, every file is
-    restored.
+    `exclude`, or were excluded from the backup, stay as they are. A test (`is_test`) restores every file
+    exactly as it was saved, into a closed scratch folder.
     """
     saved = DirectoryBackup(source)
     tar = find_tar(context, where)
     _check_names(saved, options, list(into))
-    ownership = Ownership.read(saved, where, by_name=ownership_by_name)
-    exclude = [] if exclude is None else sorted({*exclude, *source.manifest.excluded})
+    exclude = [] if is_test else sorted({*exclude, *source.manifest.excluded})
     site = Site.read(context, where, list(into.values()))
     site.overlap.require_free()
     targets = []
@@ -116,13 +134,25 @@ def restore(
     states = {
         target.path: _check_target(context, where, saved, target, force=options.force) for target in targets
     }
-    stage = Stage(context, where, tar, saved, ownership)
+    stage = Stage(context, where, tar, saved, Ownership())
+    access = DestinationAccess()
+    if not is_test:
+        ownership = Ownership.read(
+            context, where, saved, into, by_name=ownership_by_name, by_id=ownership_by_id
+        )
+        access = plan_access(
+            context, where, saved, targets, states=states, ownership=ownership, force=options.explicit_force
+        )
+        stage = replace(stage, ownership=ownership, closings=access.closings, lost=LostAttributes())
     old = site.free_name(context.run.job)
-    work = _Restore(stage, site, targets, states, options, include, exclude, old)
+    work = _Restore(stage, site, targets, states, options, include, exclude, old, access)
     title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster}, {where}"
     if not context.approve(work.plan(title)):
         return RestoreOutcome(planned_only=True)
-    with _creating(context, where, work.absent), site.locked(context) as (locked, locked_site):
+    with (
+        _creating(context, where, work.absent, access.parents),
+        site.locked(context) as (locked, locked_site),
+    ):
         end_orphans(locked, where)
         recovered = recover(locked, where, {path: locked_site.traces[path] for path in work.paths})
         settled = locked_site.reread(locked) if recovered else locked_site
@@ -146,6 +176,7 @@ class _Restore:
     include: Sequence[str]
     exclude: Sequence[str]
     old: str
+    access: DestinationAccess
 
     @property
     def absent(self) -> list[str]:
@@ -164,8 +195,6 @@ class _Restore:
         existing = [target for target in self.targets if target.path not in self.absent]
         steps = [f"extract {path} into {path}/{stage.name}" for path in self.states]
         steps += [f"move the restored files into {path}" for path in self.states]
-        has_kept_files = any(traces.kept for traces in site.traces.values())
-        were_empty = set(self.states.values()) <= {"absent", "empty"} and not has_kept_files
         # A restore of single files is not worth a walk through the whole directory.
         replaced = [] if self.include else [target.path for target in existing]
         newer = with_newer_files(stage.context, site.where, stage.saved.source, replaced)
@@ -177,7 +206,9 @@ class _Restore:
                     f"{target.path} is missing and is created; if it belongs on a volume, mount that first"
                 )
         notes += _notes_on_destinations(stage.saved, site.where, stage.tar, self.targets)
-        notes += stage.ownership.notes(list(self.states), were_empty=were_empty)
+        notes += [*stage.ownership.notes(), *self.access.notes]
+        if open_files := self._require_no_open_database():
+            notes.append(f"{describe_writers(open_files)}: restart that program after the restore")
         notes += _notes_on_content(stage.saved, self.targets, self.include, self.exclude)
         notes += check_permissions(stage.context, site.where, _all_parts(existing))
         gives_up: list[str] = []
@@ -186,7 +217,20 @@ class _Restore:
         reversible = tuple(Step(step, Reversal.REVERSIBLE) for step in steps)
         plan = Plan(title, reversible, tuple(gives_up), tuple(notes), after=site.overlap.last)
         plan = replace(plan, picks_files=bool(self.include) or len(self.targets) < len(stage.saved.sizes))
+        plan = replace(plan, lacks=tuple(_lacking_devices(stage.saved, site.where, self.targets)))
         return with_recovery(plan, {path: site.traces[path] for path in self.paths})
+
+    def _require_no_open_database(self) -> list[OpenFile]:
+        """Return the replaced files that are open for writing. Without force, refuse for a database."""
+        found = []
+        for target in self.targets:
+            if self.states[target.path] not in {"absent", "empty"}:
+                found += files_open_for_writing(
+                    self.stage.context, self.site.where, target.path, target.replaces
+                )
+        if not self.options.explicit_force and (error := open_database_error(found)):
+            raise error.forcible()
+        return found
 
     def _describe_replaced(self, target: DirectoryTarget) -> Iterator[str]:
         """Yield the plan's lines on which live files of `target` are replaced, and whether they are kept.
@@ -230,6 +274,7 @@ class _Restore:
             checks = self.stage.fill(self.targets)
             arranged = self.stage.arrange(self.targets, self.include)
             self._require_still_empty()
+            self._require_no_open_database()  # A program may have been started since the plan.
         except BaseException:
             self._clean_up([f"{path}/{RECORD}" for path, record in records.items() if not record.entries])
             raise
@@ -263,7 +308,10 @@ class _Restore:
         with contextlib.suppress(RunFailed):  # the files are live
             store_records(context, where, ended)
         restored = tuple(files.parts.folder for files in arranged)
-        return RestoreOutcome(restored, tuple(kept), tuple(checks), paths=self._saved_paths(arranged))
+        lacks = self.stage.lost.lacks(where) if self.stage.lost else ()
+        return RestoreOutcome(
+            restored, tuple(kept), tuple(checks), paths=self._saved_paths(arranged), lacks=lacks
+        )
 
     def _saved_paths(self, arranged: Sequence[StagedDirectory]) -> tuple[str, ...]:
         """Return what was restored, by its paths in the backup: directories, or what `include` matches."""
@@ -317,11 +365,18 @@ def _describe_changes(files: StagedDirectory) -> Iterator[str]:
 
 
 @contextlib.contextmanager
-def _creating(context: EngineContext, where: Place, paths: Sequence[str]) -> Iterator[None]:
-    """Create the directories `paths`. If the block fails, remove the directories that are still empty."""
+def _creating(
+    context: EngineContext, where: Place, paths: Sequence[str], parents: Sequence[Permissions]
+) -> Iterator[None]:
+    """Create the `parents` and the directories `paths`. If the block fails, remove the paths that are empty.
+
+    A directory stays closed until its swap gives it the saved mode.
+    """
+    for parent in parents:
+        create_parent(parent)
     if paths:
         failure = f"{', '.join(paths)} cannot be created in {where}"
-        run_restore_command(context, where, ["mkdir", "-p", "--", *paths], failure)
+        run_restore_command(context, where, ["mkdir", "-p", "-m", "700", "--", *paths], failure)
     try:
         yield
     except BaseException:
@@ -383,9 +438,9 @@ def _check_target(
     # Only a full restore on this machine creates a missing directory. In a container, it would be created
     # outside any volume, and be lost with the container.
     if original_is_missing and (target.wanted.include or not is_here(where)):
-        raise InvalidInput(
-            f"there is no directory {path} in {where}", hint="create it, empty", code="files.absent"
-        )
+        parents = saved_permissions(saved, target.folder) or ()
+        hint = creation_hint(path, parents, read_permissions(context, where, [path])[path])
+        raise InvalidInput(f"there is no directory {path} in {where}", hint=hint, code="files.absent")
     repository = repository_above(context, where, path) if elsewhere else ""
     if repository:
         raise Refused(
@@ -438,14 +493,25 @@ def _notes_on_destinations(
             yield f"{volume} is a separate volume and is restored too"
         for path in target.parts.left:
             yield f"{path} is a mount point or inaccessible, and cannot be replaced: it is left as it is"
-    if is_here(where) and saved.tree and OWNERS not in saved.catalog:
+    if not is_container(where) and saved.tree and OWNERS not in saved.catalog:
         yield "files keep the numeric ids of their owners: on a new host, check them with ls -l"
     if saved.catalog.get("tar") == GNU:
         special = [folder_name(path) for path in saved.catalog.get("special") or ()]
-        yield from check_readable(tar, where, special=any(target.folder in special for target in targets))
+        check_readable(tar, where, special=any(target.folder in special for target in targets))
     if saved.tree and not is_here(where):
-        yield from check_readable(tar, where, special=False)
-        yield f"restic's tar for {where} has no pipes and no devices, and hard links become separate files"
+        unknown = "" if PARENTS in saved.catalog else ", and pipes and devices are left out"
+        yield f"in {where}, hard links become separate files{unknown}"
+
+
+def _lacking_devices(
+    saved: DirectoryBackup, where: Place, targets: Sequence[DirectoryTarget]
+) -> Iterator[Lack]:
+    """Yield the pipes and devices of a tree that goes through restic's tar, which leaves them out."""
+    for target in () if is_here(where) else targets:
+        for path in filter(target.replaces, saved.catalog.get(DEVICES, {}).get(target.folder, ())):
+            reason = f"restic's tar for {where} has no pipes and no devices"
+            remedy = "run hasteward on that machine, with --via ''"
+            yield Lack(LackKind.OBJECT, f"pipe or device {target.path}/{path}", reason, remedy)
 
 
 def _notes_on_content(

@@ -75,23 +75,28 @@ take() {{ # COUNT DIRECTORY... FILE...
 take $# "$@"
 """
 #: For scripts: stores the record $2 in the directory $1. Whoever may write the directory has to be able to,
-#: so the folder gets its owner and mode; one that cannot be written all the same can still be renamed.
+#: so the folder gets its owner, and is open to its group if that may write. Nobody else can read it, because
+#: it may be in a web root. One that cannot be written all the same can still be renamed.
 STORE = rf"""share() {{
   [ ! -L "$1/{RECORD}" ] || return
-  chmod "$(stat -c %a "$1/")" "$1/{RECORD}"
-  chmod u+w,a+rx,-t "$1/{RECORD}"
+  case $(stat -c %A "$1/") in
+    ?????w*) chmod 2770 "$1/{RECORD}" ;;
+    *) chmod 700 "$1/{RECORD}" ;;
+  esac
+  chown -h "$(stat -c %u:%g "$1/")" "$1/{RECORD_FILE}"
   chown -h "$(stat -c %u:%g "$1/")" "$1/{RECORD}" || chgrp -h "$(stat -c %g "$1/")" "$1/{RECORD}"
 }} 2>/dev/null
 store() {{
   r=$1/{RECORD}
   if [ -L "$r" ] || [ ! -d "$r" ] || [ ! -w "$r" ]; then
     [ ! -L "$r" ] && [ ! -e "$r" ] || mv -- "$r" "$r-${{2%% *}}" || return
-    mkdir -- "$r" || return
+    mkdir -m 700 -- "$r" || return
     share "$1"
   fi
   r=$1/{RECORD_FILE}
-  rm -f -- "$r.tmp" && (umask 022; set -C; printf '%s\n' "$2" >"$r.tmp") &&
-    {{ sync "$r.tmp" 2>/dev/null; mv -f -- "$r.tmp" "$r"; }} || {{ rm -f -- "$r.tmp"; false; }}
+  rm -f -- "$r.tmp" && (umask 027; set -C; printf '%s\n' "$2" >"$r.tmp") &&
+    {{ sync "$r.tmp" 2>/dev/null; mv -f -- "$r.tmp" "$r"; }} || {{ rm -f -- "$r.tmp"; return 1; }}
+  share "$1" || :
 }}
 """
 _STORE_ALL = STORE + 'while [ $# != 0 ]; do [ ! -w "$1" ] || store "$1" "$2" || exit; shift 2; done'

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path, PurePosixPath
 
 from hasteward import EngineContext, Hint, InvalidInput, Place, Suggestion, capture, rounded_size, upload
 from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.files.collect.backup import Chunks, DirectoryBackup
+from hasteward_standalone.files.collect.backup import Chunks, DirectoryBackup, TarEntry
 from hasteward_standalone.files.collect.listing import Finder
 from hasteward_standalone.files.collect.mounts import DirectoryParts
 from hasteward_standalone.files.collect.scripts import changing_argv
@@ -24,7 +25,7 @@ from hasteward_standalone.files.collect.shell import (
     wipe_command,
 )
 from hasteward_standalone.files.collect.sqlite import recognize_databases
-from hasteward_standalone.files.collect.tar import Tar
+from hasteward_standalone.files.collect.tar import GNU, Tar
 from hasteward_standalone.files.plan import (
     FileSelection,
     Listing,
@@ -35,20 +36,30 @@ from hasteward_standalone.files.plan import (
     swap_scope,
     with_sidecar_names,
 )
-from hasteward_standalone.files.restore.ownership import Ownership
+from hasteward_standalone.files.restore.ownership import Ownership, renumber_entry, renumber_files
+from hasteward_standalone.files.restore.privacy import Closing
 from hasteward_standalone.files.restore.swap import limit_swap
+from hasteward_standalone.files.restore.tar_attributes import LostAttributes
 from hasteward_standalone.files.restore.volumes import distribute_to_parts
 from hasteward_standalone.resources import folder_name
 
 #: Not with -C, which takes a backslash for an escape. tar stops reading at its end marker, and the digest
-#: needs the padding after that too.
+#: needs the padding after that too. The folder is closed until tar gives it its saved mode. The first tar
+#: removes the ACLs that it has inherited, which would give their users rights on every extracted file.
 _EXTRACT = """trap : TERM
 n=$1; shift
 unset TAR_OPTIONS
-mkdir -- "$n" && cd -- "$n" && tar "$@" --numeric-owner -xpf - && exec cat >/dev/null"""
-#: $1 is where restic has written, $2 the name of the directory in it, $3 its destination
-_TAKE = """if [ -d "$1/$2" ]; then mv -- "$1/$2" "$3"; else mkdir -- "$3"; fi || exit
-[ ! -e "$1" ] || rmdir -- "$1"
+mkdir -m 700 -- "$n" && cd -- "$n" || exit
+[ $# = 0 ] || tar --format=posix --pax-option='SCHILY.acl.access:=u::rwx
+g::-
+o::-' --no-recursion -cf - . | tar --acls -xpf - 2>/dev/null
+tar "$@" --numeric-owner -xpf - && exec cat >/dev/null"""
+#: Arguments: a closed folder, the name of the directory in it, its destination, and those of chmod, if any.
+_TAKE = """closed=$1 from=$1/$2 to=$3
+shift 3
+[ $# = 0 ] || [ ! -d "$from" ] || chmod "$@" "$from" || exit
+if [ -d "$from" ]; then mv -- "$from" "$to"; else mkdir -- "$to"; fi || exit
+[ ! -e "$closed" ] || rmdir -- "$closed"
 """
 #: for scripts: runs a command while $1, which may have been saved read-only, can be written
 _OPENED = """opened() {
@@ -86,6 +97,12 @@ class DirectoryTarget:
         """The live directory."""
         return self.parts.folder
 
+    def replaces(self, path: str) -> bool:
+        """Return whether the restore replaces the entry with this relative path."""
+        left = (left.removeprefix(f"{self.path}/") for left in self.parts.left)
+        stays = self.wanted.exclude | Patterns.exactly([*self.staying, *left])
+        return self.wanted.includes(path) and not stays.matches(path)
+
 
 @dataclass(frozen=True, slots=True)
 class StagedDirectory:
@@ -105,13 +122,18 @@ class StagedDirectory:
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """The folders ``.hasteward-new-JOB-RUN`` of one restore."""
+    """The folders ``.hasteward-new-JOB-RUN`` of one restore.
+
+    `closings` are by destination. `lost` is None if it does not matter which attributes tar leaves out.
+    """
 
     context: EngineContext
     where: Place
     tar: Tar
     saved: DirectoryBackup
     ownership: Ownership
+    closings: Mapping[str, Closing] = field(default_factory=dict)
+    lost: LostAttributes | None = None
 
     @property
     def name(self) -> str:
@@ -119,8 +141,8 @@ class Stage:
         return f"{NEW_PREFIX}{self.context.run.job}-{self.context.run.id}"
 
     @property
-    def _restic_folder(self) -> str:
-        """The name of the temporary folder that restic restores into."""
+    def _closed_folder(self) -> str:
+        """The name of the temporary folder for files that other users must not reach yet."""
         return self.name.replace(NEW_PREFIX, f"{NEW_PREFIX}tree-")
 
     def fill(self, targets: Sequence[DirectoryTarget]) -> list[str]:
@@ -141,9 +163,9 @@ class Stage:
             self.context.check_lease()
             if name in databases:
                 argv = changing_argv(_DATABASE, *databases[name])
+                length = self._upload(argv, chunks, f"the files of {name}", digest)
             else:
-                argv = ["sh", "-c", _EXTRACT, "sh", f"{by_folder[name].path}/{self.name}", *self.tar.extract]
-            length = self._upload(argv, chunks, f"the files of {name}", digest)
+                length = self._extract_with_tar(by_folder[name], chunks, digest)
             checks.append(f"{name}: {rounded_size(length)}, digest verified")
         return checks
 
@@ -156,20 +178,56 @@ class Stage:
         a new tar. The digest is the manifest's if the stored bytes are sent unchanged and the destination has
         the same algorithm. Otherwise it is "", and the upload computes it.
         """
-        if self.saved.tree or any(target.wanted.include for target in targets.values()):
+        changes_headers = self.ownership.new_ids or self._loses_attributes
+        if self.saved.tree or changes_headers or any(target.wanted.include for target in targets.values()):
             for name, chunks in self.saved.read(names):
                 if name not in targets:
                     yield name, chunks, ""
                     continue
                 wanted = targets[name].wanted
                 is_wanted = wanted.extracted.matches if wanted.include else wanted.includes
-                yield name, self.saved.repacked(name, chunks, is_wanted), ""
+                yield (
+                    name,
+                    self.saved.repacked(name, chunks, is_wanted, partial(self._adjust, targets[name])),
+                    "",
+                )
             return
         for section, stored in self.saved.sections(names):
             if self.tar.algorithm == section.algorithm:
                 yield folder_name(section.name), stored.fed(), section.fed_digest
             else:
                 yield folder_name(section.name), stored, ""
+
+    @property
+    def _loses_attributes(self) -> bool:
+        """Whether the backup may have attributes that the destination's tar does not extract."""
+        may_have_them = bool(self.saved.tree) or self.saved.catalog.get("tar") == GNU
+        return self.lost is not None and may_have_them and not self.tar.gnu
+
+    def _adjust(self, target: DirectoryTarget, entry: TarEntry) -> None:
+        """Change an entry's header for its destination."""
+        renumber_entry(entry.header, self.ownership.ids_for(target.path))
+        if self.lost and self._loses_attributes and not target.wanted.exclude.matches(entry.path):
+            self.lost.note(target.path, entry)
+
+    def _extract_with_tar(self, target: DirectoryTarget, chunks: Chunks, digest: str) -> int:
+        """Extract a directory into its staging folder, and return the length of its tar."""
+        is_closed = target.path in self.closings
+        into = f"{target.path}/{self.name}"
+        if is_closed:
+            self._run(["mkdir", "-m", "700", "--", f"{target.path}/{self._closed_folder}"])
+            into = f"{target.path}/{self._closed_folder}/files"
+        argv = ["sh", "-c", _EXTRACT, "sh", into, *self.tar.extract]
+        length = self._upload(argv, chunks, f"the files of {target.folder}", digest)
+        if is_closed:
+            self._take(target, "files")
+        return length
+
+    def _take(self, target: DirectoryTarget, name: str) -> None:
+        """Make the directory `name` in the closed folder the staging folder, with its final mode."""
+        closing = self.closings.get(target.path)
+        paths = (f"{target.path}/{self._closed_folder}", name, f"{target.path}/{self.name}")
+        self._run(changing_argv(_TAKE, *paths, *(closing.arguments if closing else ())))
 
     def _extract_with_restic(self, target: DirectoryTarget) -> str:
         """Let restic restore a local directory into its staging folder; return a line on what was
@@ -178,11 +236,11 @@ class Stage:
         assert self.saved.tree  # noqa: S101  for the type checker
         self.context.check_lease()
         place = self.saved.place(target.folder)
-        into = f"{target.path}/{self._restic_folder}"
+        into = f"{target.path}/{self._closed_folder}"
         self.saved.tree.restore_path(place, into, include=target.wanted.extracted.for_restic())
         # restic's folder is still closed to other users, so none of them can put a link in the way
-        self.ownership.apply(Path(into, PurePosixPath(place).name))
-        self._run(changing_argv(_TAKE, into, PurePosixPath(place).name, f"{target.path}/{self.name}"))
+        renumber_files(Path(into, PurePosixPath(place).name), self.ownership.ids_for(target.path))
+        self._take(target, PurePosixPath(place).name)
         return f"{target.folder}: every piece of every file verified by restic"
 
     def arrange(self, targets: Sequence[DirectoryTarget], include: Sequence[str]) -> list[StagedDirectory]:
@@ -290,7 +348,7 @@ class Stage:
     def discard(self, paths: Iterable[str]) -> None:
         """Delete this run's staging folders in these directories, as far as that is possible."""
         for path in paths:
-            for name in (self.name, self._restic_folder):
+            for name in (self.name, self._closed_folder):
                 capture(self.context, self.where, wipe_command(f"{path}/{name}"))
 
     def _upload(self, argv: Sequence[str], chunks: Chunks, what: str, known: str = "") -> int:

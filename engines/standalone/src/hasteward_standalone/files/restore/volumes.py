@@ -22,7 +22,7 @@ if [ ! -d "$1" ] || [ -L "$1" ]; then
   exit 0
 fi
 if [ "$3" = volume ]; then
-  mkdir -- "$2" || exit 5
+  mkdir -m 700 -- "$2" || exit 5
   { tar -C "$1" $x $c --numeric-owner -cf - . || : >"$2/.hasteward-bad"; } |
     tar -C "$2" $x --numeric-owner -xpf - || exit 5
   [ ! -e "$2/.hasteward-bad" ] && wipe "$1" || exit 5
