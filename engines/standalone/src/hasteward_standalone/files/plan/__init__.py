@@ -61,6 +61,12 @@ class SwapScope:
         """Whether only selected paths are swapped, as opposed to everything that is not excluded."""
         return "" not in self.complete
 
+    def takes(self, path: str) -> bool:
+        """Return whether the swap exchanges the file at this relative path."""
+        above = (*ancestors(path), "")
+        is_chosen = path in self.paths or not {*self.paths, *self.complete}.isdisjoint(above)
+        return is_chosen and not Patterns(self.exclude).matches(f"{self.below}/{path}".lstrip("/"))
+
     def within(self, below: str, parts: Collection[str]) -> SwapScope:
         """Return the scope for the separate swap of the subdirectory `below`, with paths relative to it.
 

@@ -212,6 +212,10 @@ mkdir -m 700 -- "$old" || exit 3
 prepare || { wipe "$old"; exit 3; }
 [ ! -f "$old/.hasteward-paths" ] || enter || { wipe "$old"; exit 4; }
 say out && { [ -z "$6" ] || store . "$6"; } && each move . "$old" && say in || { revert; exit 3; }
+# The directory gets its mode last. Until then, it must not show files that this mode hides.
+if [ -f "$from/.hasteward-own" ]; then
+  case $(stat -c %a "$from") in *00) chmod go= . ;; *0) chmod o= . ;; esac 2>/dev/null
+fi
 if each move_in "$from" . && adopt "$from"; then finish; exit 0; fi
 each move_if_free . "$from" && say out || exit 8
 # what was live, if only for a moment, may have been written to

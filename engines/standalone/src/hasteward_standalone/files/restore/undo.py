@@ -37,6 +37,7 @@ from hasteward_standalone.files.plan.undo import (
 )
 from hasteward_standalone.files.restore.kept_data import is_excluded
 from hasteward_standalone.files.restore.kept_use import warn_of_holders
+from hasteward_standalone.files.restore.open_files import files_open_for_writing, open_database_error
 from hasteward_standalone.files.restore.site import Site, store_records
 from hasteward_standalone.files.restore.swap import (
     Rollback,
@@ -103,6 +104,7 @@ def undo_restore(
             ),
             code="undo.incomplete",
         )
+    _require_no_open_database(context, planned, kept)
     old = planned.free_name(context.run.job)
     plan = _plan(context, cluster, planned, run_to_undo, old)
     earlier = earlier_restores(planned.traces.values(), run_to_undo)
@@ -111,6 +113,7 @@ def undo_restore(
     with planned.locked(context) as (locked, site):
         if _kept_by(site, run_to_undo) != kept or _missing_files(locked, site, run_to_undo) != missing:
             raise outdated(f"the pre-restore copy of run {run_to_undo} was changed")
+        _require_no_open_database(locked, site, kept)
         end_orphans(locked, where)
         recovered = recover(locked, where, site.traces)
         result = _swap_back(locked, site.reread(locked) if recovered else site, run_to_undo, old, missing)
@@ -125,6 +128,18 @@ def _kept_by(site: Site, run: str) -> dict[str, RestoreFolder]:
         if folder := traces.of(run):
             folders[path] = folder
     return folders
+
+
+def _require_no_open_database(context: EngineContext, site: Site, kept: Mapping[str, RestoreFolder]) -> None:
+    """Raise Refused if putting back the `kept` folders would take a database away from its writer."""
+    for path, folder in kept.items():
+        files = files_open_for_writing(context, site.where, path, lambda _name: True)
+        if not any(file.is_database for file in files):
+            continue
+        scope = scope_of(context, site.where, f"{path}/{folder.name}") or SwapScope((), complete=("",))
+        moved = [file for file in files if scope.takes(file.path.removeprefix(f"{path}/"))]
+        if error := open_database_error(moved):
+            raise error
 
 
 def _missing_files(context: EngineContext, site: Site, run: str) -> dict[str, str]:
