@@ -22,6 +22,7 @@ _PRINT_ACLS = f"""import os, sys
 for name in {ACL_ATTRIBUTES}:
     print(os.getxattr(sys.argv[1], name).hex() if name in os.listxattr(sys.argv[1]) else "", end=":")"""
 # shellcheck shell=sh
+# shellcheck disable=SC2154  # `ask_about_paths` sets $p
 #: Prints a record such as ``750:0:33:ACL:DEFAULT:/srv/`` for the directory $p and each one above it.
 _READ = f"""d=$p
 until cd -P -- "$d/"; do [ -n "$d" ] || break; d=${{d%/*}}; done
