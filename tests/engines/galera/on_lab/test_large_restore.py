@@ -69,7 +69,7 @@ def test_a_large_database_comes_back_on_every_member_while_somebody_writes(site:
         site.sql("db-2", "DROP TABLE big.a; DELETE FROM big.b WHERE n > 100; DELETE FROM shop.item")
         site.sql("db-2", "DROP PROCEDURE shop.p; DROP EVENT shop.e; DROP USER clerk@'%'")
         words = [word for name in ("big", "shop", "other") for word in ("--database", name)]
-        site.hasteward("restore", "--yes", "--parallel", "4", *words)
+        site.hasteward("restore", "--yes", "--original-is-gone", "--parallel", "4", *words)
 
     assert backup["size"] > MEGABYTES * 900_000
     assert content(site) == saved

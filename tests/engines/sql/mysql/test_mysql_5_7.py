@@ -77,7 +77,7 @@ def test_everything_comes_back_and_the_restore_can_be_undone(old: MySQL, steward
     old.sql(f"USE clinic; DELETE FROM visits; DROP TABLE audit; DROP TABLESPACE shelf; DROP USER {ACCOUNTS}")
     spoilt = old.content("clinic")
 
-    steward.restore()
+    steward.take_over()
 
     assert old.content("clinic").splitlines() == before.splitlines()
     assert old.sql(GRANTS) == granted

@@ -108,7 +108,7 @@ def test_everything_comes_back_on_mysql(mysql: MySQL, steward: Any) -> None:
     )
     spoilt = mysql.content("shop")
 
-    done = steward.restore()
+    done = steward.take_over()
 
     assert mysql.content("shop") == before != spoilt
     assert mysql.sql(grants) == granted
@@ -177,7 +177,7 @@ def test_accounts_without_a_host_and_views_over_what_was_dropped_come_back(
     steward.restore()
     assert mysql.sql(ODD_ASKED) == before
     mysql.sql("DROP DATABASE odd; DROP USER ''@'', one@''; DROP SERVER far")
-    steward.restore()
+    steward.take_over()
     assert mysql.sql(ODD_ASKED) == before
     mysql.sql("ALTER SCHEMA odd READ ONLY = 1")
     with pytest.raises(Refused, match="read-only") as caught:

@@ -200,7 +200,7 @@ def test_an_aged_schema_is_restored_exactly_except_for_a_trigger_that_no_server_
         mariadb.sql("DROP ROLE high; REVOKE DELETE ON aged.* FROM low")
         spoilt, low = objects(mariadb), mariadb.sql("SHOW GRANTS FOR low")
 
-        steward.restore()
+        steward.take_over()
 
         assert set(differences(before, objects(mariadb))) == {"aged.stale"}
         assert "restore.trigger" in steward.reporter.warnings()

@@ -43,7 +43,7 @@ def test_borgmatic_1303_accounts_that_are_missing_come_back_and_the_others_keep_
     grants = shop.sql("SHOW GRANTS FOR 'clerk'@'%'; SHOW GRANTS FOR reader; SHOW CREATE USER 'clerk'@'%'")
     steward.backup()
     shop.sql("DROP USER 'clerk'@'%'; DROP ROLE reader")
-    steward.restore("shop")
+    steward.take_over("shop")
     again = shop.sql("SHOW GRANTS FOR 'clerk'@'%'; SHOW GRANTS FOR reader; SHOW CREATE USER 'clerk'@'%'")
     assert again == grants
     shop.sql("ALTER USER 'clerk'@'%' IDENTIFIED BY 'changed since'")

@@ -105,11 +105,12 @@ def test_a_user_who_could_not_create_the_programs_of_others_again_drops_none(
 
 @pytest.mark.long
 def test_a_failing_grant_is_reported_and_the_others_are_applied(shop: Any, steward: Any) -> None:
-    """A grant on a table that is not restored cannot be recreated; the next run reports that too."""
+    """A grant outlives its table, but cannot be made again; the next run reports that too."""
+    shop.sql("DROP DATABASE `we-ird ``x`")
     before = shop.sql("SHOW GRANTS FOR reader; SHOW GRANTS FOR 'clerk'@'%'").splitlines()
     steward.backup()
-    shop.sql("DROP USER 'clerk'@'%'; DROP ROLE reader; DROP DATABASE `we-ird ``x`")
-    steward.restore("shop")
+    shop.sql("DROP USER 'clerk'@'%'; DROP ROLE reader")
+    assert steward.take_over("shop").lacks == ()
     after = shop.sql("SHOW GRANTS FOR reader; SHOW GRANTS FOR 'clerk'@'%'").splitlines()
     missing = [line for line in before if line not in after]
     assert missing == ["GRANT SELECT (`n`) ON `we-ird ``x`.`t` TO `clerk`@`%`"]

@@ -32,7 +32,7 @@ from hasteward.pipelines.undo.run import undo
 from hasteward.pipelines.verify.run import VerifyParameters, verify
 from hasteward.pipelines.verify.verdict import VerifyResult
 from hasteward.plugins import Engine
-from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
+from hasteward.ports.context import EngineContext, RestoreOptions, Run, TakeoverOptions, Tuning
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.host import Host, HostRef
 from hasteward.testing import load_engine
@@ -272,6 +272,11 @@ class Steward:
         known = {one.name: options.pop(one.name) for one in fields(RestoreOptions) if one.name in options}
         request = RestoreParameters(snapshot, RestoreOptions(databases=databases, **known))
         return restore(engine(), self.context(**options), CLUSTER, self.repository, request)
+
+    def take_over(self, *databases: str) -> RestoreResult:
+        """Restore with ``--original-is-gone``, which brings back every account."""
+        request = RestoreParameters(options=TakeoverOptions(databases=databases))
+        return restore(engine(), self.context(), CLUSTER, self.repository, request)
 
     def verify(self, **options: Any) -> VerifyResult:
         """Verify the newest backup, with these `DrillOptions`."""

@@ -17,7 +17,7 @@ def test_only_the_accounts_of_the_restored_schema_come_back_and_the_plan_names_t
         asked = ("restore", "--before", accident, "--database", "a")
 
         plan = site.json(*asked, "--dry-run")["plan"]
-        site.said(*asked, "--confirm", plan["token"])
+        site.said(*asked, "--confirm", plan["token"], status=5)  # its only writer stays locked
 
         assert [name for name in ("reader", "former") if name in str(plan["notes"])] == ["reader"]
         assert site.sql("SELECT User FROM mysql.user WHERE User IN ('reader', 'former')") == "reader"

@@ -9,10 +9,8 @@ from typing import Any
 import pytest
 
 from hasteward import LackKind
-from hasteward.pipelines.restore.run import RestoreParameters, restore
-from hasteward.ports.context import TakeoverOptions
 
-from tests.engines.standalone.support.standalone_kit import CLUSTER, Death, DyingHost, engine
+from tests.engines.standalone.support.standalone_kit import Death, DyingHost
 
 pytestmark = pytest.mark.servers
 
@@ -66,8 +64,7 @@ def test_a_lost_schema_gets_its_login_back_and_a_takeover_all(server: Any, stewa
 
     assert (server.sql(LOCKS).splitlines(), result.lacks) == (["app", "dba locked"], ())
 
-    request = RestoreParameters(options=TakeoverOptions(databases=("wiki",)))
-    restore(engine(), steward.context(), CLUSTER, steward.repository, request)
+    steward.take_over("wiki")
     assert (server.sql(LOCKS).split(), server.sql("CALL wiki.peek()")) == (list(USERS), "2\n")
 
 

@@ -402,6 +402,7 @@ def test_the_owner_of_a_schema_is_told_what_it_lacks_and_does_the_rest(server: A
 def test_the_admin_of_a_managed_server_takes_over_definers_only_if_forced(server: Any, steward: Any) -> None:
     root = replace(steward, options=dict(steward.options))
     grants = f"GRANT {NO_SUPER} ON *.* TO few@localhost WITH GRANT OPTION; CREATE USER cron;"
+    grants += "GRANT SELECT ON s.* TO cron;"
     if isinstance(server, MySQL):
         grants += "SET GLOBAL partial_revokes = ON; REVOKE INSERT, EVENT ON mysql.* FROM few@localhost"
     become(steward, server, grants)

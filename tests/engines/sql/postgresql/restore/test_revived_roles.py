@@ -6,12 +6,10 @@ from typing import Any
 
 import pytest
 
-from hasteward import LackKind, RestoreOptions, RestoreOutcome
-from hasteward.pipelines.restore.run import RestoreParameters, restore
-from hasteward.ports.context import TakeoverOptions
+from hasteward import LackKind, RestoreOutcome
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
-from tests.engines.standalone.support.standalone_kit import CLUSTER, Steward, engine
+from tests.engines.standalone.support.standalone_kit import Steward
 
 pytestmark = pytest.mark.servers
 
@@ -42,11 +40,8 @@ def server(clean: Postgres, keeper: Steward) -> Postgres:
     return clean
 
 
-def restore_wiki(
-    keeper: Steward, kind: type[RestoreOptions] = RestoreOptions, **options: Any
-) -> RestoreOutcome:
-    request = RestoreParameters(options=kind(databases=("wiki",), **options))
-    return restore(engine(), keeper.context(), CLUSTER, keeper.repository, request).outcome
+def restore_wiki(keeper: Steward, **options: Any) -> RestoreOutcome:
+    return keeper.restore("wiki", **options).outcome
 
 
 def lacks(keeper: Steward) -> list[tuple[LackKind, str, str]]:
@@ -67,7 +62,7 @@ def test_dropped_roles_own_their_objects_again_and_stay_locked_until_a_takeover(
     assert lacks(keeper) == [(LackKind.LOGIN, "editor", 'ALTER ROLE "editor" LOGIN;')]
     assert server.psql(ACCESS).splitlines() == ["alice", "bob login", "editor"]
 
-    restore_wiki(keeper, TakeoverOptions)
+    keeper.take_over("wiki")
     assert (server.psql(ACCESS), lacks(keeper)) == (before, [])
     assert server.psql("SELECT shobj_description('alice'::regrole, 'pg_authid')") == "DBA"
 
