@@ -11,6 +11,7 @@ import pytest
 
 from hasteward import HostRef, Refused
 
+from tests.engines.sql.mysql.restore.test_schema_copies import oracle  # noqa: F401 - a fixture
 from tests.engines.sql.mysql.support.mysql_kit import needs_mysql
 
 pytestmark = pytest.mark.servers

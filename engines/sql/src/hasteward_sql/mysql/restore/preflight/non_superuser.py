@@ -8,7 +8,7 @@ from itertools import chain
 from hasteward import EngineContext, Refused, RestoreOptions, RestoreSource, some_of
 from hasteward_sql.mysql.collect.catalog import Schema, account_name, is_ours
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
-from hasteward_sql.mysql.collect.foreign_keys import read_parents
+from hasteward_sql.mysql.collect.foreign_keys import crossings_of, read_parents
 from hasteward_sql.mysql.collect.privilege_checks import (
     check_each_schema,
     check_routines,
@@ -16,6 +16,7 @@ from hasteward_sql.mysql.collect.privilege_checks import (
     needed_to_see,
 )
 from hasteward_sql.mysql.dump.section_writer import read_definitions
+from hasteward_sql.mysql.facts.account_rights import Grant
 from hasteward_sql.mysql.facts.privileges import TABLE_PRIVILEGES
 from hasteward_sql.mysql.facts.program_rewrite import User, definers_in, kinds_in, statements
 from hasteward_sql.mysql.facts.quoting import identifier
@@ -51,7 +52,10 @@ def check_restore(
     _check_incoming_functions(context, server, source, items)
     if server.privileges.unlimited:
         return []
-    check_each_schema(server, _needed_by_schema(server, items, options))
+    needs = _needed_by_schema(server, items, options)
+    for parent in _foreign_parents(server, source, items, options):
+        needs.setdefault(parent, []).append("REFERENCES")
+    check_each_schema(server, needs)
     replaced = []
     ours = []
     for item in items:
@@ -83,6 +87,22 @@ def _needed_by_schema(
         if not (names.fresh or item.table):
             needs[names.live] += needed_to_replace(server, item.live)
     return needs
+
+
+def _foreign_parents(
+    server: Server, source: RestoreSource, items: Sequence[RestoreItem], options: RestoreOptions
+) -> list[str]:
+    """Return the other schemas on which MySQL demands REFERENCES for the foreign keys of `items`.
+
+    A grant on a single table may be enough, so a schema with such a grant is left out.
+    """
+    if server.flavour is not Flavour.MYSQL or options.is_copy or options.table:
+        return []
+    parents = {key.target for item in items for key in crossings_of(source.manifest, item.name)}
+    for grant in filter(None, map(Grant.of, server.privileges.grants)):
+        if grant.item:
+            parents.discard(grant.schema)
+    return sorted(parents)
 
 
 def check_tablespaces(server: Server, missing: Sequence[str]) -> None:
