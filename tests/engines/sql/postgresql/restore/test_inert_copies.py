@@ -213,11 +213,13 @@ def test_a_copy_by_the_loading_role_a_table_and_a_scratch_server_leave_productio
     production, staging = pair
     here, there = keep(production), keep(staging)
     there.repository = here.repository
+    production.psql(filled("ALTER ROLE app SET app.dsn = '{link}'", production))
     here.backup()
     before = ledger(production)
 
     copy = restore_from(there, RestoreOptions(databases=("app",), from_cluster=CLUSTER)).outcome
     require_inert(production, staging, "app", copy.switched_off)
+    assert "password=removed" in staging.psql("SELECT rolconfig FROM pg_roles WHERE rolname = 'app'")
     assert ("connections of dblink" in subjects(copy.switched_off, "app"), copy.lacks) == (True, ())
 
     staging.psql("DROP TABLE orders, timetable.chain", "app")

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from hasteward_sql.postgresql.facts.encoding import decoded, encoded
+
 #: what stands in a password's place
 REMOVED: Final = b"removed"
 
@@ -54,6 +56,11 @@ def code_without_passwords(code: bytes) -> bytes:
     if b"://" in code:
         code = _IN_QUERY.sub(_removed, _IN_URL.sub(_removed, code))
     return code
+
+
+def text_without_passwords(text: str) -> str:
+    """Like `code_without_passwords`, for a setting or a statement that is not part of a dump."""
+    return decoded(code_without_passwords(encoded(text)))
 
 
 def field_without_passwords(value: bytes) -> bytes:

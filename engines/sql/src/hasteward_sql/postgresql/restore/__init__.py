@@ -71,6 +71,7 @@ from hasteward_sql.postgresql.restore.preflight import counter_forecast
 from hasteward_sql.postgresql.restore.preflight.admission import check_admission, connection_notes
 from hasteward_sql.postgresql.restore.preflight.builtin_databases import select_databases, skipped_data
 from hasteward_sql.postgresql.restore.preflight.closed_copy import closed_copy
+from hasteward_sql.postgresql.restore.preflight.inert_roles import with_inert_roles
 from hasteward_sql.postgresql.restore.preflight.lost_access import AccessCheck, Incoming, check_restore
 from hasteward_sql.postgresql.restore.preflight.missing_rows import missing_rows
 from hasteward_sql.postgresql.restore.preflight.new_owner import check_owner, reowned, settings_to_keep
@@ -166,7 +167,7 @@ def restore_snapshot(
 
     access.report(context, destination)
     confined = roles.verdict.switched_off(roles.remedies)
-    outcome = replace(outcome, switched_off=(*outcome.switched_off, *confined, *closed))
+    outcome = replace(outcome, switched_off=(*outcome.switched_off, *target.switched_off, *confined, *closed))
     replica_status = wait_for_standbys(context, destination.login)
     if replica_status:
         return replace(outcome, checks=(*outcome.checks, replica_status))
@@ -267,7 +268,8 @@ def prepare(
         notes += counter_forecast.database_notes(source, items)
     notes += [f"role {row['member']} becomes a member of {row['role']}" for row in target.grants]
     plan = _build_plan(target, source, server, [*notes, *target.role_plan.notes, *server_notes])
-    return replace(target, plan=replace(plan, lacks=tuple(lacks)))
+    target = replace(target, plan=replace(plan, lacks=tuple(lacks)))
+    return with_inert_roles(target, manifest.catalog) if options.is_copy else target
 
 
 def _databases_to_restore(

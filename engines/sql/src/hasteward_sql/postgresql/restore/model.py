@@ -363,6 +363,8 @@ class PreparedRestore:
     may_skip: bool = False
     #: The server's parameters, if its major version is newer than the dump's.
     known_parameters: KnownParameters | None = None
+    #: The result's lines about the role settings of a copy that lose a password.
+    switched_off: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

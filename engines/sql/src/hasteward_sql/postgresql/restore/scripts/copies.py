@@ -10,14 +10,14 @@ from typing import Any, Final
 
 from hasteward import Refused
 from hasteward_sql.postgresql.collect.client import Login
-from hasteward_sql.postgresql.facts.encoding import decoded, encoded
+from hasteward_sql.postgresql.facts.encoding import encoded
 from hasteward_sql.postgresql.facts.outside import (
     CHANNELS,
     STOPPED_BY_DEFINITIONS,
     is_wrapper,
     with_functions_to_disable,
 )
-from hasteward_sql.postgresql.facts.passwords import REMOVED, code_without_passwords
+from hasteward_sql.postgresql.facts.passwords import REMOVED, text_without_passwords
 from hasteward_sql.postgresql.facts.quoting import byte_literal, do_block, literal
 from hasteward_sql.postgresql.restore.edits import attempts
 from hasteward_sql.postgresql.restore.model import DatabaseRestore
@@ -108,11 +108,7 @@ def start_functions(database: str, libraries: Mapping[str, str]) -> list[str]:
 
 def settings_without_passwords(settings: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
     """Return the dumped `settings` of a database without the passwords of connection strings and URLs."""
-    return [{**row, "config": list(map(_setting_without_password, row["config"]))} for row in settings]
-
-
-def _setting_without_password(setting: str) -> str:
-    return decoded(code_without_passwords(encoded(setting)))
+    return [{**row, "config": list(map(text_without_passwords, row["config"]))} for row in settings]
 
 
 def start_settings(item: DatabaseRestore) -> list[str]:
