@@ -127,8 +127,8 @@ class MariadbHost(Machine):
         with self.server(server_id=99):
             answer = self.answer("restore", "-c", "shop", *options, "--yes")
             if [error["code"] for error in answer["errors"]] == ["snapshot.newer_logs"]:
-                # Earlier releases took the backup, which the refusal offers last.
-                backup = answer["errors"][0]["hint"].rpartition("--snapshot ")[2][:8]
+                # Earlier releases took the backup, which the refusal offers second.
+                backup = answer["errors"][0]["hint"].splitlines()[1].rpartition("--snapshot ")[2][:8]
                 answer = self.answer("restore", "-c", "shop", *options, "--snapshot", backup, "--yes")
             rows = self.rows()
         self.lose_server()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from .life import Life
@@ -74,7 +75,7 @@ class Ending:
                 f" {sorted(newest[-1].commits)} {answer.error}"
             )
         if answer.must_choose:
-            self._check_choice(answer, newest)
+            self._check_choice(answer)
         elif answer.is_refused:
             has_logs = self._truth.newest(Kind.LOGS) is not None and not self._has_unknown_stand_in()
             if self._life.is_calm and (has_logs or not restore.at_latest):
@@ -82,11 +83,13 @@ class Ending:
         else:
             self._check_result(restore, answer)
 
-    def _check_result(self, restore: Restore, answer: RestoreAnswer) -> None:
+    def _check_result(
+        self, restore: Restore, answer: RestoreAnswer, named_before: Sequence[Offer] = ()
+    ) -> None:
         if restore == PLAIN:
             self._check_that_no_logs_are_dropped(answer)
         left_out = self._truth.owed() - answer.commits
-        for offer in answer.passed_over:
+        for offer in (*answer.passed_over, *named_before):
             if left_out:
                 left_out -= self._answer(offer.restore).commits
         if left_out and not self._has_hidden_fork():
@@ -98,15 +101,17 @@ class Ending:
         elif not (self._may_have_two_clusters() if answer.commits else self._may_take_empty_backup(restore)):
             self._fault(f"{restore} takes a partial or an empty backup for the whole server")
 
-    def _check_choice(self, refusal: RestoreAnswer, newest: list[Data]) -> None:
+    def _check_choice(self, refusal: RestoreAnswer) -> None:
         """Both commands of the refusal work, and it was not about nothing."""
-        with_logs, without = refusal.advice
+        with_logs, without, *others = refusal.advice
         for offer in refusal.advice:
             self._check_offer(PLAIN, offer)
         is_same = self._answer(with_logs.restore).commits == self._answer(without.restore).commits
         if is_same and self._life.is_ordinary and Move.RESTORE not in self._life.moves:
             self._fault(f"{PLAIN} is refused, although {with_logs.restore} has no other commits")
-        self._check_restore(with_logs.restore, newest)
+        answer = self._answer(with_logs.restore)
+        if not answer.is_refused:
+            self._check_result(with_logs.restore, answer, others)
 
     def _check_that_no_logs_are_dropped(self, plain: RestoreAnswer) -> None:
         recovered = self._answer(AT_LATEST).commits

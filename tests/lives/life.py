@@ -303,7 +303,7 @@ class Life:
     def _restore_backup(self) -> None:
         answer = self._restore(Restore())
         if answer.must_choose:
-            (dump,) = (offer.restore for offer in answer.advice if not offer.restore.at_latest)
+            dump = answer.advice[1].restore
             if self._restore(dump).must_choose:
                 self.faults.append(f"the printed {dump} is refused again")
 

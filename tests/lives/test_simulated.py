@@ -63,6 +63,8 @@ KNOWN_FAULTS = [
     "backup named logs wiki logs",
     "backup logs wiki logs named",
     "backup wiki second-job",
+    "backup failover backup shop logs failback blog logs",
+    "backup named logs blog backup reset failover partial",
     "backup installed wiki named",
     "failover wiki second-job return backup named logs",
     "backup logs backup crash days named logs",

@@ -479,6 +479,8 @@ class _Search:
             selected = common_part(others, Selection.of(backup.snapshot.selection))
             if selected is not None and (end := self._logs_after(backup)):
                 yield LaterLogs(end, backup, selected)
+            if not Selection.of(backup.snapshot.selection).lacks(others):
+                return  # The older series have nothing newer.
 
     def _other_series(self, taken: RestorableData) -> Iterator[PassedOver]:
         """Yield a line for each other current series that holds wanted databases which `taken` does not."""

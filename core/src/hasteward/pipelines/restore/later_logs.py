@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from hasteward.domain.cluster import ClusterRef
@@ -48,7 +48,7 @@ class LaterLogsGate:
             chain = logs.end.chain
             if chain and self._has_later_commits(logs, chain):
                 backup = point.entry.snapshot
-                raise Refused(
+                refusal = Refused(
                     f"the saved logs have commits that backup {describe_snapshot(backup)} lacks",
                     hint=Hint(
                         f"to restore the data up to {format_moment(chain.until)}: ",
@@ -58,6 +58,11 @@ class LaterLogsGate:
                     ),
                     code=NEWER_LOGS,
                 )
+                # Both commands name a snapshot, and so would not say what else is passed over.
+                for data in point.passed_over:
+                    if not data.routine:
+                        refusal.add_hint(replace(data, gap="").line(command))
+                raise refusal
 
     def _has_later_commits(self, logs: LaterLogs, chain: LogChain) -> bool:
         end, look = logs.end, self.look
