@@ -78,7 +78,8 @@ def _needed_by_schema(
         for kind in _object_kinds(item):
             privileges += _PRIVILEGES_BY_KIND[kind]
         # MySQL creates no foreign key without it, even within one schema.
-        if server.flavour is Flavour.MYSQL and item.entry.get("referenced") and not item.table:
+        may_have_keys = item.entry.get("referenced") and (item.belongings or not item.table)
+        if server.flavour is Flavour.MYSQL and may_have_keys:
             privileges.append("REFERENCES")
         schemas = [names.live, names.new]
         if options.only_adds and options.keep_old:
