@@ -66,7 +66,7 @@ def test_a_database_in_use_comes_back_whole_and_without_a_wal(
     assert rows(tmp_path / "exported") == ["saved"]
     app.execute("INSERT INTO t VALUES ('live')")
 
-    either.restore(include_path=("it*",))
+    either.restore(include_path=("it*",), force=True)
 
     assert sorted(path.name for path in (site / "data").iterdir()) == ["it's #1?", "other"]
     assert (rows(site / NAME), (site / NAME).stat().st_mode & 0o777) == (["saved"], 0o640)
