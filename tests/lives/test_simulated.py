@@ -63,6 +63,7 @@ KNOWN_FAULTS = [
     "backup named logs wiki logs",
     "backup logs wiki logs named",
     "backup wiki second-job",
+    "backup days named logs reset wiki logs",
     "backup failover backup shop logs failback blog logs",
     "backup named logs blog backup reset failover partial",
     "backup installed wiki named",

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 
 from hasteward.domain.reading import Known
-from hasteward.domain.recovery.current_series import is_extra
+from hasteward.domain.recovery.current_series import cluster_selection
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN
@@ -53,5 +53,7 @@ def base_selection(
     """
     by_run = {entry.snapshot.tags.run: entry for entry in backups}
     found = (by_run[base.run] for base in bases if base.run in by_run)
-    regular = (Selection.of(entry.snapshot.selection) for entry in found if not is_extra(entry, backups))
+    selections = (Selection.of(entry.snapshot.selection) for entry in found)
+    names_databases = bool(cluster_selection(backups).databases)
+    regular = (selection for selection in selections if names_databases or not selection.databases)
     return next(regular, default)
