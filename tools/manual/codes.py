@@ -1,4 +1,4 @@
-"""Generates codes.md. Errors and warnings come from the source; gaps, alerts and findings from docs/codes."""
+"""Generates codes.md. Errors and warnings come from the source, the other codes from docs/codes."""
 
 from __future__ import annotations
 
@@ -82,8 +82,8 @@ and the result.
 
 def codes() -> Iterator[str]:
     """Render the page. Exit if a code has no row, or if a written row has no code."""
-    gaps, alerts, findings = map(_written_sections, ("gaps", "alerts", "findings"))
-    written = [name for section in (*gaps, *alerts, *findings) for name in section.get("codes", ())]
+    lacks, gaps, alerts, findings = map(_written_sections, ("lacks", "gaps", "alerts", "findings"))
+    written = [name for section in (*lacks, *gaps, *alerts, *findings) for name in section.get("codes", ())]
     telling = [message for message in messages() if _tells_something(message)]
     generated = {message.code for message in telling} | _general_codes().keys()
     in_source = find_codes([*written, *generated]) | {message.code for message in messages()}
@@ -95,7 +95,7 @@ def codes() -> Iterator[str]:
     yield ERRORS
     yield from _category_table()
     yield from _error_tables([message for message in telling if message.status])
-    yield from _written_tables(gaps)
+    yield from _written_tables([*lacks, *gaps])
     yield WARNINGS
     # A gap is printed as a warning too.
     gap_codes = {name for section in gaps for name in section.get("codes", ())}
