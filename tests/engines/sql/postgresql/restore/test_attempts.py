@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward_sql.postgresql.facts.statements import edited
-from hasteward_sql.postgresql.restore.edits.attempts import AttemptedContent, parse_report, report
+from hasteward_sql.postgresql.restore.scripts.attempts import AttemptedContent, parse_report, report
 
 from tests.engines.sql.postgresql.support import regress_kit
 from tests.engines.sql.postgresql.support.postgres_kit import programs_of

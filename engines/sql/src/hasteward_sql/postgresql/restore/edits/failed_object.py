@@ -15,7 +15,7 @@ from hasteward_sql.postgresql.facts.encoding import codec_of
 from hasteward_sql.postgresql.facts.errors import SERVER_TROUBLE, sqlstate, without_values
 from hasteward_sql.postgresql.facts.optional_objects import OptionalObject, created_object
 from hasteward_sql.postgresql.facts.statements import Chunks, Part, Splitter
-from hasteward_sql.postgresql.restore.edits.attempts import ATTEMPT
+from hasteward_sql.postgresql.restore.scripts.attempts import ATTEMPT
 
 _ERROR = re.compile(r"psql:[^:\n]*:(\d+): [^:\n]+:  (?!0[01])([0-9A-Z]{5}): (.*)")
 _CONSTRAINT = re.compile(r"\nSCHEMA NAME:  (.*)\n(?:TABLE|DATATYPE) NAME:  (.*)\nCONSTRAINT NAME:  (.*)")

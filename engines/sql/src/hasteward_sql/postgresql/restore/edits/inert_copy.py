@@ -23,7 +23,7 @@ from hasteward_sql.postgresql.facts.passwords import (
 from hasteward_sql.postgresql.facts.quoting import STRING, identifier, literal, unquote
 from hasteward_sql.postgresql.facts.statements import NAME, QUALIFIED, Row, RowEdit, masked
 from hasteward_sql.postgresql.names import NAME_BYTES
-from hasteward_sql.postgresql.restore.edits.attempts import label_of
+from hasteward_sql.postgresql.restore.scripts.attempts import label_of
 
 #: The file that a table of file_fdw reads in a copy. The server's error shows its name.
 NO_FILE: Final = "/off_in_this_copy"

@@ -23,7 +23,7 @@ from hasteward_sql.postgresql.facts.optional_objects import (
 )
 from hasteward_sql.postgresql.facts.quoting import byte_literal, do_block
 from hasteward_sql.postgresql.facts.statements import NAME, is_unfinished
-from hasteward_sql.postgresql.restore.edits import attempts
+from hasteward_sql.postgresql.restore.scripts import attempts
 from hasteward_sql.postgresql.restore.scripts.load_triggers import STATEMENT
 
 #: Past this length of the notes the error texts are left out, so that many more numbers fit.

@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from hasteward import HastewardError, Manifest, RunFailed, Unproven
 from hasteward_sql.postgresql.collect.catalog import COUNTS, EXTENSION_INDEXES
 from hasteward_sql.postgresql.facts.quoting import literal
-from hasteward_sql.postgresql.restore.edits.attempts import NOTES, SKIPS, note
 from hasteward_sql.postgresql.restore.model import DatabaseRestore
+from hasteward_sql.postgresql.restore.scripts.attempts import NOTES, SKIPS, note
 
 _COMPARE = """
 DECLARE counted jsonb := ({counts}); wrong text;

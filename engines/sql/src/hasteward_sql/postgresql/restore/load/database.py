@@ -50,7 +50,6 @@ from hasteward_sql.postgresql.facts.statements import Edit, RowEdits, all_row_ed
 from hasteward_sql.postgresql.facts.table.links import links_in
 from hasteward_sql.postgresql.facts.upgrade import Upgrade, lost_privileges
 from hasteward_sql.postgresql.names import AIDS_TRIGGER
-from hasteward_sql.postgresql.restore.edits import attempts
 from hasteward_sql.postgresql.restore.edits.failed_object import ObjectLines
 from hasteward_sql.postgresql.restore.edits.function_settings import FunctionSettings
 from hasteward_sql.postgresql.restore.edits.inert_copy import InertCopy
@@ -62,7 +61,7 @@ from hasteward_sql.postgresql.restore.gates import SUPERUSER_HINT, disables_file
 from hasteward_sql.postgresql.restore.load import counts
 from hasteward_sql.postgresql.restore.load.content import SessionInput
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, PreparedRestore
-from hasteward_sql.postgresql.restore.scripts import copies, timescale
+from hasteward_sql.postgresql.restore.scripts import attempts, copies, timescale
 from hasteward_sql.postgresql.restore.scripts.databases import (
     create_database,
     database_properties,

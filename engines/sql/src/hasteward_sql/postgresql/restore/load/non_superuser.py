@@ -16,16 +16,16 @@ from hasteward_sql.postgresql.facts.errors import sqlstate, what_to_provide
 from hasteward_sql.postgresql.facts.outside import is_wrapper
 from hasteward_sql.postgresql.facts.quoting import do_block, identifier, literal
 from hasteward_sql.postgresql.facts.statements import NAME, Edit, Part, parts, unquoted
-from hasteward_sql.postgresql.restore.edits.attempts import (
+from hasteward_sql.postgresql.restore.edits.search_path import ApplicationPath
+from hasteward_sql.postgresql.restore.load.database import DatabaseLoader
+from hasteward_sql.postgresql.restore.scripts import copies
+from hasteward_sql.postgresql.restore.scripts.attempts import (
     AttemptedContent,
     Notes,
     parse_report,
     procedure,
     report,
 )
-from hasteward_sql.postgresql.restore.edits.search_path import ApplicationPath
-from hasteward_sql.postgresql.restore.load.database import DatabaseLoader
-from hasteward_sql.postgresql.restore.scripts import copies
 from hasteward_sql.postgresql.restore.scripts.databases import (
     create_database,
     disable_encoding_conversion,

@@ -19,8 +19,8 @@ from hasteward_sql.postgresql.facts.outside import (
 )
 from hasteward_sql.postgresql.facts.passwords import REMOVED, text_without_passwords
 from hasteward_sql.postgresql.facts.quoting import byte_literal, do_block, literal
-from hasteward_sql.postgresql.restore.edits import attempts
 from hasteward_sql.postgresql.restore.model import DatabaseRestore
+from hasteward_sql.postgresql.restore.scripts import attempts
 
 OF_DATABASE: Final = (
     "FROM pg_subscription WHERE subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())"

@@ -23,7 +23,7 @@ from hasteward_sql.postgresql.facts.table.related_objects import (
     whole_table,
 )
 from hasteward_sql.postgresql.names import NEW_PREFIX
-from hasteward_sql.postgresql.restore.edits.attempts import note, report
+from hasteward_sql.postgresql.restore.scripts.attempts import note, report
 from hasteward_sql.postgresql.restore.table.load import TableBuild
 
 #: For each name that is taken: whether it is a sequence, and whether that belongs to a column.

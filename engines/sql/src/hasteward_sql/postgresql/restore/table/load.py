@@ -22,7 +22,7 @@ from hasteward_sql.postgresql.facts.statements import Chunks
 from hasteward_sql.postgresql.facts.table.definition import TableDefinition
 from hasteward_sql.postgresql.facts.table.links import Link
 from hasteward_sql.postgresql.facts.table.names import QualifiedName, names_in
-from hasteward_sql.postgresql.restore.edits.attempts import parse_report
+from hasteward_sql.postgresql.restore.scripts.attempts import parse_report
 from hasteward_sql.postgresql.restore.scripts.replay import replay_command
 from hasteward_sql.postgresql.restore.server.cleanup import drop_loading_table
 from hasteward_sql.postgresql.restore.server.history import restores_of
