@@ -122,7 +122,7 @@ def test_undo_and_discard_leave_the_other_cluster_of_a_server_alone(game: Game) 
 @on(long=("files",))
 def test_what_was_written_to_a_replaced_file_is_not_discarded(game: Game) -> None:
     moves.hold_transaction(game, "shop")
-    game.play(RESTORE)
+    game.play(Command("restore --yes --force"))
     assert game.model.written_late
     game.play(Command("discard --yes"))
 
