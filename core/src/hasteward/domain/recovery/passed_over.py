@@ -238,7 +238,7 @@ class PassedBackups:
         """Return whether another server's data is newer than the taken data, or may hold other commits."""
         if self._is_of_rival_branch(data):
             return True
-        relation = relate(data.state, self.taken.state)
+        relation = Relation.FORK if self._has_forked(data) else relate(data.state, self.taken.state)
         # After a reset, newer data has the lower numbers.
         is_after_break = data.time > self.taken.time and shows_break(self.taken.state, data.state)
         is_contained = relation is Relation.CONTINUES and not is_after_break
@@ -264,9 +264,16 @@ class PassedBackups:
             return False
         if data.time > self.taken.time:
             return True
-        if is_recent and relation in {Relation.FORK, Relation.NAMESAKE}:
+        if is_recent and (relation is Relation.FORK or (is_for_any and not relation.is_unbroken)):
             return not self.timeline.is_carried_into(data, self.taken.state)
         return False
+
+    def _has_forked(self, data: RestorableData) -> bool:
+        """Return whether `data` and the taken data have gone different ways, whichever is the later."""
+        relation = relate(data.state, self.taken.state)
+        if relation.is_unbroken or data.time <= self.taken.time:
+            return relation is Relation.FORK
+        return Relation.FORK in {relation, relate(self.taken.state, data.state)}
 
     def _is_superseded(self, data: RestorableData) -> bool:
         """Return whether a later backup of the taken server has all of `data`, as after a failback."""
@@ -293,7 +300,7 @@ class PassedBackups:
         if data.chain is None and self._is_newer(data.entry) and owner and not owner.takes_any:
             reason = f"snapshot {snapshot.short_id} is newer and has this name, but {owner.whose(snapshot)}"
             return passing_over(data, "snapshot.passed_over", f"{reason}, so it is not used")
-        has_forked = relate(data.state, self.taken.state) is Relation.FORK or self._is_of_rival_branch(data)
+        has_forked = self._has_forked(data) or self._is_of_rival_branch(data)
         other = "another branch of the cluster" if has_forked else "another server with this name"
         what = "is newer" if data.time > self.taken.time else "may hold other commits"
         gap = "" if data.entry.fork else doubt_id(data.state.name)

@@ -253,7 +253,7 @@ class _Search:
         snapshot = taken.entry.snapshot
         unselected = self._wanted.misses(snapshot)
         fuller = self._last_full_backup(taken, candidates) if unselected else None
-        if missing := self._worth_naming(unselected, taken.entry, fuller):
+        if missing := self._worth_naming(unselected, taken, fuller):
             text = f"the newest backup, {snapshot.short_id}, leaves out {', '.join(missing)}"
             if fuller:
                 reason = f"{text}, which an older one has"
@@ -270,15 +270,16 @@ class _Search:
         return replace(point, passed_over=tuple(lines.values()), warnings=warnings)
 
     def _worth_naming(
-        self, missing: Sequence[str], taken: SnapshotEntry, fuller: SnapshotEntry | None
+        self, missing: Sequence[str], data: RestorableData, fuller: SnapshotEntry | None
     ) -> list[str]:
-        """Return what is `missing` from the selection of `taken`, without what no backup holds either."""
+        """Return what is `missing` from the selection of `data`, without what no backup holds either."""
+        taken = data.entry
         if not missing or taken.snapshot.empty:
             return list(missing)
         if fuller:
             is_own = fuller.snapshot.tags.identity == taken.snapshot.tags.identity
-            older, state = self._timeline.backup_data(fuller), self._timeline.backup_data(taken).state
-            if not (is_own or self._timeline.is_carried_into(older, state)):
+            older, states = self._timeline.backup_data(fuller), (self._timeline.backup_data(taken), data)
+            if not (is_own or any(self._timeline.is_carried_into(older, later.state) for later in states)):
                 return list(missing)
             absent = set(lacking_in_both(fuller, taken.snapshot, self._wanted))
         else:

@@ -17,7 +17,7 @@ from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.gaps import digest
 from hasteward.domain.snapshots.identity import Identity, from_tag
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
-from hasteward.domain.snapshots.log_chains import LogChain, made_at
+from hasteward.domain.snapshots.log_chains import LogChain, StoredBreak, made_at
 from hasteward.domain.snapshots.log_histories import reachable_parts
 from hasteward.domain.snapshots.log_pieces import ChainId
 from hasteward.domain.snapshots.pins import DEFAULT_DAYS
@@ -136,12 +136,20 @@ class Timeline:
             name=name_of_end(chain),
             time=chain.reached,
             identifiers=last.identifiers,
-            position=BranchPosition.of(last.tags.branch),
+            position=self._end_position(chain),
             boot=tag_text(last.tags.boot),
             has=frozenset(base.run for base in chain.named_bases),
             first_saved=self._first_saved(last.identifiers),
             is_broken=chain.open_break is not None,
         )
+
+    def _end_position(self, chain: LogChain) -> BranchPosition | None:
+        position = BranchPosition.of(chain.last_snapshot.tags.branch)
+        if position and position.own_past:
+            for _, base in chain.bases(self.backups):
+                if earlier := BranchPosition.of(base.snapshot.tags.branch):
+                    position = position.seen_after(earlier)
+        return position
 
     def backup_data(self, entry: SnapshotEntry) -> RestorableData:
         """Return a backup as saved data."""
@@ -323,11 +331,7 @@ class Timeline:
         yield from (doubt for doubt in self._before_move(end, later) if not breaks or doubt.data is not end)
         if verdicts and verdicts[-1]:
             return
-        suspects = [end]
-        if breaks:
-            found_at = made_at(breaks[0].snapshot)
-            suspects += [data for data in later if data.chain is None and data.time < found_at]
-        for suspect in suspects:
+        for suspect in (end, *_backups_before(breaks, later)):
             following = [data for data in later if data.time > suspect.time]
             following = [data for data in following if data.selects_all_of(suspect)] or following
             if not following:
@@ -414,6 +418,18 @@ def _repeats(doubt: Doubt, other: RestorableData) -> bool:
         return True
     is_before_break = data.time <= other.time < doubt.since
     return is_before_break and other.selects_all_of(data) and relate(data.state, other.state).is_unbroken
+
+
+def _backups_before(breaks: Sequence[StoredBreak], later: Sequence[RestorableData]) -> list[RestorableData]:
+    """Return the `later` backups before the first break, and the last one before each further loss."""
+    suspects: list[RestorableData] = []
+    for found in breaks:
+        before = [data for data in later if data.chain is None and data.time < made_at(found.snapshot)]
+        if found is breaks[0]:
+            suspects += before
+        elif found.record.has_lost_data:
+            suspects += {data.entry.snapshot.tags.selection: data for data in before}.values()
+    return list(dict.fromkeys(suspects))
 
 
 def _passes_on(data: RestorableData, carrier: RestorableData, later: RestorableData) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from urllib.parse import parse_qsl, urlencode
 
 _POSITION = "at:"
@@ -43,6 +43,27 @@ class BranchPosition:
     def name(self) -> str:
         """The lines that the server is on, for a message: ``timeline 2``."""
         return ", ".join(sorted(self.position))
+
+    @property
+    def own_past(self) -> dict[str, int]:
+        """The numbers that the server has issued itself, on lines that are not in its `position`.
+
+        They need not be older than that: a promoted MariaDB whose log was reset still reports the position
+        of its former primary, until its own numbers have passed it.
+        """
+        return {line: self.past[line] for line in self.writes or () if line in self.past}
+
+    def seen_after(self, earlier: BranchPosition) -> BranchPosition:
+        """Return the server's true position, given an `earlier` one from the same unbroken log."""
+        issued = {line: number for line, number in self.own_past.items() if number > earlier.past.get(line, 0)}
+        if not issued or self.position != earlier.position:
+            return self
+        left = {line: number for line, number in self.past.items() if line not in issued}
+        return replace(self, position=issued, past={**left, **self.position})
+
+    def reached_on(self, line: str) -> int:
+        """Return the last number of a line that the server remembers; 0 if there is none."""
+        return self.position.get(line, self.past.get(line, 0))
 
     def contains(self, other: BranchPosition) -> bool:
         """Return whether a server on this branch has, or may have, every commit of `other`."""

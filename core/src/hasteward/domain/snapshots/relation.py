@@ -156,6 +156,8 @@ def _has_received(earlier: DataState, later: DataState) -> bool:
     before, after = earlier.position, later.position
     if not (before and after and before.position) or after.writes is None or not after.has_reached(before):
         return False
+    if earlier.is_broken and any(after.reached_on(line) < number for line, number in before.own_past.items()):
+        return False
     if set(after.writes).isdisjoint(before.position):
         return True
     if before.writes is None or _have_same_writer(earlier, later):
@@ -172,9 +174,8 @@ def _has_forked(earlier: DataState, later: DataState) -> bool:
         return False
     # A promoted replica whose log was reset still reports the position of its former primary. Its own
     # replicas never had that.
-    own_past = {line: earlier.position.past.get(line) for line in earlier.position.writes or ()}
-    reached = {**later.position.past, **later.position.position}
-    return not any(number and reached.get(line, 0) >= number for line, number in own_past.items())
+    own_past = earlier.position.own_past
+    return not any(later.position.reached_on(line) >= number > 0 for line, number in own_past.items())
 
 
 def _share_commits(earlier: DataState, later: DataState) -> bool:
@@ -199,8 +200,7 @@ def _have_same_writer(earlier: DataState, later: DataState) -> bool:
 
 def _is_behind_on_own_line(before: BranchPosition, after: BranchPosition) -> bool:
     """Return whether a server has gone back. It cannot lag, because nobody is ahead of a line's writer."""
-    reached = {**after.past, **after.position}
-    return any(before.position.get(line, 0) > reached.get(line, 0) for line in after.writes or ())
+    return any(before.position.get(line, 0) > after.reached_on(line) for line in after.writes or ())
 
 
 def _is_other_server(earlier: DataState, later: DataState) -> bool:
