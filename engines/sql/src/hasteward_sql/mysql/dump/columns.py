@@ -37,6 +37,11 @@ _IS_INEXACT = (
     f" WHEN DATA_TYPE IN {_LISTS} THEN COLUMN_TYPE REGEXP '[(,]''''[,)]'"
     f" ELSE CHARACTER_SET_NAME IN {_LOSSY_CHARSETS} END"
 )
+#: selects schema and name of each table that has a column whose values the dump program may change
+INEXACT_TABLES_SQL = (
+    f"SELECT DISTINCT {as_hex('TABLE_SCHEMA')}, {as_hex('TABLE_NAME')} FROM information_schema.COLUMNS"
+    f" WHERE {not_system_schema('TABLE_SCHEMA')} AND {_IS_INEXACT}"
+)
 _DESCRIPTION = (
     "COLUMN_NAME",
     "DATA_TYPE",
@@ -115,15 +120,6 @@ class Column:
             return f"({name} | 0) = 0"
         bit = 1 << members.index("''")
         return f"({name} & {bit}) > 0"
-
-
-def inexact_tables(context: EngineContext, server: Server) -> set[TableName]:
-    """Return the tables that have a column whose values the dump program may change."""
-    sql = (
-        f"SELECT DISTINCT {as_hex('TABLE_SCHEMA')}, {as_hex('TABLE_NAME')} FROM information_schema.COLUMNS"
-        f" WHERE {not_system_schema('TABLE_SCHEMA')} AND {_IS_INEXACT}"
-    )
-    return {(str(schema), str(table)) for schema, table in server.rows(context, sql)}
 
 
 def rounded_defaults(context: EngineContext, server: Server, schemas: Container[str]) -> list[str]:

@@ -36,9 +36,10 @@ from hasteward_sql.mysql.dump.columns import rounded_defaults
 from hasteward_sql.mysql.dump.dump_program import check_program
 from hasteward_sql.mysql.dump.gaps import table_gaps, torn_gaps
 from hasteward_sql.mysql.dump.lock_diagnosis import naming_locks
+from hasteward_sql.mysql.dump.misplaced_tables import misplaced_gaps
 from hasteward_sql.mysql.dump.position_report import report_position
 from hasteward_sql.mysql.dump.section_writer import ACCOUNTS_NOT_DUMPED, write_grants
-from hasteward_sql.mysql.dump.selection import warn_of_keys, warn_of_unmatched
+from hasteward_sql.mysql.dump.selection import selected_misplaced, warn_of_keys, warn_of_unmatched
 from hasteward_sql.mysql.dump.source import DumpSource, read_source
 from hasteward_sql.mysql.dump.table_reader import LOCK_SECONDS
 from hasteward_sql.mysql.facts.manifest import Catalog, SchemaEntry
@@ -75,7 +76,7 @@ def dump(
         check_program(locked_context, server)
         source = read_source(locked_context, server, without_hidden(locked_context, server, selection))
         if not is_recovered:
-            warn_of_unmatched(locked_context, source.available, selection)
+            warn_of_unmatched(locked_context, source.available, selection, source.misplaced)
         warn_of_keys(locked_context, server, source.available, selection)
         if not locked_context.approve(_plan(cluster, server, source)):
             return DumpProof(server.where, server.version, (), planned_only=True)
@@ -184,6 +185,9 @@ def _report_gaps(
         if server.scratch:
             continue
         for gap in table_gaps(saved, source.selection.exclude_table_data):
+            context.reporter.emit(gap)
+    if not server.scratch:
+        for gap in misplaced_gaps(context, server, selected_misplaced(source.misplaced, source.selection)):
             context.reporter.emit(gap)
 
 

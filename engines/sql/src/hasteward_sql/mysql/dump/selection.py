@@ -10,6 +10,7 @@ from hasteward import EngineContext, InvalidInput, Selection, Warned, some_of
 from hasteward_sql.mysql.collect.catalog import Schema
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.foreign_keys import read_parents
+from hasteward_sql.mysql.dump.misplaced_tables import SCHEMA
 
 _UNCLOSED = re.compile(r"\[[^\]]*\Z")
 
@@ -39,16 +40,31 @@ def select_schemas(
     return chosen, without_rows
 
 
-def warn_of_unmatched(context: EngineContext, schemas: Sequence[Schema], selection: Selection) -> None:
-    """Warn of exclusions that match nothing."""
-    names = [schema.name for schema in schemas]
+def warn_of_unmatched(
+    context: EngineContext, schemas: Sequence[Schema], selection: Selection, misplaced: Sequence[str]
+) -> None:
+    """Warn of exclusions that match nothing. `misplaced` are the users' tables in ``mysql``."""
+    names = [schema.name for schema in schemas] + ([SCHEMA] if misplaced else [])
     chosen, _ = select_schemas(schemas, selection)
     unmatched = [f"--exclude-database {name}" for name in selection.exclude_databases if name not in names]
     for pattern in selection.exclude_table_data:
-        if not matching_tables(chosen, pattern, unread=True):
+        is_misplaced = any(_matches_table(pattern, SCHEMA, table) for table in misplaced)
+        if not is_misplaced and not matching_tables(chosen, pattern, unread=True):
             unmatched.append(f"--exclude-table-data {pattern}")
     for option in unmatched:
         context.reporter.emit(Warned("dump.unmatched", f"{option} matches nothing"))
+
+
+def selected_misplaced(misplaced: Sequence[str], selection: Selection) -> list[str]:
+    """Return those of the users' tables in ``mysql`` that `selection` does not leave out."""
+    if not selection.holds(SCHEMA):
+        return []
+    patterns = selection.exclude_table_data
+    return [
+        table
+        for table in misplaced
+        if not any(_matches_table(pattern, SCHEMA, table) for pattern in patterns)
+    ]
 
 
 def matching_tables(schemas: Sequence[Schema], pattern: str, *, unread: bool = False) -> set[tuple[str, str]]:

@@ -21,7 +21,8 @@ from hasteward_sql.mysql.collect.marks import incomplete_schemas, interrupted_ru
 from hasteward_sql.mysql.collect.parked_tables import parked_name, without_parked
 from hasteward_sql.mysql.collect.privilege_checks import check_routines
 from hasteward_sql.mysql.collect.schema_order import SchemaDependencies, read_schema_dependencies
-from hasteward_sql.mysql.dump.columns import TableName, inexact_tables
+from hasteward_sql.mysql.dump import misplaced_tables
+from hasteward_sql.mysql.dump.columns import INEXACT_TABLES_SQL, TableName
 from hasteward_sql.mysql.dump.damage import Damage, passing_trouble, unread_rows, without_unopened
 from hasteward_sql.mysql.dump.definition_changes import Stamps, read_stamps
 from hasteward_sql.mysql.dump.dump_program import (
@@ -50,6 +51,8 @@ class DumpSource:
     without_history: set[TableName]
     #: the tables with values that the dump program would change
     inexact: set[TableName]
+    #: the tables that users keep in the schema ``mysql``, which is not dumped
+    misplaced: Sequence[str]
     #: read like `stamps`, to notice EXCHANGE PARTITION
     table_ids: TableIds
     #: the foreign keys from one schema into another
@@ -111,10 +114,14 @@ def read_source(
     cross_schema_keys = [key for key in cross_schema_keys if key.table not in parked]
     available = [without_parked(schema, parked) for name, schema in all_schemas.items() if not is_ours(name)]
     available = [without_unopened(schema, damage.get(schema.name, {})) for schema in available]
+    inexact, misplaced = _read_special_tables(context, server)
     if not available:
+        hint = "check that this is the right server and that its volume is mounted"
+        if misplaced:
+            hint = f"mysql.{misplaced[0]} is never saved; {misplaced_tables.how_to_move(misplaced[0])}"
         raise Refused(
             f"the server in {server.where} has no user schema: a backup of it would hide a data loss",
-            hint="check that this is the right server and that its volume is mounted",
+            hint=hint,
             code="dump.empty",
         )
     schemas, without_rows = select_schemas(available, selection)
@@ -136,13 +143,22 @@ def read_source(
         schemas=by_name,
         empty=without_rows,
         without_history=current_only,
-        inexact=inexact_tables(context, server),
+        inexact=inexact,
+        misplaced=misplaced,
         table_ids=read_table_ids(context, server, schemas),
         crossings=cross_schema_keys,
         marks=marks,
         uses=dependencies,
         damaged=damaged,
     )
+
+
+def _read_special_tables(context: EngineContext, server: Server) -> tuple[set[TableName], list[str]]:
+    """Return `DumpSource.inexact` and `DumpSource.misplaced`, from one round trip."""
+    rows = server.rows(context, f"{INEXACT_TABLES_SQL}; {misplaced_tables.TABLES_SQL}")
+    tables = {(str(schema), str(table)) for schema, table in rows}
+    inexact = {(schema, table) for schema, table in tables if schema != misplaced_tables.SCHEMA}
+    return inexact, sorted(table for _, table in tables - inexact if misplaced_tables.is_of_user(table))
 
 
 def suits_dump_program(server: Server, source: DumpSource, names: Sequence[str]) -> bool:
