@@ -258,3 +258,95 @@ def test_a_float_default_that_may_have_more_digits_is_named(shop: Shop) -> None:
 
     (message,) = (warning["message"] for warning in warnings if warning["code"] == "dump.rounded")
     assert f"may have more: {DATABASE}.rates.fine, {DATABASE}.rates.large;" in message
+
+
+def fill_with_json_numbers(shop: Shop) -> None:
+    """Create a small table `documents`, and a table `many` whose rows are loaded in parallel."""
+    if shop.server.kind != "mysql":
+        pytest.skip("MariaDB stores JSON as text")
+    texts = ", ".join(f"{text}, {text}" for text in TEXTS)
+    documents = [
+        "CAST(1.50 AS JSON)",
+        "JSON_ARRAY(12345678901234567890.123, 0.1234567890123456789, -20.00, 0.000000000000000000012)",
+        "JSON_ARRAY(123456789012345678901234567890, -9223372036854775809, 1000000000000000.0)",
+        f"JSON_OBJECT('price', 1.10, 'at', NOW(), 'bytes', X'00ff', 'texts', JSON_OBJECT({texts}))",
+        f"JSON_ARRAY(1.10, TRUE, NULL, JSON_ARRAY(), -9223372036854775808, {', '.join(DOUBLES[:4])})",
+        f"{'JSON_ARRAY(' * 90}1.10{')' * 90}",
+        "NULL",
+    ]
+    shop.sql(
+        "CREATE TABLE documents (id int PRIMARY KEY AUTO_INCREMENT, note text, body json,"
+        " price varchar(9) AS (body ->> '$.price') STORED);"
+        f"INSERT INTO documents (note, body) VALUES {', '.join(f'({TEXTS[5]}, {sql})' for sql in documents)};"
+        "CREATE TABLE many (id int PRIMARY KEY AUTO_INCREMENT, note text, body json);"
+        "INSERT INTO many (note) VALUES (REPEAT('[1.10]', 200));"
+        f"{'INSERT INTO many (note) SELECT note FROM many;' * 12}"
+        "UPDATE many SET body = CASE id % 3 WHEN 0 THEN JSON_ARRAY(RAND(id) * POW(10, id % 50 - 25))"
+        " WHEN 1 THEN JSON_ARRAY(RAND(id) * 1000) ELSE JSON_ARRAY(CAST(RAND(id) * 1e9 AS DECIMAL(20, 8))) END"
+    )
+
+
+def test_the_numbers_in_json_keep_every_digit(shop: Shop) -> None:
+    fill_with_json_numbers(shop)
+    query = "SELECT id, HEX(note), HEX(CONCAT(body)), price FROM documents; SELECT id, body FROM many"
+    before = shop.sql(query)
+    shop.backup()
+    programs = (shop.server.folder / "bin/mysqld").resolve().parent
+    assert "verified" in shop.hasteward("verify", "--programs", str(programs)).out
+    shop.server.sql(f"DROP DATABASE {DATABASE}")
+
+    shop.hasteward("restore", "--yes")
+    assert shop.sql(query) == before
+
+    shop.hasteward("restore", "--table", "documents", "--replace-table", "--yes")
+    assert shop.sql(query) == before
+
+    shop.sql("DELETE FROM documents WHERE id > 1; UPDATE documents SET body = '1'")
+    shop.diff("--changed=documents.body")
+    shop.apply()
+    assert shop.sql(query) == before
+
+
+def test_json_that_outgrows_a_packet_as_an_expression_is_restored(shop: Shop) -> None:
+    if shop.server.kind != "mysql":
+        pytest.skip("MariaDB stores JSON as text")
+    wide = "JSON_ARRAY(1.10, CAST(CONCAT('[', REPEAT('[],', 10000), '1]') AS JSON))"
+    shop.sql(f"CREATE TABLE wide (body json); {f'INSERT INTO wide VALUES ({wide});' * 20}")
+    shop.backup()
+    (usual,) = shop.sql("SELECT @@max_allowed_packet; DROP TABLE wide")
+
+    shop.sql("SET GLOBAL max_allowed_packet = 1048576")
+    try:
+        shop.hasteward("restore", "--yes")
+    finally:
+        shop.sql(f"SET GLOBAL max_allowed_packet = {usual}")
+
+    assert shop.sql("SELECT body -> '$[0]' FROM wide") == ["1.10"] * 20
+
+
+def test_a_users_table_in_the_schema_mysql_is_a_gap_until_it_is_moved_or_excluded(shop: Shop) -> None:
+    shop.flags = shop.flags[: shop.flags.index("--database")]
+    shop.sql("CREATE TABLE kept (id int)")
+    shop.backup()
+    shop.sql(
+        "USE mysql; CREATE TABLE `my orders` SELECT 1 AS id; CREATE TABLE rds_history SELECT 1 AS id;"
+        " CREATE TABLE unused (id int); CREATE VIEW overview AS SELECT 1"
+    )
+    try:
+        (gap,) = shop.hasteward("backup", "--output=json", status=5).data["gaps"]
+        assert (gap["code"], gap["subject"], gap["lost"]) == ("dump.excluded", "mysql.my orders", False)
+        restored = shop.hasteward("restore", "--yes", "--output=json", status=5)
+        assert [lack["name"] for lack in restored.data["lacks"]] == ["mysql.my orders"]
+        shop.hasteward("restore", "--database", DATABASE, "--yes")
+
+        shop.backup("--database", DATABASE)
+        for option in ("--exclude-table-data=mysql.my orders", "--exclude-database=mysql"):
+            assert "matches nothing" not in shop.hasteward("backup", option).err
+
+        shop.sql(gap["hint"].partition(": ")[2].partition("; or ")[0])
+        shop.backup()
+    finally:
+        shop.sql(
+            "USE mysql; DROP TABLE IF EXISTS `my orders`, rds_history, unused; DROP VIEW overview;"
+            " DROP DATABASE IF EXISTS moved_from_mysql"
+        )

@@ -16,6 +16,7 @@ from hasteward_sql.mysql.restore.rows.values import (
     INVALID_ENUM,
     WriteLiteral,
     binary_literal,
+    json_literal,
     number_literal,
     string_literal,
 )
@@ -180,7 +181,10 @@ def literal_writer(table: DumpedTable, column: str) -> WriteLiteral:
     """Return the function that writes a value of this column as an SQL literal."""
     if column in table.all_columns.binary:
         return binary_literal
-    return number_literal if base_type(table.stored[column].type) in NUMBERS else string_literal
+    column_type = base_type(table.stored[column].type)
+    if column_type == "json":
+        return json_literal
+    return number_literal if column_type in NUMBERS else string_literal
 
 
 def _batched(lines: Iterable[bytes]) -> Iterator[list[bytes]]:

@@ -77,6 +77,8 @@ _IN_GALERA = _Setting("binlog_annotate_row_events", "OFF", SessionPurpose.WRITIN
 BASEDIR = "basedir"
 BINLOG_ENGINE = "binlog_storage_engine"
 CONNECTIONS = "max_user_connections"
+#: the size of the longest statement that the server takes
+MAX_PACKET = "max_allowed_packet"
 LOG_BIN = "log_bin"
 #: If this is on, MySQL takes % and _ in a grant literally.
 PARTIAL_REVOKES = "partial_revokes"
@@ -94,6 +96,7 @@ NAMES = (
     BASEDIR,
     BINLOG_ENGINE,
     CONNECTIONS,
+    MAX_PACKET,
     LOG_BIN,
     PARTIAL_REVOKES,
     AUTO_PURGE,

@@ -34,6 +34,7 @@ from hasteward_sql.mysql.facts.table_offsets import (
     without_key_switches,
 )
 from hasteward_sql.mysql.restore.load.constraints import AS_THE_DUMP, LoadedTable, add_each
+from hasteward_sql.mysql.restore.load.json_rows import with_exact_json
 from hasteward_sql.parallel import MIB
 
 #: Short uploads are held in memory, so their size is limited.
@@ -294,7 +295,8 @@ class SchemaLoader:
         """Load this worker's share of a large table's rows. No session is opened if it gets no block."""
         blocks = self._with_progress(feed)
         if first := next(blocks, b""):
-            self._load_unless_rejected(chain([settings, first], blocks), table=table)
+            rows = with_exact_json(self.server, chain([settings, first], blocks), definition=table.definition)
+            self._load_unless_rejected(rows, table=table)
 
     def _load_unless_rejected(
         self, chunks: Chunks, *, known: str = "", short: bool = False, table: SplitDefinition | None = None

@@ -59,6 +59,7 @@ from hasteward_sql.mysql.restore.inert.programs import leave_out_programs
 from hasteward_sql.mysql.restore.inert.tables import InertTables
 from hasteward_sql.mysql.restore.load.empty_schema import abandon_schema, is_linked, marked_sql, stands_alone
 from hasteward_sql.mysql.restore.load.generated_columns import recompute_generated_columns
+from hasteward_sql.mysql.restore.load.json_rows import with_exact_json
 from hasteward_sql.mysql.restore.load.parallel import SchemaLoader, index_work, short_upload_limit
 from hasteward_sql.mysql.restore.load.rounded_floats import find_rounded
 from hasteward_sql.mysql.restore.load.salvage import Salvage
@@ -594,6 +595,8 @@ def _adapters(
         steps.append(with_new_row_end)
     if item.barriers:
         steps.append(item.barriers.added_to)
+    if server.flavour is Flavour.MYSQL:
+        steps.append(partial(with_exact_json, server))
     return steps
 
 

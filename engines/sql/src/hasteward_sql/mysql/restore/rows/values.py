@@ -12,6 +12,7 @@ import re
 from collections.abc import Callable
 
 from hasteward_sql.comparison.tables import NULL
+from hasteward_sql.mysql.facts.json_numbers import exact_expression
 from hasteward_sql.mysql.facts.row_digest import plain_quotes
 
 #: the backslash comes first, so that it is escaped first and unescaped last
@@ -109,6 +110,12 @@ def string_literal(value: bytes) -> bytes:
         return _encoded(_unescaped(value.removeprefix(STORED_BYTES)))
     content = _unescaped(value)
     return _readable(content) or b"CONVERT(%b USING utf8mb4)" % _encoded(content)
+
+
+def json_literal(value: bytes) -> bytes:
+    """Return the SQL for an escaped value of MySQL's type JSON: a string, unless that would lose digits."""
+    exact = exact_expression(_unescaped(value), lambda text: string_literal(_escaped(text)))
+    return exact or string_literal(value)
 
 
 def binary_literal(value: bytes) -> bytes:
