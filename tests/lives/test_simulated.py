@@ -10,6 +10,7 @@ import sweeps
 from .histories import play, play_seeded, report, shortened
 from .moves import Move, Variant, history
 from .simulated_site import SimulatedSite
+from .sites import Restore
 
 #: Each of these has once shown a fault.
 KNOWN_FAULTS = [
@@ -76,6 +77,13 @@ KNOWN_FAULTS = [
     "backup logs named empty recover logs",
     "backup wiki second-job empty-tables backup logs",
     "backup shop logs empty restore-backup logs",
+    "failover reset backup blog logs return logs",
+    "failover reset blog backup logs return logs",
+    "backup logs installed logs backup empty-tables logs installed backup",
+    "backup logs empty logs installed backup empty logs installed backup",
+    "named failover wiki second-job return failover return reset named failover backup",
+    "backup logs failover blog logs return failover shop failback logs",
+    "named failover shop backup failback logs",
 ]
 each_variant = pytest.mark.parametrize("variant", Variant)
 
@@ -98,6 +106,17 @@ def test_a_history_that_has_shown_a_fault_ends_well(variant: Variant, moves: str
     life = play(SimulatedSite(variant), history(moves))
 
     assert not life.faults, report(life)
+
+
+@pytest.mark.smoke
+def test_commits_that_a_reset_mariadb_hides_in_its_position_are_named_after_the_old_primary_returns() -> None:
+    site = SimulatedSite(Variant.MARIADB)
+    play(site, history("failover reset backup blog logs return backup"))
+    site.replace_servers()
+
+    offers = site.restore(Restore()).passed_over
+
+    assert [offer.restore for offer in offers] == [Restore(at_latest=True, snapshot=1)]
 
 
 @pytest.mark.smoke

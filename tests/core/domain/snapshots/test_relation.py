@@ -181,6 +181,22 @@ def test_a_promoted_replica_whose_log_was_reset_does_not_fork_from_its_former_pr
     assert relation(failed_back, server("b", {"a": 99})) is Relation.FORK
 
 
+def test_after_a_break_a_position_is_evidence_only_with_the_numbers_that_the_server_has_issued() -> None:
+    promoted = server("b", {"a": 8}, {"b": 1})
+
+    assert relation(promoted, server("c", {"a": 8})) is Relation.CONTINUES
+    assert after_break(promoted, server("c", {"a": 8})) is Relation.UNKNOWN
+    assert after_break(promoted, server("c", {"a": 8}, {"b": 1})) is Relation.CONTINUES
+
+
+def test_own_numbers_that_grow_while_the_position_stands_still_are_the_true_position() -> None:
+    end = BranchPosition("h", {"a": 8}, {"b": 2}, writes=("b",))
+
+    assert end.seen_after(replace(end, past={"b": 1})) == replace(end, position={"b": 2}, past={"a": 8})
+    assert end.seen_after(end) == end
+    assert end.seen_after(replace(end, position={"a": 7}, past={})) == end
+
+
 def test_another_server_that_was_saved_at_the_same_time_is_a_namesake() -> None:
     assert relation(server("a"), server("b", first_saved=at(9))) is Relation.NAMESAKE
     assert relation(PRIMARY, server("b", {"b": 7}, first_saved=at(9))) is Relation.NAMESAKE

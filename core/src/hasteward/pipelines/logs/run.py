@@ -19,7 +19,7 @@ from hasteward.domain.recovery.break_verdict import WayBack
 from hasteward.domain.snapshots.gaps import truncate_text
 from hasteward.domain.snapshots.identity import may_be_same, to_tag
 from hasteward.domain.snapshots.listing import SnapshotEntry, data_path, entries
-from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, StoredBreak, log_chains
+from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, StoredBreak, log_chains, made_at
 from hasteward.domain.snapshots.log_histories import reachable_parts
 from hasteward.domain.snapshots.log_pieces import BreakRecord, ChainId, LogPiece
 from hasteward.domain.snapshots.selection import WHOLE, Selection
@@ -361,12 +361,20 @@ class _LogRun:
             is_continued=survey.verdict.has_data if is_judged else None,
         )
         earlier = [found.record for found in chain.breaks]
-        is_new_loss = record.has_lost_data and not any(other.has_lost_data for other in earlier)
+        is_new_loss = record.has_lost_data and not self._is_loss_recorded(survey)
         spoils_more = record.spoiled not in {"", *(other.spoiled for other in earlier)}
         verdicts = [found.record.is_continued for found in chain.breaks if self._was_found_here(found)]
         is_new_verdict = record.is_continued is not None and verdicts[-1:] != [record.is_continued]
         if tries_backup or is_new_loss or is_new_verdict or spoils_more or not self._is_reported(chain):
             self.writer.record_break(record)
+
+    def _is_loss_recorded(self, survey: ChainEnds) -> bool:
+        """Return whether a record tells of this loss. An empty server has lost its later backups too."""
+        losses = [made_at(found.snapshot) for found in survey.chain.breaks if found.record.has_lost_data]
+        if not (losses and survey.live.empty):
+            return bool(losses)
+        with_data = (entry.snapshot for entry in self.server.backups if not entry.snapshot.empty)
+        return all(made_at(backup) <= max(losses) for backup in with_data)
 
     def _was_found_here(self, found: StoredBreak) -> bool:
         return may_be_same(self.server.identifiers, found.snapshot.identifiers)
