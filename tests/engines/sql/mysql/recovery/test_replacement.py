@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import re
+from functools import partial
 
 import pytest
 
 from tests.engines.sql.mysql.support.binlog_kit import LOGGING, logged_site, moment
+from tests.engines.sql.mysql.support.mysql_kit import PROGRAMS_5_7, MySQL, needs_mysql, needs_mysql_5_7
+from tests.engines.standalone.support.standalone_kit import MariaDB
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 
@@ -26,6 +29,24 @@ def test_a_plain_restore_refuses_only_for_the_databases_that_have_later_commits(
         site.said("restore", "--database", "a", "--as", "copy", "--dry-run")
         site.said("restore", "--database", "a", "--snapshot", backup, "--yes")
         assert site.numbers() == "1"
+
+
+@needs_mysql
+@needs_mysql_5_7
+def test_a_migration_is_not_refused_for_logs_that_its_server_cannot_replay() -> None:
+    with logged_site(mysql=True) as site:
+        site.sql("DROP DATABASE b; DROP DATABASE a; CREATE DATABASE a CHARSET latin1")
+        site.sql("CREATE TABLE a.t (n INT PRIMARY KEY) SELECT 1 n")
+        site.said("backup")
+        site.sql("INSERT INTO a.t VALUES (2)")
+        site.save_logs()
+
+        for kind in (MariaDB, partial(MySQL, programs=PROGRAMS_5_7)):
+            with site.migrated_to(kind) as target:
+                text = target.said("restore", "--database", "a", "--force", "--yes")
+
+                assert "the saved logs have newer data" in text
+                assert target.numbers() == "1"
 
 
 def test_logs_that_start_from_a_backup_by_name_bring_back_a_later_database() -> None:

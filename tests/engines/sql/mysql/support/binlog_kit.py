@@ -10,7 +10,7 @@ import shutil
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
@@ -127,6 +127,19 @@ class LoggedSite:
         shutil.rmtree(self.server.folder / "data")
         _start(self.server, options)
         _set_password(self.server)
+
+    @contextlib.contextmanager
+    def migrated_to(self, kind: Callable[[Path], MariaDB | MySQL]) -> Iterator[LoggedSite]:
+        """Yield the site with an empty server of another kind, under the same name."""
+        folder = self.tool.folder / f"db-{secrets.token_hex(2)}"
+        folder.mkdir()
+        server = kind(folder)
+        try:
+            _start(server, ())
+            _set_password(server)
+            yield LoggedSite(server, self.tool, self.name)
+        finally:
+            server.stop()
 
 
 def _set_password(server: MariaDB | MySQL) -> None:
