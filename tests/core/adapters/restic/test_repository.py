@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -41,10 +42,10 @@ def test_only_init_creates_and_it_never_does_so_twice(
     assert told.value.code == "repository.exists"
 
 
-def test_only_the_needed_snapshots_are_listed_unless_one_of_them_is_gone(
+def test_only_the_needed_snapshots_are_listed_unless_one_is_gone_or_has_gaps(
     open_at: Callable[..., ResticRepository], location: Path, tags: SnapshotTags
 ) -> None:
-    def save() -> str:
+    def save(tags: SnapshotTags) -> str:
         with open_at(location).save("shop/pg/dump.sql", tags, NOW, stall_seconds=20) as stream:
             stream.write(b"data")
             return stream.commit().snapshot_id
@@ -52,9 +53,9 @@ def test_only_the_needed_snapshots_are_listed_unless_one_of_them_is_gone(
     def listed(*needed: str) -> set[str]:
         return {snapshot.id for snapshot in open_at(location, needed=needed).snapshots()}
 
-    first, second = save(), save()
+    first, second = save(tags), save(replace(tags, gaps="some"))
     assert listed(first) == {first}
-    assert listed(first, "0" * 64) == {first, second}
+    assert listed(first, "0" * 64) == listed(second) == {first, second}
 
 
 def test_a_wrong_password_does_not_open(open_at: Callable[..., ResticRepository], location: Path) -> None:

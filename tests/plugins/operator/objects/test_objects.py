@@ -26,6 +26,8 @@ from hasteward.cli.main import main
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, Refused
 from hasteward.domain.events import Gap
+from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.snapshots.tags import selection_tag
 from hasteward.ports.kubernetes import EVENTS, LEASES, NAMESPACES, SECRETS, ApiNotFound, Json, Resource
 from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
@@ -43,6 +45,7 @@ GOOD, BAD, THEIRS, LOGGED = (b"orders %d\n" % number + END for number in range(4
 #: after the commit of `LOGGED`, and before that of `BAD`
 MOMENT = "2026-03-01T13:05:30+01:00"
 OTHER = ClusterRef("toy", "prod", "shop")
+WIKI = Selection(("wiki",))
 
 
 class Site(FastOperator):
@@ -387,6 +390,26 @@ def test_a_restore_without_the_rows_of_an_unread_table_succeeds_and_names_their_
     assert (partial["plan"]["lacks"], lack.startswith("the rows of box.log: ")) == ([lack], True)
 
 
+def test_a_database_that_only_another_series_holds_is_lacking_in_the_plan_and_the_status(site: Site) -> None:
+    listed = site.toy.repository.listed
+    first = len(listed)
+    site.done(BACKUPS, "of-wiki")
+    for index, saved in enumerate(listed):
+        tags = replace(saved.tags, databases=selection_tag(["box"]))
+        if index >= first:
+            tags = replace(tags, databases=selection_tag(["wiki"]), selection=selection_tag(WIKI.included))
+        listed[index] = replace(saved, tags=tags)
+    site.servers.live, site.toy.toy.gives_up = b"", ()
+
+    partial = site.done(RESTORES, "back")
+
+    assert (reason(partial), site.servers.live) == (("Succeeded", "RowsMissing"), GOOD)
+    (lack,) = partial["lacks"]
+    assert (partial["plan"]["lacks"], lack.startswith("the rows of database wiki: ")) == ([lack], True)
+    site.servers.live = b""
+    assert reason(site.done(RESTORES, "named", snapshot=site.snapshot)) == ("Succeeded", "Succeeded")
+
+
 def test_a_backup_that_is_older_than_its_namespace_needs_an_administrators_consent(site: Site) -> None:
     site.wait(60)
     site.api.add(NAMESPACES, {"metadata": {"name": "db", "creationTimestamp": stamp(site.clock.now())}})
@@ -487,6 +510,24 @@ def test_a_lost_server_gets_the_end_of_the_logs_that_its_policy_has_saved(
     assert (done["phase"], "savedUntil" in done, site.servers.live) == ("Succeeded", True, saved)
     site.wait(12)
     assert site.status().broken == ()
+
+
+def test_the_refusal_to_drop_saved_logs_names_the_fields_that_choose(summary: Path) -> None:
+    site = Site(summary, has_logs=True)
+    site.policy(logsSchedule="*/5 * * * *")
+    site.toy.logs.write()
+    site.wait(6)
+    site.toy.logs.replace()
+    backup = site.snapshot[:8]
+
+    refused = site.done(RESTORES, "back")
+
+    assert reason(refused) == ("Failed", "PlanFailed")
+    assert f": a DatabaseRestore with `at: latest` and `snapshot: {backup}`" in refused["message"]
+    assert f"without these commits: a DatabaseRestore with `snapshot: {backup}`" in refused["message"]
+    assert "--" not in refused["message"]
+    site.edit("back", snapshot=backup)
+    assert site.state("back")["phase"] == "AwaitingConfirmation"
 
 
 def test_a_recovered_snapshot_is_no_backup_and_not_for_another_tenant(site: Site) -> None:

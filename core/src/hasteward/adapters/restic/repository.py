@@ -29,6 +29,7 @@ from hasteward.adapters.stores.files import OpenFiles
 from hasteward.adapters.stores.variables import with_credentials
 from hasteward.domain.errors import HastewardError, InvalidInput, RepositoryLocked, RunFailed, Unproven
 from hasteward.domain.restic_options import ResticOptions
+from hasteward.domain.snapshots.gaps import NO_GAPS
 from hasteward.domain.snapshots.listing import METADATA_TYPES, Snapshot, SnapshotTags
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.context import TreeNode
@@ -279,10 +280,12 @@ class ResticRepository:
     def snapshots(self) -> list[Snapshot]:
         """Return the snapshots with our tags, in no particular order.
 
-        If `needed` ids were given, only these are listed; if any of them is missing, all snapshots are.
+        If `needed` ids were given, only these are listed. All snapshots are if one of them is missing, or has
+        gaps, because another snapshot records that a gap is accepted.
         """
         snapshots = self._list_snapshots()
-        if not {snapshot.id for snapshot in snapshots}.issuperset(self._needed):
+        without_gaps = {snapshot.id for snapshot in snapshots if snapshot.tags.gaps in {"", NO_GAPS}}
+        if not without_gaps.issuperset(self._needed):
             self._needed = ()
             return self._list_snapshots()
         return snapshots

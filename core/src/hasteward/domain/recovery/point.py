@@ -121,6 +121,8 @@ class _Search:
         passed_over = tuple(before_breaks(self._timeline, taken, until))
         if self._wish.logs is LogUse.TO_END:
             passed_over += tuple(self._notes_on_others(taken, passed_over))
+        if self._wish.was_latest:
+            passed_over += tuple(self._other_series(taken))
         return replace(point, passed_over=passed_over)
 
     def _notes_on_others(self, taken: RestorableData, said: Sequence[PassedOver]) -> Iterator[PassedOver]:
@@ -215,13 +217,12 @@ class _Search:
         )
 
     def _candidates(self) -> list[SnapshotEntry]:
-        until = self._wish.until
         needs_test = self._wish.snapshot == LATEST_VERIFIED
-        return [
-            entry
-            for entry in self._matching
-            if (until is None or entry.snapshot.time <= until) and (entry.verified or not needs_test)
-        ]
+        return [entry for entry in self._until_moment() if entry.verified or not needs_test]
+
+    def _until_moment(self) -> list[SnapshotEntry]:
+        until = self._wish.until
+        return [entry for entry in self._matching if until is None or entry.snapshot.time <= until]
 
     def _choose(
         self, candidates: Sequence[SnapshotEntry], origins: Sequence[Mapping[str, str]] = ()
@@ -490,7 +491,7 @@ class _Search:
         wanted = self._wanted_of(self._backups_of_cluster(taken.entry))
         if wanted is None:
             return
-        backups = self._backups_of_cluster(taken.entry, self._candidates())
+        backups = self._backups_of_cluster(taken.entry, self._until_moment())
         for entry, names in held_elsewhere(taken.entry, backups, wanted):
             is_selected = all(map(Selection.of(taken.entry.snapshot.selection).holds, names))
             is_in_logs = taken.chain and not (

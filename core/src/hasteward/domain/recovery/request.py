@@ -76,13 +76,15 @@ class Wish:
 
     `snapshot` is an id, ``latest`` or ``latest-verified``. If several of the `wanted` filters match snapshots
     of one job, the first wins; it also says which databases, table and rows are wanted. Nothing after `until`
-    is taken.
+    is taken. `was_latest` means that an earlier plan has chosen the id, so that nobody has left out the
+    databases of the other series.
     """
 
     wanted: tuple[SnapshotFilter, ...]
     snapshot: str = LATEST
     logs: LogUse = LogUse.NONE
     until: datetime | None = None
+    was_latest: bool = False
 
     @property
     def is_named(self) -> bool:

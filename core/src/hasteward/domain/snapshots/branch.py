@@ -55,7 +55,9 @@ class BranchPosition:
 
     def seen_after(self, earlier: BranchPosition) -> BranchPosition:
         """Return the server's true position, given an `earlier` one from the same unbroken log."""
-        issued = {line: number for line, number in self.own_past.items() if number > earlier.past.get(line, 0)}
+        issued = {
+            line: number for line, number in self.own_past.items() if number > earlier.past.get(line, 0)
+        }
         if not issued or self.position != earlier.position:
             return self
         left = {line: number for line, number in self.past.items() if line not in issued}

@@ -64,7 +64,8 @@ class RestoreParameters:
     `lineage` records which cluster the data came from. `selection` is what the cluster's backups are known to
     hold. `plain_command` is `command` without the options of this restore. `point` is set if a recovery has
     chosen the snapshot, and has reported what it passes over. `base_gaps` are the gaps of the backup that the
-    recovery began with. `require_allowed` raises if whoever asks may not have a snapshot.
+    recovery began with. `require_allowed` raises if whoever asks may not have a snapshot. For `was_latest`
+    see `Wish`.
     """
 
     snapshot: str = LATEST
@@ -78,6 +79,7 @@ class RestoreParameters:
     repository_flags: tuple[str, ...] = ()
     base_gaps: tuple[BackupGap, ...] = ()
     require_allowed: Callable[[Snapshot], None] = lambda _: None
+    was_latest: bool = False
 
     def line_about(self, data: PassedOver) -> str:
         """Return the line that says why data is passed over, with commands that can be pasted."""
@@ -269,6 +271,7 @@ class _RestoreRun:
             databases=options.databases,
             table=options.table,
             holdings=holdings,
+            was_latest=request.was_latest,
         )
         request.require_allowed(point.entry.snapshot)
         if point.later_logs and request.snapshot == LATEST and not (options.is_copy or options.only_adds):

@@ -85,6 +85,7 @@ def choose_point(
     table: str = "",
     needs_last_commits: bool = False,
     holdings: Holdings | None = None,
+    was_latest: bool = False,
 ) -> RecoveryPoint:
     """Return what `reference` means for the `target`: a dump, or a capture that can be turned into a dump.
 
@@ -92,7 +93,7 @@ def choose_point(
     the cluster's backups. `databases` and `table` are what was asked for by name. For `tell` see
     `find_point`. With `needs_last_commits`, a capture wins even if the engine prefers dumps, because a member
     can commit between its dump and its capture. `holdings` are the repository's, if the caller already has
-    them.
+    them. For `was_latest` see `Wish`.
 
     Raises InvalidInput if the newest data of a member is a capture that the engine cannot turn into a dump.
     """
@@ -112,7 +113,7 @@ def choose_point(
     point = find_point(
         repository,
         holdings or holdings_of(repository.snapshots(), now),
-        Wish(wanted, reference),
+        Wish(wanted, reference, was_latest=was_latest),
         target,
         selections=engine.info.selections,
         tell=tell,

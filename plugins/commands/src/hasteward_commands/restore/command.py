@@ -118,6 +118,13 @@ MANIFEST = per_run(
     form=_FULL_ID,
     internal=True,
 )
+WAS_LATEST = per_run(
+    "was_latest",
+    Kind.BOOLEAN,
+    "Set by the operator: a plan for `latest` has chosen --snapshot. The restore then lacks the databases"
+    " that only other backups hold, as that plan does.",
+    internal=True,
+)
 #: settings that a command to repeat this restore needs, in addition to those that lead to the cluster
 _REPEATED = (
     *REPOSITORY,
@@ -224,6 +231,7 @@ def _work(inputs: Inputs) -> Work:
         flags=flags,
         selection=selection,
         owner=settings.text(OBJECT.name),
+        was_latest=settings.flag(WAS_LATEST.name),
     )
     text = partial(restore, has_triage=inputs.has_triage(cluster), verbose=is_verbose(settings))
     return Work(request, text, verbosity=Verbosity.CHANGES)
@@ -255,6 +263,7 @@ COMMAND = Command(
         CONFIRM,
         OBJECT,
         MANIFEST,
+        WAS_LATEST,
         *CLUSTER,
         *REPOSITORY,
     ),

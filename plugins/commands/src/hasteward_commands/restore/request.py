@@ -163,7 +163,8 @@ def _passed_over_data(data: PassedOver, command: str, repository_flags: tuple[st
 class RestoreRequest:
     """Restore `snapshot`: an id, or ``latest``. `flags` are the command-line flags that repeat this restore,
     for suggested commands; by default those of the cluster. `selection` is what the cluster's backups are
-    known to hold. `owner` is the DatabaseRestore that asks for it, as ``NAME/UID``.
+    known to hold. `owner` is the DatabaseRestore that asks for it, as ``NAME/UID``. `was_latest` means that
+    its plan has chosen the id.
     """
 
     command: ClassVar[str] = "restore"
@@ -174,6 +175,7 @@ class RestoreRequest:
     flags: tuple[str, ...] | None = None
     selection: Selection = WHOLE
     owner: str = ""
+    was_latest: bool = False
 
     def perform(self, run: Execution) -> RestoreData:
         """Load the new data next to the live data, check it, and make it live in a single step."""
@@ -207,6 +209,7 @@ class RestoreRequest:
             ),
             repository_flags=self.repository.words,
             require_allowed=partial(self._require_allowed, context),
+            was_latest=self.was_latest,
         )
 
     def _require_allowed(self, context: EngineContext, snapshot: Snapshot) -> None:

@@ -194,6 +194,8 @@ def _pin_to_plan(run: Task, spec: DatabaseRestoreSpec, planned: Json) -> Task:
     values = {**run.values, "confirm": planned["token"]}
     if spec.snapshot in {"", "latest", "latest-verified"} and not spec.recovers:
         values["snapshot"] = planned.get("snapshot")
+        if planned["plan"].get("lacks"):  # Only the whole listing shows the databases of other series.
+            return replace(run, values=values | {"was_latest": True})
     # with the full ids of the same snapshot and its manifest, the run need not list the repository
     ids = _full_ids(planned["plan"])
     if ids and ids["snapshot"].startswith(str(values.get("snapshot"))):
