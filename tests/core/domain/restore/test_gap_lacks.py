@@ -41,11 +41,12 @@ def test_an_accepted_gap_and_a_mere_doubt_are_not_lacking() -> None:
     assert accepted_subjects([replace(accepted, torn=("shop.a",))]) == set()
 
 
-def test_the_remedy_restores_the_last_backup_without_the_gap() -> None:
-    gap = replace(GAP, last_without="4f2a9c1e77", last_without_time=SINCE)
+def test_the_remedy_restores_the_last_backup_without_the_gap_if_that_has_the_data() -> None:
+    gap = replace(GAP, last_without="4f2a9c1e77", last_without_time=SINCE, lost=True)
 
     (lack,) = lacks_of_gap(gap, RestoredPart(), RESTORE)
 
     assert (
         lack.remedy == "for the data of 2026-03-01 00:00 UTC instead: hasteward restore --snapshot 4f2a9c1e"
     )
+    assert [lack.remedy for lack in lacks_of_gap(replace(gap, lost=False), RestoredPart(), RESTORE)] == [""]

@@ -26,7 +26,7 @@ def test_an_engine_without_the_hook_has_its_sections_and_gaps_listed(cli: Cli) -
     assert (sum(entry["size"] for entry in data["entries"]), cli.connected) == (saved["size"], connected)
     assert "cannot be restored by itself" in cli("ls", *STORE, data["entries"][0]["name"]).out
     assert cli("ls", *STORE, "nothing", *JSON).envelope["errors"][0]["code"] == "ls.no_such_entry"
-    assert cli(*shlex.split(command), "--yes").code == 0
+    assert cli(*shlex.split(command), "--yes").code == 5
 
 
 def test_without_its_engine_the_list_is_not_complete(cli: Cli) -> None:

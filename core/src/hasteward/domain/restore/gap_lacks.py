@@ -38,7 +38,7 @@ def lacks_of_gap(gap: BackupGap, part: RestoredPart, command: str) -> list[Lack]
     if not is_lack(gap):
         return []
     remedy = ""
-    if gap.last_without_time:
+    if gap.last_without_time and (gap.lost or gap.torn):  # Otherwise the older backup lacks it too.
         older = with_flags(command, snapshot=gap.last_without[:8])
         remedy = Hint(f"for the data of {gap.last_without_time:%Y-%m-%d %H:%M} UTC instead: ", older)
     if gap.torn:

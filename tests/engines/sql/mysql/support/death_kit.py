@@ -28,7 +28,7 @@ CREATE VIEW w AS SELECT 5 AS five; INSERT INTO a (n) VALUES (7);
 #: so that each restore makes the same calls as the first
 FORGET = "DROP DATABASE IF EXISTS hasteward_schema;"
 #: The number of commands from just before a restore's first durable change to its end.
-LAST_CALLS = 12
+LAST_CALLS = 16
 
 
 def die_everywhere(tiny: Any, steward: Any, calls: Callable[[int], Iterable[int]]) -> set[str]:

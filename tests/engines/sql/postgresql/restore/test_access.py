@@ -247,6 +247,7 @@ def test_a_database_that_cannot_be_entered_is_still_replaced(app: Postgres, keep
 
     assert planned_losses(keeper) == [
         "role other loses access to app: ownership of the database",
+        "role app gets back what it has lost in app: ownership of the database",
         "cannot tell who loses access to the objects of app: it allows no connections",
     ]
 
