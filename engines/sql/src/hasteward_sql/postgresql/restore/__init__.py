@@ -135,6 +135,8 @@ def restore_snapshot(
     if options.rename and original and not (options.from_cluster or target.in_place):
         target, closed = closed_copy(context, source, target, original)
     access = _check_access(context, destination, source, target)
+    if options.from_cluster:  # Nobody here has lost the grants of another cluster.
+        access = replace(access, regained={})
     plan = replace(target.plan, notes=(*owner_notes, *target.plan.notes), after=restores_of(server).last)
     roles = target.role_plan
     plan = replace(plan, lacks=(*plan.lacks, *roles.verdict.lacks(roles.remedies)))
