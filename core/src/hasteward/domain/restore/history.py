@@ -270,7 +270,8 @@ class Restores:
             # A run that has changed nothing has not recorded its part.
             is_same_part = entry.part == newer.part or not (entry.live and newer.live)
             if entry.has_ended or not is_same_part or not is_soon_after(newer.when, entry.when):
-                return EarlierRestores(run, tuple(tries), entry.run if can_undo else "")
+                is_other_data = bool(entry.part and newer.part) and not is_same_part
+                return EarlierRestores(run, tuple(tries), entry.run if can_undo and not is_other_data else "")
             if can_undo:
                 tries.append(entry.run)
                 newer = entry

@@ -9,6 +9,7 @@ import pytest
 import sweeps
 
 from hasteward.domain.errors import Refused
+from hasteward_sql.postgresql.restore.server.lock import LockedServer
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.standalone.support import standalone_kit
@@ -258,3 +259,21 @@ def test_the_second_undo_of_a_table_says_that_it_is_undone(spoilt: Postgres, kee
     with pytest.raises(Refused, match="seems to be undone already"):
         keeper.undo(run)
     assert rows(spoilt) == OLD
+
+
+def test_the_undo_of_a_tables_copy_leaves_an_unfinished_restore_of_its_database(
+    spoilt: Postgres, keeper: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as killed_after_the_swap:
+        killed_after_the_swap.setattr(LockedServer, "end", lambda _: None)
+        keeper.restore("app")
+    keeper.restore("app", table="t", rename="t_before")
+
+    assert (keeper.undo().tries, rows(spoilt)) == ((), NEW)
+
+
+def test_an_undo_does_not_offer_to_undo_the_restore_of_another_table(spoilt: Postgres, keeper: Any) -> None:
+    keeper.restore("app", table="t", rename="t_before")
+    keeper.restore("app", table="t", replace_table=True)
+
+    assert (keeper.undo().further, rows(spoilt)) == ("", OLD)

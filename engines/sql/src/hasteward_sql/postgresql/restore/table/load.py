@@ -219,7 +219,8 @@ class TableLoad:
             script += drop_role(self.role.name)
         # An empty SetAside tells an undo that the table has its indexes and keys; None means a plain copy.
         live = replace(added, oid=oid, name=build.name, whole=SetAside() if build.whole else None)
-        record = self.locked.swapped().without_table(added).with_table(live)
+        table = f"{self.database}.{QualifiedName(build.table.schema, build.name)}"
+        record = self.locked.swapped(table=table).without_table(added).with_table(live)
         output = self.locked.commit(record, script, f"naming the table {build.name}", database=self.database)
         record_raised(self.locked, output)
         return sequences.parse_advanced(output, added.job)
