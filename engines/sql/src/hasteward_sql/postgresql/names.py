@@ -22,6 +22,8 @@ OPERATOR_TABLES: Final = {"robot_zmon": "public.postgres_log*", "ccp_monitoring"
 #: PostgreSQL truncates longer names
 NAME_BYTES: Final = 63
 CRON: Final = "pg_cron"
+#: A server has this setting only if it has preloaded pg_cron.
+CRON_SETTING: Final = "cron.database_name"
 #: Extensions whose unmarked tables hold statistics, queues, nodes or lookup data, and nothing of users; each
 #: with the start of its schemas' names.
 EXTENSIONS_WITHOUT_USER_DATA: Final = {

@@ -15,6 +15,7 @@ import pytest
 
 from hasteward import Refused, RestoreOptions
 from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward_sql.postgresql.restore.load import background_workers
 
 from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, drill, finely_cut, restore_from
@@ -234,6 +235,26 @@ def test_a_copy_by_the_loading_role_a_table_and_a_scratch_server_leave_productio
 
     tested = drill(here, programs=str(production.programs), as_superuser=True)
     assert (tested.result, ledger(production)) == (VerdictResult.VERIFIED, before)
+    assert "verify.lacks" not in here.reporter.warnings(), "a real restore can fill the views"
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("programs")
+def test_an_undo_says_if_it_has_ended_the_scheduler_of_pg_cron(
+    pair: tuple[Postgres, Postgres], keep: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(background_workers, "_WAIT_SECONDS", 3)
+    server, _ = pair
+    keeper = keep(server)
+    server.psql("CREATE EXTENSION pg_cron", "app")
+    keeper.backup()
+    keeper.restore("app", as_superuser=True)
+
+    keeper.undo()
+
+    # Newer versions of pg_cron start it again.
+    runs = server.psql("SELECT datname FROM pg_stat_activity WHERE backend_type ~ '^pg_cron'") == "app"
+    assert runs or "undo.jobs_off" in keeper.reporter.warnings()
 
 
 def test_a_replacement_reaches_its_own_ledger(pair: tuple[Postgres, Postgres], keep: Any) -> None:

@@ -25,9 +25,10 @@ from hasteward import (
 )
 from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.facts.marks import KeptMark, Swap, read_mark
-from hasteward_sql.postgresql.names import OLD_PREFIX
+from hasteward_sql.postgresql.names import CRON_SETTING, OLD_PREFIX
 from hasteward_sql.postgresql.restore import kept_name
 from hasteward_sql.postgresql.restore.gates import check_commits, check_swappable
+from hasteward_sql.postgresql.restore.load.background_workers import check_cron_after_undo
 from hasteward_sql.postgresql.restore.model import (
     DatabaseExchange,
     Destination,
@@ -163,9 +164,11 @@ def _swap_back(
             destination.check_unchanged(context)
             swap_all(locked.context, swap_context, exchanges, swap_entry)
         record_writes(locked, swap_entry.kept)
+    returned = [exchange.name for exchange in exchanges if exchange.incoming]
     if timescale.NAME in server.extensions:
-        returned = [exchange.name for exchange in exchanges if exchange.incoming]
         timescale.resume(context, locked.destination.login, returned)
+    if CRON_SETTING in server.parameters.names and locked.destination.login.superuser:
+        check_cron_after_undo(context, locked.destination.login, returned)
     return swap_entry.kept
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from hasteward import EngineContext, RunFailed, StepDone, Wait, Warned
 from hasteward_sql.postgresql.collect.client import Login, query
@@ -18,6 +18,10 @@ _SLOTS = f"SELECT coalesce(json_object_agg(subname, subslotname), '{{}}') {OF_DA
 _CRON_IS_SET_UP = (
     "SELECT to_json(EXISTS (SELECT FROM pg_settings"
     " WHERE name = 'cron.database_name' AND setting = current_database()))"
+)
+_HAS_CRON = (
+    "SELECT count(*) FROM pg_extension WHERE extname = 'pg_cron'"
+    " AND current_setting('cron.database_name', true) = current_database()"
 )
 _CRON_RUNS = "FROM pg_stat_activity WHERE backend_type ~ '^pg_cron' AND datname = current_database()"
 
@@ -60,11 +64,10 @@ def start(context: EngineContext, login: Login, items: Sequence[DatabaseRestore]
         try:
             if _enabled_subscriptions(item):
                 yield from _resume_subscriptions(context, login, item)
-            if item.uses(CRON):
-                yield from _check_cron(context, login, item)
+            if item.uses(CRON) and (line := _why_cron_is_off(context, login, item.name)):
+                yield line
         except RunFailed as error:
-            text = f"check whether the subscriptions and jobs of {item.name} run: {error.message}"
-            context.reporter.emit(Warned("restore.workers", text))
+            _warn_unchecked(context, item.name, error)
 
 
 def _resume_subscriptions(context: EngineContext, login: Login, item: DatabaseRestore) -> Iterator[str]:
@@ -97,7 +100,7 @@ def _resume_subscriptions(context: EngineContext, login: Login, item: DatabaseRe
         try:
             with_timeout = f"SET statement_timeout = '{_WAIT_SECONDS}s';\n{script}\n"
             run_as_superuser(context, login, with_timeout, "its start", database=item.name)
-            if _wait_for_row(context, login, item, receiving, f"{what} to receive changes"):
+            if _wait_for_row(context, login, item.name, receiving, f"{what} to receive changes"):
                 failure = ""
         except RunFailed as error:
             failure = error.message
@@ -113,25 +116,40 @@ def _resume_subscriptions(context: EngineContext, login: Login, item: DatabaseRe
             context.reporter.emit(StepDone("restore", f"{what} receives changes"))
 
 
-def _check_cron(context: EngineContext, login: Login, item: DatabaseRestore) -> Iterator[str]:
-    """Yield an instruction if pg_cron's scheduler is not configured for the database, or is not running.
+def _why_cron_is_off(context: EngineContext, login: Login, database: str) -> str:
+    """Return an instruction if pg_cron's scheduler is not configured for `database` or not running; else "".
 
     A swap terminates the scheduler, and older versions of pg_cron do not start it again.
     """
-    if not query(context, login, _CRON_IS_SET_UP, database=item.name):
-        setting = f"cron.database_name = {literal(item.name)}"
-        yield f"jobs of pg_cron in {item.name}: preload pg_cron, set {setting}, and restart the server"
-    elif not _wait_for_row(context, login, item, _CRON_RUNS, "the scheduler of pg_cron to start"):
-        yield f"jobs of pg_cron in {item.name}: restart the server, because their scheduler has ended"
+    if not query(context, login, _CRON_IS_SET_UP, database=database):
+        setting = f"cron.database_name = {literal(database)}"
+        return f"jobs of pg_cron in {database}: preload pg_cron, set {setting}, and restart the server"
+    if not _wait_for_row(context, login, database, _CRON_RUNS, "the scheduler of pg_cron to start"):
+        return f"jobs of pg_cron in {database}: restart the server, because their scheduler has ended"
+    return ""
 
 
-def _wait_for_row(
-    context: EngineContext, login: Login, item: DatabaseRestore, from_clause: str, goal: str
-) -> bool:
+def check_cron_after_undo(context: EngineContext, login: Login, databases: Iterable[str]) -> None:
+    """Warn if the swap that has brought `databases` back has ended pg_cron's scheduler for good."""
+    for name in databases:
+        try:
+            has_jobs = query(context, login, _HAS_CRON, database=name)
+            if has_jobs and (line := _why_cron_is_off(context, login, name)):
+                context.reporter.emit(Warned("undo.jobs_off", line))
+        except RunFailed as error:
+            _warn_unchecked(context, name, error)
+
+
+def _warn_unchecked(context: EngineContext, name: str, error: RunFailed) -> None:
+    text = f"check whether the subscriptions and jobs of {name} run: {error.message}"
+    context.reporter.emit(Warned("restore.workers", text))
+
+
+def _wait_for_row(context: EngineContext, login: Login, database: str, from_clause: str, goal: str) -> bool:
     """Poll the database once a second until `from_clause` matches a row. Return False on a timeout."""
     wait = Wait(context, "restore", goal)
     for _ in range(_WAIT_SECONDS):
-        if query(context, login, f"SELECT count(*) {from_clause}", database=item.name):
+        if query(context, login, f"SELECT count(*) {from_clause}", database=database):
             return True
         wait.sleep(1)
     return False

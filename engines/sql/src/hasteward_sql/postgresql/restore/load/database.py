@@ -725,6 +725,8 @@ class DatabaseLoader:
                 if item.copy and copies.needs_what_is_off(error.message):
                     self._off.append(copies.start_view(item.name, shown))
                     continue
+                if self._destination.disposable and copies.needs_what_is_isolated(error.message):
+                    continue  # A real restore can fill it.
                 reason = f"the materialized view could not be filled: {reason_in(error.message)}"
                 remedy = f"REFRESH MATERIALIZED VIEW {shown};"
                 self.lacks.append(Lack(LackKind.ROWS, f"{item.name}.{shown}", reason, remedy))

@@ -29,7 +29,7 @@ from hasteward_sql.postgresql.facts.marks import has_our_name
 from hasteward_sql.postgresql.facts.table.definition import table_names
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.facts.table.privileges import read_privileges
-from hasteward_sql.postgresql.names import BUILTIN_DATABASES, CRON, FORMAT, OPERATOR_TABLES
+from hasteward_sql.postgresql.names import BUILTIN_DATABASES, CRON, CRON_SETTING, FORMAT, OPERATOR_TABLES
 from hasteward_sql.postgresql.restore.model import ServerSurvey
 from hasteward_sql.postgresql.stored import read_section
 
@@ -39,8 +39,6 @@ _IGNORED = ("schemas", "extensions")
 #: With this role, CloudNativePG puts the function user_search into "postgres".
 _POOLER = "cnpg_pooler_pgbouncer"
 _JOBS = "cron.job"
-#: a server has it only if it has preloaded pg_cron
-_CRON_SETTING = "cron.database_name"
 _MAY_HAVE_JOBS = f"SELECT to_json(coalesce(pg_relation_size(to_regclass('{_JOBS}')), 0) > 0)"
 _LIVE_TABLES = f"""
 SELECT to_json(array(SELECT ARRAY[nspname, relname] FROM pg_class c, pg_namespace n
@@ -104,7 +102,7 @@ def _needs_rest_of_postgres(
     counts = dumped[_POSTGRES].get("counts", {})
     if counts and any(role["name"] == _POOLER for role in manifest.catalog.get("roles", [])):
         counts = {**counts, "functions": max(0, counts["functions"] - 1)}
-    runs_cron = _CRON_SETTING in server.parameters.names
+    runs_cron = CRON_SETTING in server.parameters.names
     if counts and not runs_cron and any(row["name"] == CRON for row in dumped[_POSTGRES]["extensions"]):
         # The extension cannot be created here, so its tables' indexes are no reason to try.
         counts = _without_indexes(counts)
@@ -180,7 +178,7 @@ def skipped_data(
         "restore", snapshot=source.snapshot_id[:8], from_cluster=options.from_cluster or None
     )
     if _POSTGRES not in restored and _has_lost_jobs(context, login, source.manifest, server, options):
-        runs_cron = _CRON_SETTING in server.parameters.names
+        runs_cron = CRON_SETTING in server.parameters.names
         reason = (
             f"{_POSTGRES} has other content here" if runs_cron else "the server has not preloaded pg_cron"
         )

@@ -59,6 +59,8 @@ SELECT coalesce(json_object_agg(extname, probin ORDER BY extname), '{{}}') FROM 
 _OFF_ERRORS = ("user mapping not found", "has no handler", "off_in_this_copy", "has not been populated")
 #: The same, for a login whose messages may be in any language.
 _OFF_CONDITIONS = b"undefined_object OR object_not_in_prerequisite_state OR undefined_file"
+#: Errors of a scratch server's query that needs a foreign table, a connection or a view that stayed empty.
+_ISOLATION_ERRORS = ("foreign table is restricted", "08001: ", "has not been populated")
 _WAS_REMOVED = re.compile(rb"=.*(?:= *%s\b|:%s@)" % (REMOVED, REMOVED))
 _REFRESH = b"REFRESH MATERIALIZED VIEW "
 
@@ -121,6 +123,11 @@ def start_settings(item: DatabaseRestore) -> list[str]:
 def needs_what_is_off(error: str) -> bool:
     """Return whether this `error` of a view's refresh comes from something that is off in the copy."""
     return any(words in error for words in _OFF_ERRORS)
+
+
+def needs_what_is_isolated(error: str) -> bool:
+    """Return whether this `error` of a view's refresh comes from the isolation of a scratch server."""
+    return any(words in error for words in _ISOLATION_ERRORS)
 
 
 def attempt_refresh(statement: bytes) -> bytes:
