@@ -92,6 +92,20 @@ def test_it_comes_back_whole_and_undo_takes_it_out_and_in_again(server: Any, ste
     assert revoked.startswith("account clerk@% exists, and lacks grants")
 
 
+def test_the_dropped_definer_of_a_trigger_is_lacking_and_its_remedy_works(server: Any, steward: Any) -> None:
+    server.sql(
+        "CREATE USER few@localhost; GRANT ALL ON s.* TO few@localhost;"
+        "CREATE DEFINER = few@localhost TRIGGER s.theirs BEFORE INSERT ON s.orders FOR EACH ROW DO 1"
+    )
+    steward.backup()
+    server.sql(f"{DROP} DROP USER few@localhost")
+
+    (lack,) = steward.restore("s", table="orders").lacks
+
+    assert lack.name == "definer few@localhost of a trigger on orders in s"
+    assert server.sql(f"{lack.remedy} INSERT INTO s.orders () VALUES (); SELECT * FROM s.log") == "51\n-51\n"
+
+
 @pytest.mark.long
 def test_what_no_longer_fits_is_named(server: Any, steward: Any) -> None:
     server.sql(

@@ -21,6 +21,7 @@ from hasteward_sql.mysql.collect.lacks import report_lack
 from hasteward_sql.mysql.collect.parked_tables import PARKED_PREFIX, ForeignKeyLink, TableName, read_links
 from hasteward_sql.mysql.dump.definitions import only_triggers, trigger_tables
 from hasteward_sql.mysql.facts.manifest import catalog_of
+from hasteward_sql.mysql.facts.privileges import escape_wildcards
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite, definers_in
 from hasteward_sql.mysql.facts.quoting import encoded, identifier, qualified
 from hasteward_sql.mysql.facts.scanner import (
@@ -156,17 +157,31 @@ def read_attachments(
         )
         for name in sorted(names & taken)
     ]
-    notes = []
     accounts = {PUBLIC} | {account_name(*pair) for pair in read_account_names(context, server)}
     if server.sees_accounts and server.sets_definers:
-        missing = {account_name(*definer) for definer in definers_in(triggers)} - accounts
-        notes += [f"triggers fail until their definer {name} is created" for name in sorted(missing)]
-    grants, grant_notes = _read_table_grants(server, source, table, accounts)
+        missing = {definer for definer in definers_in(triggers) if account_name(*definer) not in accounts}
+        lacks += [_lack_of_definer(definer, (live.name, table_name)) for definer in sorted(missing, key=str)]
+    grants, notes = _read_table_grants(server, source, table, accounts)
     if grants and not from_cluster:
         _, revoked = compare_accounts(context, server, grants, stale=())
-        grant_notes += revoked
+        notes += revoked
     statements = list(chain(*grants.values())) if from_cluster else []
-    return TableAttachments(triggers, grants=statements, notes=notes + grant_notes, lacks=lacks)
+    return TableAttachments(triggers, grants=statements, notes=notes, lacks=lacks)
+
+
+def _lack_of_definer(definer: tuple[str, str | None], table: TableName) -> Lack:
+    """Return the lack of a trigger's definer, with the SQL that creates it without a login."""
+    schema, name = table
+    user, host = definer
+    account = identifier(user) if host is None else f"{identifier(user)}@{identifier(host)}"
+    create = f"CREATE ROLE {account}" if host is None else f"CREATE USER {account} ACCOUNT LOCK"
+    rights = f"SELECT, INSERT, UPDATE, DELETE, EXECUTE, TRIGGER ON {identifier(escape_wildcards(schema))}.*"
+    return Lack(
+        LackKind.OBJECT,
+        f"definer {account_name(*definer)} of a trigger on {name} in {schema}",
+        "the account does not exist, so the writes that fire the trigger fail",
+        f"{create}; GRANT {rights} TO {account};",
+    )
 
 
 def _read_table_grants(
