@@ -27,7 +27,7 @@ def undo(data: UndoData, paint: Paint, *, has_triage: bool = True, can_undo: boo
         yield Hint("next: ", Suggestion("get kept", flags(data.cluster)))
         return
     elif not data.run:
-        yield "There is nothing to undo: no repair is unfinished, and there is no pre-restore copy."
+        yield "There is nothing to undo: no repair is unfinished, and no restore is left to undo."
     else:
         tries = "".join(f", and of its earlier try {run}" for run in data.tries)
         yield f"{paint.good('Undone')}: all changes of run {data.run}{tries}"
