@@ -82,7 +82,7 @@ class SimulatedRestore:
             gate = LaterLogsGate(
                 history.engine, history.context, history.cluster, history.repository, history.look
             )
-            gate.require_none(point, COMMAND)
+            gate.require_none(point, COMMAND, self.databases)
         return self._backup_alone(point)
 
     def choose_logs(self) -> Choice:

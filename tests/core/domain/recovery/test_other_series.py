@@ -128,3 +128,25 @@ def test_a_replacement_that_has_rows_hears_of_the_logs_when_it_has_to_name_a_bac
         f"restore {naming(base)}",
         f"to restore the newer data of the saved logs, up to {end}: restore {logs_of(base)}",
     ]
+
+
+def test_a_newer_backup_of_other_databases_is_not_offered_for_the_one_that_is_asked_for() -> None:
+    server = Server()
+    whole = dump(server, 1, WHOLE, "audit", "shop")
+    dump(server, 2, SHOP, "shop")
+
+    point = server.find(selected=AUDIT, required=("audit",))
+
+    assert (point.entry.snapshot, passed(point)) == (whole, [])
+
+
+def test_logs_that_no_backup_of_a_database_leads_to_are_not_offered_for_it() -> None:
+    server = Server()
+    dump(server, 1, AUDIT, "audit")
+    dump(server, 2, NO_AUDIT, "shop")
+    server.save_logs(2.5)
+
+    point = server.find(selected=AUDIT, required=("audit",))
+
+    assert (point.later_logs, passed(point)) == ((), [])
+    assert server.find(selected=SHOP, required=("shop",)).later_logs

@@ -20,6 +20,7 @@ from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotType, entries
 from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.snapshots.tags import selection_tag
 from hasteward.pipelines.logs.reading import open_piece
 from hasteward.pipelines.recover.hints import suggesting_alternatives
 from hasteward.pipelines.recover.run import RecoveryResult, recover
@@ -681,3 +682,53 @@ def test_an_unknown_id_leads_to_no_other_logs_if_there_was_no_break() -> None:
     with pytest.raises(Refused) as refusal:
         recover(started().history(), request, RecoveryOptions(RecoveryTarget(before="7")))
     assert "--before 7" not in refusal.value.hint
+
+
+def retag(site: LoggedToy, backup_id: str, **tags: str) -> None:
+    """Change the tags of a backup and its manifest, because the toy has only one database."""
+    run = site.snapshot(backup_id).tags.run
+    site.repository.listed[:] = [
+        replace(saved, tags=replace(saved.tags, **tags)) if saved.tags.run == run else saved
+        for saved in site.repository.listed
+    ]
+
+
+def with_second_job() -> LoggedToy:
+    """Return a server whose database audit is only in the backups of another job."""
+    site = LoggedToy()
+    retag(site, site.back_up(), selection=selection_tag(Selection(("audit",)).included))
+    site.back_up(selection=Selection(("box",)))
+    site.logs.write()
+    site.save(may_contain=("audit",))
+    site.world.approval.answer = False
+    return site
+
+
+def test_the_command_for_a_database_of_a_second_job_keeps_the_moment() -> None:
+    site = with_second_job()
+    moment = site.moment()
+    site.logs.write()
+
+    (audit,) = site.recover(moment).restore.passed_over
+
+    assert audit.line("restore").endswith(f"moment: restore --at '{format_moment(moment)}' --database audit")
+
+
+def test_a_database_that_is_recovered_by_name_is_not_called_missing() -> None:
+    site = with_second_job()
+
+    assert site.recover(options=RestoreOptions(databases=("audit",))).restore.passed_over == ()
+
+
+def test_a_backup_is_not_offered_for_a_database_that_only_the_saved_logs_have() -> None:
+    site = LoggedToy()
+    retag(site, site.back_up(), databases=selection_tag(("box",)))
+    site.logs.write()
+    site.save()
+    site.logs.replace()
+    request = RestoreParameters(options=RestoreOptions(databases=("new",)), command="restore")
+
+    with pytest.raises(Refused) as refusal:
+        restore(site.world.engine, site.world.context(), site.world.cluster, site.repository, request)
+
+    assert (refusal.value.code, "only the backup" in refusal.value.hint) == (NEWER_LOGS, False)

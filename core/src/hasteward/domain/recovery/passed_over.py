@@ -14,6 +14,7 @@ from itertools import takewhile
 from hasteward.domain.backups.history import by_selection, own_backups
 from hasteward.domain.moment import format_moment
 from hasteward.domain.recovery.backup_choice import incomplete_databases
+from hasteward.domain.recovery.other_series import common_part
 from hasteward.domain.recovery.request import PassedOver, Recipient
 from hasteward.domain.recovery.timeline import (
     DOUBT_PERIOD,
@@ -158,10 +159,12 @@ class PassedBackups:
         return self.timeline.is_carried_into(self.taken, self.timeline.backup_state(entry.snapshot))
 
     def _flaw_of(self, entry: SnapshotEntry, *, is_own: bool) -> PassedOver | None:
-        """Return why a newer backup is not taken, or None if it is for its branch or its server."""
+        """Return why a newer backup is not taken, or None if its branch, server or databases are others."""
         snapshot = entry.snapshot
         taken = self.taken.entry
         if entry.fork and (taken.fork is None or taken.fork.id != entry.fork.id):
+            return None
+        if common_part(self.wanted.selected, Selection.of(snapshot.selection)) is None:
             return None
         instead = f"so an older one is used: {describe_snapshot(taken.snapshot, self.now)}"
         if self.taken.chain:

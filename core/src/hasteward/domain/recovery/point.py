@@ -378,6 +378,10 @@ class _Search:
         end = self._timeline.end_of(chains[0])
         if end is None or end.chain is None or end.chain.precedes(snapshot):
             return None
+        wanted = common_part(self._wanted.selected, Selection.of(snapshot.selection)) or WHOLE
+        starts = (Selection.of(start.snapshot.selection) for _, start in end.chain.bases(self._matching))
+        if all(common_part(wanted, start) is None for start in starts):
+            return None  # Only other databases can be replayed.
         base = end.chain.base_of(snapshot)
         last = end.chain.last.range
         return None if base and base.position == (last.file, last.end) else end

@@ -99,6 +99,7 @@ class PassedOver:
     That is the `backup`, or the saved logs that continue it up to `logs_until`. `code` is that of the
     warning; what is `routine` is only a note. Accepting the id `gap`, if there is one, ends the warning.
     `databases` are set if only these are of interest, because the backup that is taken does not hold them.
+    `moment` are the flags of the user's moment, if a recovery of those databases can stop there too.
     """
 
     code: str
@@ -108,6 +109,7 @@ class PassedOver:
     routine: bool = False
     gap: str = ""
     databases: tuple[str, ...] = ()
+    moment: str = ""
 
     @property
     def time(self) -> datetime:
@@ -116,13 +118,17 @@ class PassedOver:
 
     def command(self, restore: str) -> str:
         """Return the user's command `restore` with the flags that take this data."""
+        if self.moment:
+            return with_flags(restore, self.moment, database=self.databases)
         at = LATEST if self.logs_until else None
         return with_flags(restore, database=self.databases, at=at, snapshot=self.backup.short_id)
 
     def line(self, restore: str, repository: Sequence[str] = ()) -> str:
         """Return the reason, the time and the command as one line. `repository` are flags for that."""
         data = f"snapshot {describe_snapshot(self.backup)}"
-        if self.logs_until:
+        if self.moment:
+            data = "the same moment"
+        elif self.logs_until:
             data = f"the saved logs up to {format_moment(self.logs_until)}"
         text = Hint(f"{self.reason}; for {data}: ", self.command(restore))
         if self.gap:

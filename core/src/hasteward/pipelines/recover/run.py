@@ -6,7 +6,7 @@ repairs go on meanwhile.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -246,18 +246,26 @@ class _Recovery:
                 )
             )
 
+    def _still_passed_over(self, planned: PlannedRecovery) -> Iterator[PassedOver]:
+        """Yield what the recovery passes over, now that the engine has chosen its backup and its logs."""
+        has_own_logs = planned.saved_until is None
+        for data in self._route.point.passed_over:
+            if not data.databases:
+                # The server's own logs reach the present, so no backup of that server has more.
+                if not has_own_logs or data.code in OF_OTHER_HISTORY:
+                    yield data
+                continue
+            is_dumped = set(data.databases) <= set(self._asked.selection.databases)
+            if is_dumped or (has_own_logs and data.routine):
+                continue
+            reaches_moment = has_own_logs or (data.logs_until and not self._asked.target.latest)
+            yield replace(data, moment=target_flags(self._asked)) if reaches_moment else data
+
     def _report_choice(self, planned: PlannedRecovery) -> list[str]:
         """Warn of what the restore passes over or leaves out, and return the lines for the plan."""
         reporter = self._history.context.reporter
         point = self._route.point
-        self.passed_over = point.passed_over
-        if planned.saved_until is None:
-            # The server's own logs reach the present, so no backup of that server has more.
-            self.passed_over = tuple(
-                data
-                for data in point.passed_over
-                if data.code in OF_OTHER_HISTORY or (data.databases and not data.routine)
-            )
+        self.passed_over = tuple(self._still_passed_over(planned))
         lines = list(report_passed_over(reporter, self.passed_over, self._request))
         for warning in point.warnings:
             reporter.emit(warning)

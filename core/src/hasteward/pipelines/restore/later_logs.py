@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.moment import format_moment
+from hasteward.domain.recovery.current_series import databases_in
 from hasteward.domain.recovery.passed_over import NEWER_LOGS
 from hasteward.domain.recovery.request import LATEST, LaterLogs, RecoveryPoint
 from hasteward.domain.recovery.survival import is_saved_server
@@ -38,11 +40,12 @@ class LaterLogsGate:
     repository: Repository
     look: Identity | None
 
-    def require_none(self, point: RecoveryPoint, command: str) -> None:
+    def require_none(self, point: RecoveryPoint, command: str, databases: Sequence[str]) -> None:
         """Raise Refused if the cluster could get more from the saved logs than from the backup.
 
         Once an application writes to the restored backup, nobody can merge the two any more. ``--force``
-        does not override this, because it may have been given for another reason. `command` is the user's.
+        does not override this, because it may have been given for another reason. `command` is the user's,
+        and `databases` are those that it names.
         """
         for logs in point.later_logs:
             chain = logs.end.chain
@@ -53,11 +56,13 @@ class LaterLogsGate:
                     hint=Hint(
                         f"to restore the data up to {format_moment(chain.until)}: ",
                         with_flags(command, at=LATEST, snapshot=logs.end.entry.snapshot.short_id),
-                        "\nto restore only the backup, without these commits: ",
-                        with_flags(command, snapshot=backup.short_id),
                     ),
                     code=NEWER_LOGS,
                 )
+                held = databases_in(point.entry)
+                if held is None or set(databases) <= set(held):
+                    purpose = "to restore only the backup, without these commits: "
+                    refusal.add_hint(Hint(purpose, with_flags(command, snapshot=backup.short_id)))
                 # Both commands name a snapshot, and so would not say what else is passed over.
                 for data in point.passed_over:
                     if not data.routine:

@@ -278,7 +278,7 @@ class _RestoreRun:
             from hasteward.pipelines.restore.later_logs import LaterLogsGate
 
             gate = LaterLogsGate(self.engine, context, self.cluster, self.repository, self.look)
-            gate.require_none(point, request.command)
+            gate.require_none(point, request.command, options.databases)
         self._report(point)
         if not self.by_id:
             self._check_size(point.entry)
