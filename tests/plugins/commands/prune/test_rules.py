@@ -199,6 +199,13 @@ def test_snapshots_without_identity_age_with_the_next_cluster() -> None:
     assert set(kept(*other, *new, *old, last=2)) == {"a", "d", "b", "c", "x"}
 
 
+def test_the_last_backup_that_does_not_identify_its_machine_ages_out() -> None:
+    new = [one("a", 0 * DAY, whose={"machine": "1"}), one("b", DAY, whose={"machine": "1"})]
+
+    assert set(kept(*new, one("x", 9 * DAY, drill="verified"), one("y", 8 * DAY), last=2)) == {"a", "b", "x"}
+    assert set(kept(*new, one("x", 9 * DAY), last=2)) == {"a", "b"}
+
+
 def test_the_newest_proven_and_verified_stay_whatever_the_policy_says() -> None:
     found = [
         one("a", 0 * DAY, proven=False),

@@ -111,6 +111,19 @@ def test_a_job_lowers_only_the_retention_of_its_own_host(
     assert len(done.data["jobs"][0]["answer"]["data"]["kept"]) == kept
 
 
+def test_a_machine_of_the_same_name_keeps_its_own_retention(cli: Any, tmp_path: Path) -> None:
+    for day, last in enumerate([4] * 5 + [1] * 3, -900):
+        tags = {"host": os.uname().nodename, "schedule_name": "backup/box", "identity": f"machine={last}"}
+        snapshot, manifest = backup(day, **tags)
+        job = {"keep_last": last, "keep_daily": 0, "keep_weekly": 0, "keep_monthly": 0}
+        cli.repository.listed += [snapshot, manifest]
+        cli.repository.files[manifest.id] = manifest_file(snapshot, saved({"jobs": {"prune": job}}))
+
+    done = run(cli, tmp_path, BOX + "keep_last = 1\njobs.prune = {}", "run", "prune")
+
+    assert len(done.data["jobs"][0]["answer"]["data"]["kept"]) == 4 + 1
+
+
 def test_a_saved_retention_that_cannot_be_read_stops_the_prune(cli: Any, tmp_path: Path) -> None:
     store(cli, "web", 4, "many")
 

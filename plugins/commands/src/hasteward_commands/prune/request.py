@@ -376,7 +376,7 @@ class PruneRequest:
         given = {key_of(entry.snapshot): self.policy for entry in backups}
         policies = from_policies.policies if from_policies else given
         raised = widened_by(policies, configured, self.by_hand.rules if self.by_hand else (), run.begun)
-        return raised if raised.sources else from_policies
+        return raised if raised.sources or raised.namesakes else from_policies
 
     def _decide(
         self,

@@ -13,6 +13,7 @@ from hasteward.app.permissions import connect
 from hasteward.app.threads import call_with_timeout
 from hasteward.domain.backups.retention_policy import ConfiguredRetention
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
+from hasteward.domain.hosts.machine import is_of_machine
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.tags import tag_text
 from hasteward.domain.suggestion import Hint
@@ -21,11 +22,12 @@ from hasteward.ports.kubernetes import NO_KUBERNETES
 from hasteward_commands.prune.retentions import (
     POLICY_PLUGINS,
     ClusterKey,
+    NamesakeRetention,
     cluster_key,
     find_clusters,
     key_of,
 )
-from hasteward_commands.prune.saved_retention import current_backups, saved_retentions
+from hasteward_commands.prune.saved_retention import current_backups, namesakes, saved_retentions
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -71,9 +73,16 @@ class RetentionSources:
         for entry in backups:
             by_cluster[key_of(entry.snapshot)].append(entry)
         for cluster_backups in by_cluster.values():
-            for entry in current_backups(cluster_backups):
-                if entry.snapshot.tags.schedule_name != _BY_OPERATOR and not self._is_own(entry.snapshot):
-                    yield from self._saved_with(run, repository, entry, snapshot_type)
+            newest = [entry for entry in current_backups(cluster_backups) if not self._is_own(entry.snapshot)]
+            for entry in newest:
+                yield from self._saved_with(run, repository, entry, snapshot_type)
+            for identities, own_backups in namesakes(cluster_backups):
+                for entry in current_backups(own_backups):
+                    # Another machine may have the very name of this one.
+                    is_known = self._is_own(entry.snapshot) and not is_of_machine(entry.snapshot.identifiers)
+                    if not (is_known or entry in newest):
+                        for saved in self._saved_with(run, repository, entry, snapshot_type):
+                            yield NamesakeRetention(saved.source, saved.policy, saved.clusters, identities)
 
     def declared(self, run: Execution, backups: Sequence[Snapshot]) -> Iterator[ConfiguredRetention]:
         """Yield the retentions that plugins know for the clusters of `backups`, such as BackupPolicies.
@@ -107,6 +116,8 @@ class RetentionSources:
         self, run: Execution, repository: Repository, entry: SnapshotEntry, snapshot_type: str
     ) -> list[ConfiguredRetention]:
         backup = entry.snapshot
+        if backup.tags.schedule_name == _BY_OPERATOR:
+            return []
         what = f"retention that is saved with backup {backup.short_id} of {backup.cluster}"
         try:
             saved = read_manifest(repository, entry).configuration

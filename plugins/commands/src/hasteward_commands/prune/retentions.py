@@ -43,13 +43,22 @@ def cluster_key(cluster: ClusterRef) -> ClusterKey:
 
 
 @dataclass(frozen=True, slots=True)
+class NamesakeRetention(ConfiguredRetention):
+    """The retention of one of several clusters under one name, whose backups have these `identities`."""
+
+    identities: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True, slots=True)
 class Retentions:
     """The retention policies by cluster. Snapshots of other clusters are not pruned. `sources` are the jobs
-    and BackupPolicies that the prune has taken rules from.
+    and BackupPolicies that the prune has taken rules from. `namesakes` has the policies that keep more of the
+    backups with certain identity tags.
     """
 
     policies: Mapping[ClusterKey, Policy]
     sources: Mapping[ClusterKey, tuple[str, ...]] = field(default_factory=dict)
+    namesakes: Mapping[tuple[ClusterKey, frozenset[str]], Policy] = field(default_factory=dict)
 
     def covers(self, snapshot: Snapshot) -> bool:
         """Return whether there is a policy for the snapshot's cluster."""
@@ -62,7 +71,15 @@ class Retentions:
             by_cluster[key_of(entry.snapshot)].append(entry)
         decisions = []
         for key, cluster_backups in by_cluster.items():
-            decisions += decide(cluster_backups, self.policies[key], now)
+            own = {tags: policy for (name, tags), policy in self.namesakes.items() if name == key}
+            others = frozenset(entry.snapshot.tags.identity for entry in cluster_backups).difference(*own)
+            for identities, policy in (own | {others: self.policies[key]}).items():
+                # Each policy sees all backups, because pins and gaps reach from one cluster to its successor.
+                decisions += [
+                    decision
+                    for decision in decide(cluster_backups, policy, now)
+                    if decision.entries[0].snapshot.tags.identity in identities
+                ]
         return sorted(decisions, key=lambda decision: decision.entries[0].snapshot.time, reverse=True)
 
 
@@ -79,7 +96,11 @@ def widened_by(
     """
     widest = dict(policies)
     sources: dict[ClusterKey, tuple[str, ...]] = {}
+    of_namesakes = []
     for retention in configured:
+        if isinstance(retention, NamesakeRetention):
+            of_namesakes.append(retention)
+            continue
         named = {cluster_key(cluster) for cluster in retention.clusters}
         keys = widest.keys() & named if named else set(widest)
         for key in keys:
@@ -87,7 +108,13 @@ def widened_by(
             if wider != widest[key]:
                 widest[key] = wider
                 sources[key] = (*sources.get(key, ()), retention.source)
-    return Retentions(widest, sources)
+    namesakes: dict[tuple[ClusterKey, frozenset[str]], Policy] = {}
+    for retention in of_namesakes:
+        for key in widest.keys() & set(map(cluster_key, retention.clusters)):
+            policy = namesakes.get((key, retention.identities), widest[key])
+            if (wider := widen_policy(policy, retention.policy, rules, now)) != policy:
+                namesakes[key, retention.identities] = wider
+    return Retentions(widest, sources, namesakes)
 
 
 def read_retentions(run: Execution, search: Search) -> Retentions:

@@ -36,6 +36,7 @@ from typing import NamedTuple
 from hasteward.domain import zone
 from hasteward.domain.backups.history import needed_for_gaps
 from hasteward.domain.backups.retention_policy import Policy, subtract_duration
+from hasteward.domain.hosts.machine import is_of_machine
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN
 from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW
@@ -375,11 +376,19 @@ def _histories(jobs: Sequence[_BackupJob]) -> Iterator[list[_BackupJob]]:
         yield [job for job in jobs if job.best.tags.identity in identities]
 
 
-def _by_cluster(jobs: Iterable[_BackupJob]) -> Iterable[list[_BackupJob]]:
-    """Group the jobs by the identity of their cluster, keeping their order."""
+def _by_cluster(jobs: Sequence[_BackupJob]) -> Iterable[list[_BackupJob]]:
+    """Group the jobs by the identity of their cluster, keeping their order.
+
+    A host's backups of directories that do not identify it count with its first that do.
+    """
+    machines = {
+        job.best.tags.host: job.best.tags.identity
+        for job in sorted(jobs, key=lambda job: job.best.time, reverse=True)
+        if is_of_machine(job.best.identifiers)
+    }
     clusters: dict[str, list[_BackupJob]] = defaultdict(list)
     for job in jobs:
-        clusters[job.best.tags.identity].append(job)
+        clusters[job.best.tags.identity or machines.get(job.best.tags.host, "")].append(job)
     return clusters.values()
 
 

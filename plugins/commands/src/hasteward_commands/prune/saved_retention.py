@@ -9,6 +9,7 @@ from typing import Any
 from hasteward.domain.backups.retention_policy import ConfiguredRetention, Policy
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType
+from hasteward.domain.snapshots.series import lineages
 from hasteward.domain.snapshots.tags import tag_text
 
 #: the setting of each field of `Policy`
@@ -40,6 +41,21 @@ def current_backups(backups: Sequence[SnapshotEntry]) -> list[SnapshotEntry]:
         if tags.reason != "escrow":
             by_hand.setdefault(tags.host, entry)
     return [*list(by_hand.values())[:_MAX_BY_HAND], *by_job]
+
+
+def namesakes(backups: Sequence[SnapshotEntry]) -> Iterator[tuple[frozenset[str], list[SnapshotEntry]]]:
+    """If several clusters have these backups under one name, yield the identity tags and backups of each.
+
+    A cluster with a single backup is left out, because every retention keeps that.
+    """
+    clusters = lineages(
+        sorted((entry.snapshot.time.timestamp(), entry.snapshot.tags.identity) for entry in backups),
+        for_removal=True,
+    )
+    for identities in clusters if len(clusters) > 1 else ():
+        own = [entry for entry in backups if entry.snapshot.tags.identity in identities]
+        if len(own) > 1:
+            yield frozenset(identities), own
 
 
 def saved_retentions(
