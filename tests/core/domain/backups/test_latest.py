@@ -91,6 +91,12 @@ def test_old_snapshots_without_identity_go_by_their_name() -> None:
     assert number(chosen(entries("", "", "system=2"), "", SILENT)) == 1
 
 
+def test_a_new_machine_does_not_fall_back_to_old_snapshots_of_the_one_that_it_replaces() -> None:
+    assert number(chosen(entries("", "machine=1"), "machine=2", FULL)) is None
+    assert number(chosen(entries("", "machine=1"), "machine=2", EMPTY)) == 1
+    assert number(chosen(entries("", ""), "machine=2", FULL)) == 1
+
+
 def test_incomparable_identities_do_not_match() -> None:
     assert match_identity({"a": "1"}, {"b": "1"}) is IdentityMatch.UNKNOWN
     assert match_identity({}, {}) is IdentityMatch.UNKNOWN

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from hasteward.domain.hosts.machine import is_of_machine
 from hasteward.domain.reading import Unread
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, match_identity
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, newest_proven
@@ -40,7 +41,8 @@ def latest(
     1. the cluster's own snapshots;
     2. those of the servers that its data has come from (the identifiers in `origins`);
     3. all snapshots under the name, if the server has no user data or with `force`;
-    4. snapshots whose identifiers are missing or cannot be compared.
+    4. snapshots whose identifiers are missing or cannot be compared, unless their host has since turned out
+       to be another machine.
 
     Returns None if no proven snapshot matches `wanted`.
     """
@@ -59,6 +61,8 @@ def latest(
     newest_match = match_identity(cluster.identifiers, newest.snapshot.identifiers)
     if cluster.empty or force:
         return Latest(newest, newest_match, newest)
+    if newest_match is IdentityMatch.OTHER and is_of_machine(newest.snapshot.identifiers):
+        entries = [entry for entry in entries if entry.snapshot.tags.host != newest.snapshot.tags.host]
     unidentified = newest_proven([entry for entry in entries if not entry.snapshot.identifiers], *wanted)
     if unidentified:
         return Latest(unidentified, IdentityMatch.UNKNOWN, newest)
