@@ -869,6 +869,16 @@ def test_a_login_that_lists_more_than_it_reads_saves_the_rest(server: Mongo, kee
     assert (app.restore("shop").lacks, server.content()) == ((), saved)
 
 
+def test_a_view_that_keeps_admin_out_of_the_backup_is_a_gap(server: Mongo, keeper: Steward) -> None:
+    admin = server.client.admin
+    admin.command("create", "recent", viewOn="orders", pipeline=[])
+    try:
+        assert list(keeper.gaps()) == [("dump.excluded", "admin")]
+    finally:
+        admin.recent.drop()
+        admin["system.views"].drop()
+
+
 def test_collections_in_admin_come_back_but_those_of_a_backup_agent_stay(
     server: Mongo, keeper: Steward
 ) -> None:

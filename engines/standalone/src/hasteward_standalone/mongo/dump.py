@@ -53,6 +53,12 @@ _NO_REPLICA_SET = re.compile(r"oplog.*no documents|--oplog.*mongos")
 _NO_RIGHT = re.compile(r"oplog.*not authorized")
 _READ_TWICE = "the data may be read twice, to notice writes during the dump"
 _NOT_OF_USERS = {"admin", JOURNAL.database}
+#: It exists once ``admin`` has had a view. mongodump counts it, which not even the role root may.
+_ADMIN_VIEWS = "admin.system.views"
+_ALLOW_ADMIN_VIEWS = (
+    'grant it this role too: db.getSiblingDB("admin").createRole({"role": "readViews", "roles": [],'
+    ' "privileges": [{"resource": {"db": "admin", "collection": "system.views"}, "actions": ["find"]}]})'
+)
 #: From this size on, asking the server twice for its commits takes less time than a second read.
 LARGE_BYTES = 512 * MIB
 #: a database that no server has
@@ -81,7 +87,8 @@ def dump(
         )
     steps = tuple(Step(f"dump database {name}") for name in databases)
     title = f"dump {cluster} from MongoDB {listing.version} in {client}"
-    _warn_of_restrictions(context, client, listing, selection, cause)
+    has_admin_views = "admin" in denied and _ADMIN_VIEWS in client.denial(context, "admin")
+    _warn_of_restrictions(context, client, listing, selection, cause, has_admin_views=has_admin_views)
     archiver = Archiver(context, client, listing, selection)
     with_oplog = "with the oplog: all databases are consistent with each other"
     notes = [with_oplog if listing.has_oplog else f"{cause.text}: {_READ_TWICE}"]
@@ -108,32 +115,54 @@ def dump(
             hint="wait until it has ended, and run the same command again",
             code="lock.held",
         )
-    _report_unread_databases(context, client, options, proof, denied)
+    _report_unread_databases(context, client, options, proof, denied, has_admin_views=has_admin_views)
     return proof
 
 
 def _report_unread_databases(
-    context: EngineContext, client: Client, options: DumpOptions, proof: DumpProof, denied: Collection[str]
+    context: EngineContext,
+    client: Client,
+    options: DumpOptions,
+    proof: DumpProof,
+    denied: Collection[str],
+    *,
+    has_admin_views: bool,
 ) -> None:
     """Report a gap for each database that is `denied` to this login, or hidden since the last backup.
 
-    Users, roles and our journal are no gap: few logins without the role ``backup`` can read them.
+    Users, roles and our journal are no gap: few logins without the role ``backup`` can read them. But if
+    only its views keep ``admin`` from a login, nobody has chosen to go without it.
     """
+    no_gap = _NOT_OF_USERS - {"admin"} if has_admin_views else _NOT_OF_USERS
     expected = options.expected() if client.user or client.auth_database else ()
-    for name in sorted({*expected, *({*denied} - _NOT_OF_USERS)} - proof.catalog["databases"].keys()):
+    for name in sorted({*expected, *({*denied} - no_gap)} - proof.catalog["databases"].keys()):
         if options.selection.holds(name) and client.is_hidden(context, name):
             text = f"database {name} is not in the backup: this login may not read all of it"
             hint = or_without_database(f"grant the role backup, or the role read on {name}", name)
+            if name == "admin" and has_admin_views:
+                text = (
+                    "database admin, with the users and roles, is not in the backup:"
+                    f" this login may not read {_ADMIN_VIEWS}"
+                )
+                hint = _ALLOW_ADMIN_VIEWS
             context.reporter.emit(Gap("dump.excluded", text, name, missing=True, database=name, hint=hint))
 
 
 def _warn_of_restrictions(
-    context: EngineContext, client: Client, listing: Prelude, selection: Selection, cause: Cause
+    context: EngineContext,
+    client: Client,
+    listing: Prelude,
+    selection: Selection,
+    cause: Cause,
+    *,
+    has_admin_views: bool,
 ) -> None:
     """Warn if the login cannot read the oplog, or if the server may hide selected databases from it.
 
     The server does not tell such a login whether it has other databases, so that is no gap.
     """
+    if has_admin_views and selection.holds("admin"):
+        return  # That is a gap, and the role backup would not help.
     user = client.user or "this login"
     is_anonymous = not (client.user or client.auth_database)
     sees_all = is_anonymous or not ACCOUNTS.isdisjoint(listing.names)

@@ -200,13 +200,17 @@ class Client:
 
         A server may list only what the login can read. Asked by name, it denies access to a hidden database.
         """
+        return bool(self.denial(context, database))
+
+    def denial(self, context: EngineContext, database: str) -> str:
+        """Return the error with which the server denies this login a dump of the database, or ""."""
         try:
             self.prelude(context, f"--db={database}")
         except RunFailed as error:
             if not _DENIED.search(error.message):
                 raise
-            return True
-        return False
+            return error.message
+        return ""
 
     def prelude(self, context: EngineContext, *options: str) -> Prelude:
         """Start a dump with these options, and stop it after its list of collections."""
