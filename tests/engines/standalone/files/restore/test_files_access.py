@@ -14,7 +14,7 @@ import pytest
 from hasteward import HostRef, InvalidInput, LackKind, Refused
 from hasteward_standalone.files.collect.parents import Permissions
 from hasteward_standalone.files.dump import access
-from hasteward_standalone.files.restore.privacy import lost_barriers
+from hasteward_standalone.files.restore.privacy import creation_hint, lost_barriers, opened_parent_error
 
 from tests.engines.standalone.files.restore.test_files_new_host import acl_of
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures
@@ -210,3 +210,25 @@ def test_a_pipe_that_does_not_reach_another_machine_is_a_lack(walked: Any, site:
     walked.restore()
 
     assert [lack.name for lack in walked.approval.plans[-1].lacks] == [f"pipe or device {site}/pipe"]
+
+
+def test_the_printed_commands_set_the_acl_and_do_not_give_its_mask_to_the_group() -> None:
+    plain = Permissions("/home", 0o750, 5001, 5001)
+    with_acl = plain._replace(mode=0o770, acl=acl_of({5002: 5}).hex())
+
+    created = creation_hint("/home/site", [with_acl], [])
+
+    assert "install -d -m 700 " in created
+    assert ",u:5002:r-x," in created
+    assert "setfacl --set u::rwx,g::-,o::- /home" in opened_parent_error("/home/site", plain, [with_acl]).hint
+
+
+def test_the_data_behind_a_link_is_lacking_after_a_whole_restore(
+    either: Any, site: Path, tmp_path: Path
+) -> None:
+    write(tmp_path / "outside", {"data": "1"})
+    write(site, {"page": "1"})
+    (site / "uploads").symlink_to(tmp_path / "outside")
+    either.backup()
+
+    assert [lack.kind for lack in either.restore().lacks] == [LackKind.GAP]

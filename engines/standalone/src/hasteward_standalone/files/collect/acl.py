@@ -15,6 +15,7 @@ _HEADER_BYTES = 4
 _ENTRY = struct.Struct("<HHI")
 _USER_TAG, _OWN_GROUP_TAG, _GROUP_TAG = 0x02, 0x04, 0x08
 _KIND_OF_TAG = {_USER_TAG: USER, _GROUP_TAG: GROUP}
+_LETTER_OF_TAG = {0x01: "u", _USER_TAG: "u", _OWN_GROUP_TAG: "g", _GROUP_TAG: "g", 0x10: "m", 0x20: "o"}
 #: In a tar, an ACL is text. tar looks up an entry by itself if that has a name instead of a number.
 TAR_ACLS = ("SCHILY.acl.access", "SCHILY.acl.default")
 NUMBERED_ENTRY = re.compile(rf"\b({USER}|{GROUP}):(\d+):")
@@ -50,6 +51,15 @@ def entering_by_acl(acl: bytes, gid: int) -> dict[Account, bool]:
             account = (GROUP, gid) if tag == _OWN_GROUP_TAG else (_KIND_OF_TAG[tag], number)
             entering[account] = entering.get(account, False) or bool(permissions & os.X_OK)
     return entering
+
+
+def acl_text(acl: bytes) -> str:
+    """Return a binary POSIX ACL as ``setfacl --set`` takes it."""
+    entries = []
+    for tag, permissions, number in _ENTRY.iter_unpack(acl[_HEADER_BYTES:]):
+        rights = "".join(letter if permissions & 4 >> bit else "-" for bit, letter in enumerate("rwx"))
+        entries.append(f"{_LETTER_OF_TAG[tag]}:{number if tag in _KIND_OF_TAG else ''}:{rights}")
+    return ",".join(entries)
 
 
 def renumbered_acl(acl: bytes, new_ids: Mapping[tuple[str, int], int]) -> bytes:

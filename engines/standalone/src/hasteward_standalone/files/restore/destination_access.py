@@ -94,7 +94,7 @@ def plan_access(
         is_in_use = is_in_place and (has_files or is_container_storage(path))
         if is_in_use and lost_barriers(barriers, live_top, [user, *owners]):
             if not force:
-                raise opened_parent_error(path, barriers[0])
+                raise opened_parent_error(path, barriers[0], found[path])
             continue
         access.closings[path] = closing_for(barriers, top, each_file=keeps_mode and not is_absent)
     return access

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from hasteward import Refused, RunFailed
-from hasteward_standalone.files.collect.acl import ACL_ATTRIBUTES, entering_by_acl
+from hasteward_standalone.files.collect.acl import ACL_ATTRIBUTES, acl_text, entering_by_acl
 from hasteward_standalone.files.collect.owners import GROUP, USER, Account
 from hasteward_standalone.files.collect.parents import UNREAD_ACL, Permissions, from_top
 from hasteward_standalone.files.collect.shell import PREFIX
@@ -93,14 +93,18 @@ def closing_for(barriers: Sequence[Permissions], top: Permissions | None, *, eac
     return Closing("o=" if keeps_group else "go=", each_file, reason)
 
 
-def opened_parent_error(path: str, barrier: Permissions) -> Refused:
+def opened_parent_error(path: str, barrier: Permissions, live: Sequence[Permissions]) -> Refused:
     """Return the refusal to restore into a directory that is in use, and that closing could break."""
     quoted = shlex.quote(barrier.path)
+    commands = [f"chown {barrier.uid}:{barrier.gid} {quoted}"]
+    if any(directory.acl for directory in live if directory.path == barrier.path):
+        commands.append(f"setfacl --set u::rwx,g::-,o::- {quoted}")
+    commands += [f"chmod {_mode_without_acl(barrier):o} {quoted}", *_acl_commands([barrier])]
     return Refused(
         f"more users could read the files in {path} than at the time of the backup, when {barrier.path} had"
         f" the mode {barrier.mode:o} and the owner {barrier.uid}:{barrier.gid}"
         + (", with an ACL" if barrier.acl else ""),
-        hint=f"close it again: chown {barrier.uid}:{barrier.gid} {quoted} && chmod {barrier.mode:o} {quoted}",
+        hint=f"close it again: {' && '.join(commands)}",
         code="restore.files",
     ).forcible()
 
@@ -108,12 +112,32 @@ def opened_parent_error(path: str, barrier: Permissions) -> Refused:
 def creation_hint(path: str, saved: Sequence[Permissions], live: Sequence[Permissions]) -> str:
     """Return the advice to create the missing directory `path`, with its parents as they were."""
     present = {directory.path for directory in live}
+    missing = [parent for parent in saved if parent.path in from_top(path) and parent.path not in present]
     commands = [
-        f"install -d -m {parent.mode:o} -o {parent.uid} -g {parent.gid} {shlex.quote(parent.path)}"
-        for parent in saved
-        if parent.path in from_top(path) and parent.path not in present
+        f"install -d -m {_mode_without_acl(parent):o} -o {parent.uid} -g {parent.gid} "
+        + shlex.quote(parent.path)
+        for parent in missing
     ]
+    commands += _acl_commands(missing)  # last, because setfacl may not be installed
     return f"create it, empty: {' && '.join(commands)}" if commands else "create it, empty"
+
+
+def _mode_without_acl(directory: Permissions) -> int:
+    """Return a mode that lets nobody new in. With an ACL, the group's bits are only its mask."""
+    return _without_group(directory.mode) if directory.acl else directory.mode
+
+
+def _without_group(mode: int) -> int:
+    """Return a mode in which the group has no more rights than others."""
+    return mode & (~stat.S_IRWXG | (mode & stat.S_IRWXO) << 3)
+
+
+def _acl_commands(directories: Sequence[Permissions]) -> list[str]:
+    return [
+        f"setfacl --set {acl_text(bytes.fromhex(directory.acl))} {shlex.quote(directory.path)}"
+        for directory in directories
+        if directory.acl not in {"", UNREAD_ACL}
+    ]
 
 
 def missing_parents(path: str, saved: Sequence[Permissions]) -> Iterator[Permissions]:
@@ -157,5 +181,5 @@ def _set_permissions(descriptor: int, saved: Permissions) -> None:
                 with contextlib.suppress(OSError, AttributeError):  # none was inherited, or this is not Linux
                     os.removexattr(descriptor, name)
     except (OSError, ValueError):  # ValueError is for `UNREAD_ACL`
-        mode &= ~stat.S_IRWXG | (mode & stat.S_IRWXO) << 3
+        mode = _without_group(mode)
     os.fchmod(descriptor, mode)

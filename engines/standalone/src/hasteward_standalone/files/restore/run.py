@@ -131,19 +131,19 @@ def restore(
         )
         if wanted.include or not include:
             targets.append(DirectoryTarget(folder, site.folders[path], wanted, site.staying[path]))
-    states = {
-        target.path: _check_target(context, where, saved, target, force=options.force) for target in targets
-    }
-    stage = Stage(context, where, tar, saved, Ownership())
-    access = DestinationAccess()
+    ownership = Ownership()
     if not is_test:
         ownership = Ownership.read(
             context, where, saved, into, by_name=ownership_by_name, by_id=ownership_by_id
         )
+    stage = Stage(context, where, tar, saved, ownership)
+    states = {target.path: _check_target(stage, target, force=options.force) for target in targets}
+    access = DestinationAccess()
+    if not is_test:
         access = plan_access(
             context, where, saved, targets, states=states, ownership=ownership, force=options.explicit_force
         )
-        stage = replace(stage, ownership=ownership, closings=access.closings, lost=LostAttributes())
+        stage = replace(stage, closings=access.closings, lost=LostAttributes())
     old = site.free_name(context.run.job)
     work = _Restore(stage, site, targets, states, options, include, exclude, old, access)
     title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster}, {where}"
@@ -314,7 +314,12 @@ class _Restore:
         )
 
     def _saved_paths(self, arranged: Sequence[StagedDirectory]) -> tuple[str, ...]:
-        """Return what was restored, by its paths in the backup: directories, or what `include` matches."""
+        """Return what was restored, by its paths in the backup: directories, or what `include` matches.
+
+        That is nothing if all of the backup was restored, so that a gap outside its directories counts too.
+        """
+        if not self.include and len(self.targets) == len(self.stage.saved.sizes):
+            return ()
         incoming = {files.parts.folder: files.incoming for files in arranged}
         paths = []
         for target in self.targets:
@@ -416,13 +421,12 @@ def _check_names(saved: DirectoryBackup, options: RestoreOptions, folders: Seque
         )
 
 
-def _check_target(
-    context: EngineContext, where: Place, saved: DirectoryBackup, target: DirectoryTarget, *, force: bool
-) -> str:
+def _check_target(stage: Stage, target: DirectoryTarget, *, force: bool) -> str:
     """Raise if the destination cannot take the files: missing, in a repository, not empty, or too small.
 
     Return its state: ``absent``, ``empty``, ``swapping``, or "" if it has entries.
     """
+    context, where, saved = stage.context, stage.where, stage.saved
     path = target.path
     # `target.folder` is the saved path, which differs from the destination with --into.
     elsewhere = target.path != target.folder
@@ -438,7 +442,10 @@ def _check_target(
     # Only a full restore on this machine creates a missing directory. In a container, it would be created
     # outside any volume, and be lost with the container.
     if original_is_missing and (target.wanted.include or not is_here(where)):
-        parents = saved_permissions(saved, target.folder) or ()
+        parents = [
+            stage.ownership.renumbered(path, parent)
+            for parent in saved_permissions(saved, target.folder) or ()
+        ]
         hint = creation_hint(path, parents, read_permissions(context, where, [path])[path])
         raise InvalidInput(f"there is no directory {path} in {where}", hint=hint, code="files.absent")
     repository = repository_above(context, where, path) if elsewhere else ""
