@@ -135,6 +135,7 @@ def check_cron_after_undo(context: EngineContext, login: Login, databases: Itera
         try:
             has_jobs = query(context, login, _HAS_CRON, database=name)
             if has_jobs and (line := _why_cron_is_off(context, login, name)):
+                #: The undo has ended pg_cron's scheduler, so no job runs until the server is restarted.
                 context.reporter.emit(Warned("undo.jobs_off", line))
         except RunFailed as error:
             _warn_unchecked(context, name, error)
