@@ -123,3 +123,9 @@ def test_no_restore_replaces_a_row() -> None:
         {"include_path": ("/srv/a\\[1]",)},
     ]
     assert list(partial_restores([])) == []
+
+
+def test_a_directory_that_has_gone_is_restored_as_a_whole() -> None:
+    losses = tuple(LostData("file", "/srv", name, 9000, None) for name in ("/srv/img/", "/srv/img/a"))
+
+    assert list(partial_restores(losses)) == [({"include_path": ("/srv/img",)}, losses)]

@@ -179,8 +179,16 @@ def partial_restores(losses: Sequence[LostData]) -> Iterator[PartialRestore]:
     for name in dict.fromkeys(loss.container for loss in by_kind[DataKind.COLLECTION]):
         collections = tuple(loss for loss in by_kind[DataKind.COLLECTION] if loss.container == name)
         yield PartialRestore({"database": (name,), "as": name + _COPY_SUFFIX}, collections)
-    files = by_kind[DataKind.FILE]
+    yield from _file_restores(by_kind[DataKind.FILE])
+
+
+def _file_restores(losses: Sequence[LostData]) -> Iterator[PartialRestore]:
+    """Yield the restores of lost files. A directory, whose name ends with a slash, stands for its files."""
+    directories = tuple(loss.name for loss in losses if loss.name.endswith("/"))
+    files = [loss for loss in losses if loss.name.endswith("/") or not loss.name.startswith(directories)]
     for start in range(0, len(files), _FILES_IN_COMMAND):
         some = tuple(files[start : start + _FILES_IN_COMMAND])
-        patterns = tuple(re.sub(r"([\\*?\[])", r"\\\1", file.name) for file in some)
-        yield PartialRestore({"include_path": patterns}, some)
+        patterns = tuple(re.sub(r"([\\*?\[])", r"\\\1", file.name.rstrip("/")) for file in some)
+        named = tuple(file.name for file in some if file.name.endswith("/"))
+        inside = (loss for loss in losses if loss.name.startswith(named) and loss.name not in named)
+        yield PartialRestore({"include_path": patterns}, (*some, *inside))

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime
 from typing import NamedTuple
 
 from hasteward import EngineContext, LiveData, LostData, Place, RestoreSource, download
 from hasteward_standalone.files.collect.contents import contents
+from hasteward_standalone.files.collect.parents import from_top
 from hasteward_standalone.files.collect.scripts import reading_argv
 from hasteward_standalone.files.collect.shell import PREFIX, filter_paths, measure, printable_name
 from hasteward_standalone.files.collect.tar import find_tar
@@ -19,6 +21,7 @@ _LIST = f"""cd -- "$1" && find . -name '{PREFIX}*' -prune -o -type f -exec stat 
 _FILE = re.compile(r"(\d+) (-?\d+) (\d+) (\S+) \.(/.*?)\n(?=\d+ -?\d+ \d+ \S+ \./|\Z)", re.DOTALL)
 _HAS_NEWER_FILE = """find "$p/" -name '{prefix}*' -prune -o -type f -exec stat -c %Y {{}} + 2>/dev/null |
   (while read -r modified; do [ "$modified" -le {time} ] || exit 0; done; exit 1)"""
+_IS_GONE = '[ ! -e "$p" ] && [ ! -L "$p" ]'
 
 
 class _LiveFile(NamedTuple):
@@ -119,7 +122,26 @@ def _compare_folder(
     if older or not is_original:
         gone = (printable_name(loss.name) for loss in losses if loss.after is None)
         return LiveData(is_empty=False, missing=(*older, *gone), is_original=is_original)
+    losses = _with_gone_directories(context, where, folder, losses)
     return LiveData(is_empty=False, is_original=True, losses=tuple(losses), new_files=new_files)
+
+
+def _with_gone_directories(
+    context: EngineContext, where: Place, folder: str, losses: Sequence[LostData]
+) -> list[LostData]:
+    """Add each directory that has gone with its files, so that its links and empty files come back too.
+
+    Its name ends with a slash. Its files stay listed, because an older backup may have others.
+    """
+    depth = len(from_top(folder))
+    parents = {loss.name: from_top(loss.name)[depth:-1] for loss in losses if loss.after is None}
+    candidates = sorted({parent for above in parents.values() for parent in above})
+    gone = set(filter_paths(context, where, _IS_GONE, "/", candidates)) if candidates else set()
+    sizes: Counter[str] = Counter()
+    for loss in losses:
+        if top := next((parent for parent in parents.get(loss.name, ()) if parent in gone), ""):
+            sizes[top] += loss.before
+    return [*(LostData("file", folder, f"{top}/", size, None) for top, size in sizes.items()), *losses]
 
 
 def _live_files(context: EngineContext, where: Place, folder: str) -> dict[str, _LiveFile]:
