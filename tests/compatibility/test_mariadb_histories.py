@@ -152,7 +152,7 @@ def test_a_new_server_gets_the_rows_that_the_release_restores(host: UpgradedHost
 @pytest.mark.parametrize("history", ["4a3ececa/queue-and-move"])
 def test_the_next_backups_are_compared_with_those_that_know_a_queue_and_a_move(host: UpgradedHost) -> None:
     with host.server(server_id=99):
-        assert host.answer("restore", "-c", "shop", "--yes")["exitCode"] == 0
+        assert host.answer("restore", "-c", "shop", "--at", "latest", "--yes")["exitCode"] == 0
         unchanged = host.answer("backup", "-c", "shop")
         host.sql("TRUNCATE shop.mail")
         emptied = host.answer("backup", "-c", "shop")

@@ -50,6 +50,8 @@ LAST_ONE = Policy(1, 0, 0, 0)
 AGES = (17000, 9000, 1600, 900, 200, 49, 47, 20, 3, 1)
 MAIN = "from hasteward.cli.main import main; raise SystemExit(main())"
 ONLY_LAST = ("--keep-last", "1", "--keep-daily", "0", "--keep-weekly", "0", "--keep-monthly", "0")
+#: With these too, prune needs no saved retention, which the random manifests here cannot give.
+ONLY_LAST += ("--keep-yearly", "0", "--keep-within", "0d", "--min-backups", "1")
 
 
 class Store:
