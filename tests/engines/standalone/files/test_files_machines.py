@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from hasteward import ClusterRef, EngineContext, Refused
+from hasteward import ClusterRef, EngineContext, InvalidInput, Refused
 from hasteward.kit import machine
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.ports.context import RestoreOptions, TakeoverOptions
-from hasteward_hosts.first_config.hosts import hosts_in
+from hasteward_hosts.first_config.hosts import hosts_in, named_host
 
 from tests.engines.standalone.support.standalone_kit import Steward, engine, of_directory
 
@@ -87,3 +87,14 @@ def test_a_machine_with_files_takes_those_of_another_only_as_its_replacement(mac
     assert machines.restore(ROME, TakeoverOptions) == "paris"
     assert machines.restore(("spare", 3)) == "paris"
     assert machines.restore(("web.paris.example", 4)) == "paris"
+
+
+def test_a_host_that_was_taken_over_leads_to_its_replacement(machines: Machines) -> None:
+    machines.back_up(PARIS, "paris")
+    machines.back_up(("spare", 3), "paris")
+    hosts = hosts_in(machines.keeper.repository.snapshots(), ())
+
+    with pytest.raises(InvalidInput, match="the clusters of web are backed up by spare now"):
+        named_host(hosts, "web")
+    with pytest.raises(InvalidInput, match="there is no backup of mail"):
+        named_host(hosts, "mail")

@@ -44,6 +44,8 @@ class BackedUpHost:
     moved: Mapping[str, str]
     #: all that the repository has
     holdings: Holdings
+    #: the hosts that have backed up its clusters before it
+    replaces: Collection[str] = ()
 
     @property
     def data(self) -> HostData:
@@ -58,6 +60,7 @@ class BackedUpHost:
 def hosts_in(snapshots: Sequence[Snapshot], kubernetes_only: Collection[str]) -> list[BackedUpHost]:
     """Group the usable backups by host. A cluster belongs to the host that backed it up last.
 
+    It stays with its host while another has only saved it empty or much smaller, as a restore needs the data.
     Retired clusters are left out. So are the backups of policies and of the engines in `kubernetes_only`,
     because pods are not hosts.
     """
@@ -66,27 +69,37 @@ def hosts_in(snapshots: Sequence[Snapshot], kubernetes_only: Collection[str]) ->
     # a job's backups come first: one by hand may be of a part, or from another machine
     for entry in sorted(holdings.entries, key=lambda entry: not entry.snapshot.tags.schedule_name):
         tags = entry.snapshot.tags
-        usable = (
-            entry.proven and tags.type == SnapshotType.BACKUP and not (entry.damaged or entry.predecessor)
-        )
+        usable = entry.proven and tags.type == SnapshotType.BACKUP and not entry.damaged
         if usable and tags.engine not in kubernetes_only and tags.schedule_name != "policy":
             clusters[name_of(entry.snapshot)].append(entry)
     hosts: dict[str, list[list[SnapshotEntry]]] = defaultdict(list)
     moved: dict[str, dict[str, str]] = defaultdict(dict)
+    replaces: dict[str, set[str]] = defaultdict(set)
     retired = retirements(snapshots)
     for name, backups in clusters.items():
-        machines = _by_machine(unretired(backups, retired.get(name, {})))
+        active = unretired(backups, retired.get(name, {}))
+        machines = _by_machine([entry for entry in active if not entry.predecessor])
         names = [machine[0].snapshot.tags.host for machine in machines]
         for current in machines:
-            history = [entry.snapshot.tags for entry in current]
-            # the distinct hosts; without a host tag the namespace is used, whose default is the host's name
-            last, *earlier = dict.fromkeys(tag_text(tags.host) or tags.namespace for tags in history)
-            if names.count(history[0].host) > 1:
-                last += f".{machine_label(current[0].snapshot.identifiers)}"
+            newest = current[0].snapshot
+            last, *earlier = dict.fromkeys(_host_of(entry.snapshot) for entry in current)
+            if names.count(newest.tags.host) > 1:
+                last += f".{machine_label(newest.identifiers)}"
             hosts[last].append(current)
+            replaces[last].update(earlier)
             for host in earlier:
-                moved[host][history[0].cluster] = last
-    return [BackedUpHost(name, hosts[name], moved[name], holdings) for name in sorted(hosts)]
+                moved[host][newest.tags.cluster] = last
+            successor = active[0]
+            own_ids = {entry.snapshot.id for entry in current}
+            is_continued = successor.predecessor is not None and successor.predecessor.id in own_ids
+            if is_continued and successor.snapshot.tags.host != newest.tags.host:
+                moved[last][newest.tags.cluster] = _host_of(successor.snapshot)
+    return [BackedUpHost(name, hosts[name], moved[name], holdings, replaces[name]) for name in sorted(hosts)]
+
+
+def _host_of(backup: Snapshot) -> str:
+    """Return the host that made a backup. Without its tag that is the namespace, by default its name."""
+    return tag_text(backup.tags.host) or backup.tags.namespace
 
 
 def _by_machine(backups: list[SnapshotEntry]) -> list[list[SnapshotEntry]]:
@@ -122,6 +135,17 @@ def named_host(hosts: Sequence[BackedUpHost], name: str) -> BackedUpHost:
     matching = exact or [host for host in hosts if name.lower() in {"", host_name((), host.name)}]
     if len(matching) == 1:
         return matching[0]
+    successors = [
+        host.name
+        for host in hosts
+        if any(name.lower() in {former.lower(), host_name((), former)} for former in host.replaces)
+    ]
+    if successors and not matching:
+        raise InvalidInput(
+            f"the clusters of {name} are backed up by {some_of(successors)} now",
+            hint="give that host after --from-host: it has the newer backups, and the older ones too",
+            code="config.no_such_host",
+        )
     wrong = "several hosts match" if matching else f"there is no backup of {name or 'a host'}"
     names = some_of([host.name for host in matching or hosts])
     raise InvalidInput(
