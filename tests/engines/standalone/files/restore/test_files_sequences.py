@@ -155,6 +155,24 @@ def test_a_swap_that_fails_takes_the_earlier_ones_back(
         assert list(map(texts, both)) == [after, after]
 
 
+@pytest.mark.parametrize("stop", ["*", "*./sub*"], ids=["before", "during"])
+def test_discard_spares_each_directorys_files_from_before_the_first_try(
+    streamed: Any, both: tuple[Path, Path], tmp_path: Path, stop: str
+) -> None:
+    script = f"case $PWD:$* in */second:{stop}) kill -KILL $PPID; exit 1 ;; esac"
+    streamed.via = with_tool(tmp_path, "mv", script)
+    with pytest.raises(RunFailed, match="stopped"):
+        streamed.restore()
+    streamed.via = ELSEWHERE
+    streamed.restore()
+
+    with pytest.raises(Refused, match="interrupted and run again"):
+        discard(streamed)
+
+    streamed.undo()
+    assert list(map(texts, both)) == [LIVE, LIVE]
+
+
 @pytest.mark.parametrize("stop", ["./sub", ".hasteward-new-*/one"], ids=["out", "in"])
 def test_what_is_written_after_a_kill_is_never_overwritten(
     keeper: Any, site: Path, tmp_path: Path, stop: str

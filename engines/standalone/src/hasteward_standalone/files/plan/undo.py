@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace
+from itertools import takewhile
 
 from hasteward import EarlierRestores, Hint, KeptBy, Refused, Restores, Suggestion, last_restore
 from hasteward_standalone.facts.patterns import Patterns
@@ -55,6 +56,45 @@ def earlier_restores(directories: Collection[Traces], run: str) -> EarlierRestor
     """Return `Restores.earlier` for the directories of `run`. A try may have reached only some of them."""
     found = [record.earlier(run) for record in _histories_of(directories, run)]
     return max(found, key=lambda earlier: (len(earlier.tries), earlier.further), default=EarlierRestores(run))
+
+
+def caution(directories: Collection[Traces], here: Traces, run: str) -> str:
+    """Return the `KeptData.caution` of what `run` has kept in the directory `here`.
+
+    A try may have stopped between two directories. In those that it has not swapped, it is the next try that
+    keeps the data from before the first. An undo needs all of that try's copies to get there.
+    """
+    if reason := _first_copy_caution(directories, here, run):
+        return reason
+    if any(_first_copy_caution(directories, traces, run) for traces in directories if traces.of(run)):
+        return "an undo needs it to go back to before a restore that was interrupted and run again"
+    return ""
+
+
+def _first_copy_caution(directories: Collection[Traces], here: Traces, run: str) -> str:
+    """Return the caution if the copy of `run` in `here` is from before an interrupted try, or nothing."""
+    if own := here.restores.caution(run):
+        return own
+    tries = {
+        earlier: traces.restores.caution(earlier)
+        for traces in directories
+        for earlier in _unended_before(traces.restores, run)
+    }
+    if not tries or any(map(here.of, tries)):
+        return ""
+    # A try that began here and has no copy was reverted, unless the user has discarded all of its copies.
+    has_begun_here = any(entry.live and entry.run in tries for entry in here.restores.entries)
+    has_other_copies = any(traces.of(earlier) for traces in directories for earlier in tries)
+    return max(tries.values()) if has_other_copies or not has_begun_here else ""
+
+
+def _unended_before(history: Restores, run: str) -> list[str]:
+    """Return the interrupted restores that have changed a directory right before the restore `run` has."""
+    changes = [entry for entry in history.entries if entry.live]
+    for position, change in enumerate(changes):
+        if change.run == run and not change.undo:
+            return [entry.run for entry in takewhile(lambda entry: entry.unended, changes[:position][::-1])]
+    return []
 
 
 def _histories_of(directories: Collection[Traces], run: str) -> list[Restores]:

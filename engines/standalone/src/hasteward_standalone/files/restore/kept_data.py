@@ -29,6 +29,7 @@ from hasteward_standalone.files.collect.shell import (
     script_output,
 )
 from hasteward_standalone.files.facts import RestoreFolder
+from hasteward_standalone.files.plan.undo import caution
 from hasteward_standalone.files.restore.site import Site, store_records
 from hasteward_standalone.files.restore.swap import scope_of
 
@@ -79,16 +80,16 @@ def _kept_data(context: EngineContext, site: Site, *, locked: bool = False) -> I
 
     While another run holds a lock, its staged files are not leftovers. `locked` means that the lock is ours.
     """
-    for path, traces in site.traces.items():
+    directories = site.traces
+    for path, traces in directories.items():
         origin = f"directory {path}"
         for folder in traces.kept:
             if is_excluded(context, site, path, folder):
                 continue
             # An unreadable folder may have its own name as a stand-in for its run, which is not to be shown.
             run = folder.run.removeprefix(folder.name) or traces.run_at(folder.job)
-            yield KeptData(
-                f"{path}/{folder.name}", origin, run, folder.job, caution=traces.restores.caution(run)
-            )
+            reason = caution(directories.values(), traces, run)
+            yield KeptData(f"{path}/{folder.name}", origin, run, folder.job, caution=reason)
         if locked or not traces.running:
             for folder in traces.leftovers:
                 yield KeptData(f"{path}/{folder.name}", origin, folder.run, folder.job, KeptKind.LEFTOVER)
