@@ -20,4 +20,6 @@ def revival_note(noun: str, expected: AccessVerdict | None) -> str:
     if expected is not None:
         names = [f"{name} (no login)" if name in expected.confined else name for name in expected.created]
         note += f"; by the last backup: {', '.join(names) or 'none'}"
+        if names:
+            note += ", unless the logs drop them before the moment"
     return note
