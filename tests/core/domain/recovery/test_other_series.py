@@ -71,7 +71,7 @@ def test_a_database_that_only_a_second_job_saves_is_named_with_its_restore() -> 
     dump(server, 2, SHOP, "shop")
 
     point = server.find()
-    (lack,) = lacking_databases(point.passed_over, point.entry, "restore")
+    (lack,) = lacking_databases(point.passed_over, ["shop"], "restore")
 
     assert passed(point) == [("snapshot.other_series", f"--database audit {naming(of_audit)}")]
     assert (lack.name, lack.remedy) == (
@@ -150,3 +150,48 @@ def test_logs_that_no_backup_of_a_database_leads_to_are_not_offered_for_it() -> 
 
     assert (point.later_logs, passed(point)) == ((), [])
     assert server.find(selected=SHOP, required=("shop",)).later_logs
+    assert point.stranded_logs
+    assert point.stranded_logs.selection == AUDIT
+
+
+def with_audit_job() -> tuple[Server, Snapshot]:
+    """Return a server whose logs have passed the backup of a database that their base excludes."""
+    server = Server()
+    dump(server, 1, NO_AUDIT, "shop")
+    server.save_logs(1.5)
+    of_audit = dump(server, 2, AUDIT, "audit")
+    server.save_logs(2.5)
+    return server, of_audit
+
+
+def test_the_logs_go_on_from_the_backup_of_a_second_job() -> None:
+    server, of_audit = with_audit_job()
+
+    plain = server.find(selected=AUDIT, required=("audit",))
+    latest = server.at_latest(selected=AUDIT)
+
+    assert ([logs.backup.snapshot for logs in plain.later_logs], plain.stranded_logs) == ([of_audit], None)
+    assert (latest.chains, latest.warnings) == ((server.chain,), ())
+    assert "snapshot.partial" not in dict(passed(latest))
+    assert server.at_latest(of_audit.id, selected=AUDIT).chains == (server.chain,)
+
+
+@pytest.mark.parametrize("has_newer_backup", [False, True])
+def test_the_command_for_the_database_of_a_second_job_replays_the_logs(has_newer_backup: bool) -> None:
+    server, of_audit = with_audit_job()
+    if has_newer_backup:
+        dump(server, 3, NO_AUDIT, "shop")
+
+    assert ("snapshot.other_series", f"--database audit {logs_of(of_audit)}") in passed(server.at_latest())
+
+
+def test_no_logs_are_stranded_after_a_backup_that_a_newer_one_has_replaced() -> None:
+    server = Server()
+    first = dump(server, 1, AUDIT, "audit")
+    dump(server, 2, NO_AUDIT, "shop")
+    server.save_logs(2.5)
+    assert server.find(first.id).stranded_logs
+
+    dump(server, 3, AUDIT, "audit")
+
+    assert server.find(first.id).stranded_logs is None

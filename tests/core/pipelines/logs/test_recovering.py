@@ -732,3 +732,75 @@ def test_a_backup_is_not_offered_for_a_database_that_only_the_saved_logs_have() 
         restore(site.world.engine, site.world.context(), site.world.cluster, site.repository, request)
 
     assert (refusal.value.code, "only the backup" in refusal.value.hint) == (NEWER_LOGS, False)
+
+
+def test_a_moment_without_the_database_of_a_second_job_lacks_it_on_a_live_server_too() -> None:
+    site = with_second_job()
+    site.world.approval.answer = True
+
+    (lack,) = site.recover(site.moment(), command="restore").restore.lacks
+
+    assert (lack.name, lack.remedy.endswith("--database audit")) == ("database audit", True)
+    assert site.world.approval.plans[-1].lacks == (lack,)
+
+
+def logged_without_box(*, is_box_first: bool) -> tuple[LoggedToy, str]:
+    """Return a server whose logs start from a backup without box, and the id of a backup of box."""
+    site = LoggedToy()
+    of_box = site.back_up(selection=Selection(("box",))) if is_box_first else ""
+    others = Selection(exclude_databases=("box",))
+    retag(site, site.back_up(), selection=selection_tag(others.included, others.excluded))
+    site.save(may_contain=("box",))
+    of_box = of_box or site.back_up(selection=Selection(("box",)))
+    site.logs.write()
+    site.save(may_contain=("box",))
+    return site, of_box
+
+
+def test_the_saved_logs_are_replayed_onto_the_backup_of_a_second_job() -> None:
+    site, of_box = logged_without_box(is_box_first=False)
+    rows = site.rows
+    telling(site, databases=("box",)).logs.replace()
+
+    site.recover(options=RestoreOptions(databases=("box",)))
+
+    assert site.rows == rows
+    assert site.world.approval.plans[-1].about[-1] == of_box
+    assert site.save(may_back_up=True, may_contain=("box",)).backup is None
+
+
+def test_the_backup_of_a_second_job_on_another_member_is_no_start() -> None:
+    site = LoggedToy(has_members=True)
+    others = Selection(exclude_databases=("box",))
+    base = site.back_up()
+    retag(site, base, selection=selection_tag(others.included, others.excluded))
+    site.save(may_contain=("box",))
+    site.toy.backed_up = 2
+    site.back_up(selection=Selection(("box",)))
+    site.logs.write()
+    site.save(may_contain=("box",))
+
+    (chain,) = SavedRoute(
+        site.history(), RecoveryTarget(latest=True), selection=Selection(("box",))
+    ).saved_chains
+
+    assert [start.snapshot_id for start in chain.backups()] == [base]
+
+
+def test_a_backup_from_before_the_saved_logs_lacks_their_commits() -> None:
+    site, of_box = logged_without_box(is_box_first=True)
+    site.logs.replace()
+    request = RestoreParameters(snapshot=of_box, options=RestoreOptions(databases=("box",)), agreed=True)
+
+    result = restore(site.world.engine, site.world.context(), site.world.cluster, site.repository, request)
+
+    assert [lack.name for lack in result.lacks] == ["database box"]
+
+
+def test_the_backups_of_another_server_are_not_denied() -> None:
+    site = LoggedToy()
+    site.back_up()
+    other = LoggedToy(beside=site)
+
+    with pytest.raises(Refused, match="is of another server of this name"):
+        other.recover()

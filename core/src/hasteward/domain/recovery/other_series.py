@@ -78,9 +78,8 @@ def remainder(wanted: Selection, taken: Selection) -> Selection | None:
     return common_part(wanted, Selection(taken.exclude_databases)) if taken.exclude_databases else None
 
 
-def lacking_databases(passed_over: Iterable[PassedOver], restored: SnapshotEntry, command: str) -> list[Lack]:
-    """Return the databases of other series that the `restored` snapshot lacks. `command` is the user's."""
-    held = databases_in(restored) or ()
+def lacking_databases(passed_over: Iterable[PassedOver], held: Sequence[str], command: str) -> list[Lack]:
+    """Return the databases of other series that a restore of the `held` ones lacks. `command` is its own."""
     return [
         Lack(
             LackKind.ROWS,

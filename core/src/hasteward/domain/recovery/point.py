@@ -47,6 +47,7 @@ from hasteward.domain.recovery.request import (
     RecoveryPoint,
     Wish,
 )
+from hasteward.domain.recovery.side_bases import bases_in, selects, side_bases
 from hasteward.domain.recovery.timeline import RestorableData, Timeline, name_of_passed_end
 from hasteward.domain.snapshots.descriptions import (
     describe_flagged,
@@ -107,7 +108,9 @@ class _Search:
                 raise _no_logs_error(snapshot)
             return point
         taken = self._timeline.backup_data(entry)
-        if self._wish.logs is not LogUse.NONE:
+        if self._wish.logs is LogUse.NONE:
+            point = replace(point, stranded_logs=self._stranded_logs(entry))
+        else:
             chain = next((chain for chain in self._holdings.chains if chain.base_of(snapshot)), None)
             if chain := chain or self._chain_around(taken):
                 point = self._with_selection(replace(point, chains=(chain,)))
@@ -149,7 +152,9 @@ class _Search:
         selected = common_part(self._wanted.selected, Selection.of(entry.snapshot.selection))
         own_logs = [LaterLogs(logs, entry, selected)] if logs and selected is not None else []
         later_logs = (*own_logs, *self._logs_of_other_databases(entry))
-        point = RecoveryPoint(entry, warnings=warnings, later_logs=later_logs)
+        point = RecoveryPoint(
+            entry, warnings=warnings, later_logs=later_logs, stranded_logs=self._stranded_logs(entry)
+        )
         return self._with_passed_over(point, taken, candidates, logs)
 
     def _offer_logs(self, refusal: Refused, candidates: Sequence[SnapshotEntry]) -> None:
@@ -252,6 +257,8 @@ class _Search:
             lines.setdefault(line.command(""), line)
         warnings = point.warnings
         snapshot = taken.entry.snapshot
+        if taken.chain and self._is_side_base(point.entry, taken.chain, self._wanted.selected.databases):
+            snapshot = point.entry.snapshot
         unselected = self._wanted.misses(snapshot)
         fuller = self._last_full_backup(taken, candidates) if unselected else None
         if missing := self._worth_naming(unselected, taken, fuller):
@@ -381,17 +388,41 @@ class _Search:
         wanted = common_part(self._wanted.selected, Selection.of(snapshot.selection)) or WHOLE
         starts = (Selection.of(start.snapshot.selection) for _, start in end.chain.bases(self._matching))
         if all(common_part(wanted, start) is None for start in starts):
-            return None  # Only other databases can be replayed.
+            is_side_base = self._is_side_base(entry, end.chain, self._wanted.selected.databases)
+            return end if is_side_base else None
         base = end.chain.base_of(snapshot)
         last = end.chain.last.range
         return None if base and base.position == (last.file, last.end) else end
 
+    def _is_side_base(self, entry: SnapshotEntry, part: LogChain, databases: Sequence[str]) -> bool:
+        bases = bases_in(part, part, self._matching)
+        return bool(side_bases(part, bases, [entry], databases))
+
+    def _end_after(self, entry: SnapshotEntry) -> RestorableData | None:
+        """Return the end of the logs that were saved after this backup, whichever databases it has."""
+        chains = self._chains_for(entry) if self._holdings.chains else []
+        end = self._timeline.end_of(chains[0]) if chains else None
+        return end if end and end.chain and not end.chain.precedes(entry.snapshot) else None
+
+    def _stranded_logs(self, entry: SnapshotEntry) -> LaterLogs | None:
+        """Return the logs after the last backup of some databases, if no backup of these leads into them."""
+        selected = common_part(self._wanted.selected, Selection.of(entry.snapshot.selection))
+        names = selected.databases if selected else ()
+        end = self._end_after(entry) if names and not self._wish.until else None
+        if end is None or end.chain is None or self._is_side_base(entry, end.chain, names):
+            return None
+        newer = [other for other in self._backups_of_cluster(entry) if other.position > entry.position]
+        bases = bases_in(end.chain, end.chain, self._matching)
+        lost = tuple(name for name in names if not any(selects(other, [name]) for other in (*newer, *bases)))
+        return LaterLogs(end, entry, Selection(lost)) if lost and bases else None
+
     def _chain_around(self, backup: RestorableData) -> LogChain | None:
         """Return the chain that has passed an extra backup of some databases without making it a base."""
         snapshot = backup.entry.snapshot
-        if not is_extra(backup.entry, self._matching):
-            return None
+        names = self._wanted.selected.databases
         for chain in self._holdings.chains:
+            if not (is_extra(backup.entry, self._matching) or self._is_side_base(backup.entry, chain, names)):
+                continue
             spans_it = chain.named_bases[-1].time <= snapshot.time and not chain.precedes(snapshot)
             if spans_it and chain.is_of(snapshot.identifiers) and not self._is_of_other_branch(chain, backup):
                 return chain
@@ -506,6 +537,9 @@ class _Search:
             reason = f"backup {taken.entry.snapshot.short_id} does not hold database {some_of(names)}"
             has_logs = taken.chain and taken.chain.base_of(entry.snapshot)
             until = taken.chain.until if taken.chain and has_logs else None
+            end = self._end_after(entry)
+            if end and end.chain and self._is_side_base(entry, end.chain, names):
+                until = end.chain.until
             yield PassedOver(OTHER_SERIES, reason, entry.snapshot, until, is_selected, databases=names)
 
     # Warnings and errors about the data that is taken

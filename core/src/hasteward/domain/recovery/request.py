@@ -162,7 +162,8 @@ class RecoveryPoint:
     first of the `chains`, can bring back.
 
     `earlier` are the logs before the `chains`, for a transaction that these lack. `warnings` are about the
-    data that is taken. `later_logs` are left out, because no logs were asked for.
+    data that is taken. `later_logs` are left out, because no logs were asked for. `stranded_logs` cannot be
+    replayed, because they begin after the last backup of their `selection`.
 
     `databases` are all that the cluster's current backups hold of `selection`, if that is known.
     `newer_part` is a backup of some databases that has followed the `chains`. It takes their place if they
@@ -179,6 +180,7 @@ class RecoveryPoint:
     end: RestorableData | None = None
     states: tuple[str, ...] = ()
     later_logs: tuple[LaterLogs, ...] = ()
+    stranded_logs: LaterLogs | None = None
     databases: tuple[str, ...] | None = None
     newer_part: RecoveryPoint | None = None
 

@@ -10,11 +10,11 @@ from hasteward.domain.backups.contents import backup_contains
 from hasteward.domain.errors import HastewardError, Refused, Untried
 from hasteward.domain.moment import format_moment
 from hasteward.domain.recovery.request import LATEST, Holdings, Recipient, Wish
+from hasteward.domain.recovery.side_bases import selects
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import log_chains
-from hasteward.domain.snapshots.selection import Selection
-from hasteward.domain.suggestion import Flags, Hint, with_flags
+from hasteward.domain.suggestion import Flags, Hint, Suggestion, with_flags
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.restore.existing_table import existing_table_hint
 from hasteward.pipelines.snapshots.catalog import find_point
@@ -81,9 +81,17 @@ def _suggest_nearest_backup(
     is_replacement = history.live is not None and history.live.empty and not history.backups
     backups = history.intact_backups if is_replacement else history.backups
     databases = options.selection.databases
-    backups = [
-        entry for entry in backups if all(map(Selection.of(entry.snapshot.selection).holds, databases))
-    ]
+    backups = [entry for entry in backups if selects(entry, databases)]
+    others = [entry for entry in history.intact_backups if selects(entry, databases)]
+    if others and not backups:
+        error.message += f"; backup {describe_snapshot(others[0].snapshot)} is of another server of this name"
+        error.add_hint(
+            Hint(
+                f"if this server replaces that one, choose a backup to {verb} with --snapshot ID: ",
+                Suggestion("get backups"),
+            )
+        )
+        return
     if not backups:
         error.message += f"; this cluster has no backup to {verb} instead"
         error.add_hint("`get backups` also lists those from before it was upgraded or created again")

@@ -19,6 +19,7 @@ from hasteward.domain.lacks import Lack, LackKind
 from hasteward.domain.moment import format_moment
 from hasteward.domain.plan import Plan, Reversal, Step, outdated
 from hasteward.domain.recovery.named import snapshot_by_id
+from hasteward.domain.recovery.other_series import lacking_databases
 from hasteward.domain.recovery.passed_over import OF_OTHER_HISTORY
 from hasteward.domain.recovery.request import LATEST, PassedOver, RecoveryPoint
 from hasteward.domain.recovery.survival import newer_data_note
@@ -302,6 +303,10 @@ class _Recovery:
             return frozenset()
         if self._asked.restore and self._asked.restore.only_adds:
             return frozenset()  # The live data stays as it is.
+        if planned.base and not end.chain.base_of(
+            snapshot_by_id(self._history.listing, planned.base).snapshot
+        ):
+            return frozenset()  # A second job's backup has none of the chain's databases.
         dumped = self._asked.selection
         has_all = not dumped.lacks(point.selection)
         if planned.databases is not None:
@@ -339,7 +344,9 @@ class _Recovery:
             plan = replace(plan, notes=(*plan.notes, *self._report_choice(planned)))
             command = with_flags(self._command, target_flags(asked), self._named)
             request = replace(self._request, options=asked.restore, command=command)
-            plan = _with_lacks(history, planned, plan, request)
+            held = [name for name in planned.databases or () if asked.selection.holds(name)]
+            elsewhere = lacking_databases(self.passed_over, held, self._command)
+            plan = _with_lacks(history, planned, replace(plan, lacks=(*plan.lacks, *elsewhere)), request)
         if planned.last_kept:
             plan = replace(plan, notes=(self._last_kept_note(planned.last_kept, planned), *plan.notes))
         if plan.gives_up and (newer := self._newer_data_note(planned)):

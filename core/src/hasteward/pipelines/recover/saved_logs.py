@@ -12,12 +12,14 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.recovery.owner import SnapshotOwner
 from hasteward.domain.recovery.point import find_recovery_point
 from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, Recipient, RecoveryPoint, Wish
+from hasteward.domain.recovery.side_bases import bases_in, side_bases
 from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, log_chains
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.pipelines.logs.reading import saved_ranges
 from hasteward.pipelines.recover.history import ClusterHistory
+from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.ports.lineage import Lineage
 from hasteward.ports.logs import SavedChain
 from hasteward.ports.recovery import RecoveryTarget
@@ -136,21 +138,31 @@ class SavedRoute:
         history = self.history
         is_own = chain.is_of(history.live.identifiers if history.live else {})
         may_go_on = is_own and not chain.own_break and not self.only_saved
-        intact_bases = chain.bases(history.listing)
-        named = None if self.snapshot == LATEST else self.point.entry
         stall = history.context.tuning.stall_seconds
         for part in self._wanted_parts(chain):
-            bases = [entry for base, entry in intact_bases if part.offset_of(base.position) is not None]
+            bases = bases_in(part, chain, history.listing)
             is_last = part.last is chain.last
             yield SavedChain(
                 member=part.last.member,
                 since=bases[-1].snapshot.time if bases else part.until,
                 until=part.until,
                 ranges=saved_ranges(history.repository, part, stall),
-                backups=partial(history.sources, _nearest_first(bases, self.target.time, named)),
+                backups=partial(self._starts, part, bases),
                 may_go_on=may_go_on and is_last,
                 is_outdated=is_last and self._is_outdated(chain),
             )
+
+    def _starts(self, part: LogChain, bases: Sequence[SnapshotEntry]) -> Iterator[StoredSections]:
+        """Yield the backups from which a part of a chain can be replayed, the best first."""
+        history = self.history
+        time = self.target.time
+        named = None if self.snapshot == LATEST else self.point.entry
+        others = side_bases(part, bases, history.intact_backups, self.selection.databases)
+        for source in history.sources(_nearest_first(others, time, named)):
+            # Another member's position is one in another log.
+            if part.last.member in {"", source.manifest.member}:
+                yield source
+        yield from history.sources(_nearest_first(bases, time, named))
 
 
 def _nearest_first(

@@ -8,10 +8,12 @@ from functools import partial
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
+from hasteward.domain.lacks import Lack, LackKind
 from hasteward.domain.moment import format_moment
 from hasteward.domain.recovery.current_series import databases_in
 from hasteward.domain.recovery.passed_over import NEWER_LOGS
 from hasteward.domain.recovery.request import LATEST, LaterLogs, RecoveryPoint
+from hasteward.domain.recovery.side_bases import bases_in
 from hasteward.domain.recovery.survival import is_saved_server
 from hasteward.domain.recovery.timeline import RestorableData
 from hasteward.domain.snapshots.descriptions import describe_snapshot
@@ -19,6 +21,7 @@ from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotEntry, entries
 from hasteward.domain.snapshots.log_chains import LogChain
 from hasteward.domain.snapshots.relation import DataState, is_same_server
+from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import Snapshot
 from hasteward.domain.suggestion import Hint, with_flags
 from hasteward.pipelines.logs.reading import saved_ranges
@@ -69,6 +72,21 @@ class LaterLogsGate:
                         refusal.add_hint(replace(data, gap="").line(command))
                 raise refusal
 
+    def stranded_commits(self, point: RecoveryPoint) -> tuple[Lack, ...]:
+        """Return the databases whose later commits are in the saved logs, but cannot be replayed."""
+        logs = point.stranded_logs
+        chain = logs.end.chain if logs else None
+        if not (logs and chain):
+            return ()
+        first = bases_in(chain, chain, entries(self.repository.snapshots()))[-1]
+        backup = describe_snapshot(logs.backup.snapshot)
+        reason = f"the saved logs have later commits, but do not continue its backup {backup}"
+        return tuple(
+            Lack(LackKind.ROWS, f"database {name}", reason)
+            for name in logs.selection.databases
+            if self._has_later_commits(LaterLogs(logs.end, first, Selection((name,))), chain)
+        )
+
     def _has_later_commits(self, logs: LaterLogs, chain: LogChain) -> bool:
         end, look = logs.end, self.look
         is_empty = look is not None and look.empty
@@ -89,8 +107,7 @@ class LaterLogsGate:
 
     def _saved_chain(self, chain: LogChain) -> SavedChain:
         """Return a chain that has no holes, and that a backup leads to, as an engine reads it."""
-        listing = entries(self.repository.snapshots())
-        bases = [entry for base, entry in chain.bases(listing) if chain.offset_of(base.position) is not None]
+        bases = bases_in(chain, chain, entries(self.repository.snapshots()))
         return SavedChain(
             member=chain.last.member,
             since=bases[-1].snapshot.time,

@@ -18,6 +18,7 @@ from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.hosts.machine import has_given_namespace, is_of_machine
 from hasteward.domain.lacks import Lack
 from hasteward.domain.plan import Plan
+from hasteward.domain.recovery.current_series import databases_in
 from hasteward.domain.recovery.other_series import lacking_databases
 from hasteward.domain.recovery.owner import SnapshotOwner
 from hasteward.domain.recovery.point import OTHER_BRANCH
@@ -217,6 +218,8 @@ class _RestoreRun:
     #: what the backup lacks, and what the engine's plan adds to that; known once the plan is made
     backup_lacks: BackupLacks | None = None
     planned_lacks: tuple[Lack, ...] = ()
+    #: the commits in saved logs that no replay can add to the backup
+    stranded: tuple[Lack, ...] = ()
 
     @property
     def by_id(self) -> bool:
@@ -274,11 +277,13 @@ class _RestoreRun:
             was_latest=request.was_latest,
         )
         request.require_allowed(point.entry.snapshot)
-        if point.later_logs and request.snapshot == LATEST and not (options.is_copy or options.only_adds):
+        if (point.later_logs or point.stranded_logs) and not (options.is_copy or options.only_adds):
             from hasteward.pipelines.restore.later_logs import LaterLogsGate
 
             gate = LaterLogsGate(self.engine, context, self.cluster, self.repository, self.look)
-            gate.require_none(point, request.command, options.databases)
+            if request.snapshot == LATEST:
+                gate.require_none(point, request.command, options.databases)
+            self.stranded = gate.stranded_commits(point)
         self._report(point)
         if not self.by_id:
             self._check_size(point.entry)
@@ -433,8 +438,9 @@ class _RestoreRun:
         request = self.request
         unread = [table for table in self._tables_without_rows(entry, manifest) if table.is_unread]
         rows = list(self._missing_rows(entry, unread).lacks())
-        if self.look and self.look.empty:
-            rows += lacking_databases(self.passed_over, entry, request.command)
+        if entry.snapshot.is_recovered or (self.look and self.look.empty):
+            rows += lacking_databases(self.passed_over, databases_in(entry) or (), request.command)
+        rows += self.stranded
         self.backup_lacks = BackupLacks(entry.gaps, rows, request.options, request.command, request.base_gaps)
         self.planned_lacks = plan.lacks
         return self.backup_lacks

@@ -83,9 +83,7 @@ def _lies_in(logs: SavedLogs, backup: RestoreSource) -> bool:
     catalog = catalog_of(backup.manifest)
     if not has_position(catalog) or logs.saved.member not in {"", backup.manifest.member}:
         return False
-    position = position_of(catalog)
-    file = position["file"]
-    return file in logs.sizes and logs.first_offset(file) <= int(position["offset"]) <= logs.sizes[file]
+    return not logs.why_not_continued(backup.manifest)
 
 
 def _changed_schemas(events: Iterable[LogEvent]) -> Iterator[str]:

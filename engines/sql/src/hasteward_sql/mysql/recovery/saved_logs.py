@@ -9,6 +9,7 @@ from functools import cached_property
 
 from hasteward import EngineContext, Manifest, Refused, SavedChain, SavedRange
 from hasteward_sql.mysql.collect.client import Flavour
+from hasteward_sql.mysql.facts.manifest import catalog_of, position_of
 from hasteward_sql.mysql.recovery.binlog.log_events import FORMAT, MAGIC, LogEvent
 from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs
 from hasteward_sql.mysql.recovery.binlog.mysql_events import file_number
@@ -65,9 +66,12 @@ class SavedLogs(LogReader):
         return max(self._ranges[file][0].range.start, len(MAGIC))
 
     def why_not_continued(self, manifest: Manifest) -> str:
-        """Return "": the chain's backups were compared with the server's log when it was saved."""
-        del manifest
-        return ""
+        """Return why the backup's position is not in these logs, or "". Core offers only the server's own."""
+        position = position_of(catalog_of(manifest))
+        file = position["file"]
+        if file in self.sizes and self.first_offset(file) <= int(position["offset"]) <= self.sizes[file]:
+            return ""
+        return "has a position that the saved logs lack"
 
     def replay_settings(self) -> ReplaySettings:
         """Return the settings that the server had when the last piece was saved."""
