@@ -18,7 +18,7 @@ from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.hosts.prefix import host_name
 from hasteward.domain.recovery.current_series import current_backups
 from hasteward.domain.recovery.point import find_recovery_point
-from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, Wish
+from hasteward.domain.recovery.request import LATEST, Holdings, LaterLogs, LogUse, Wish
 from hasteward.domain.snapshots.identity import may_be_same
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.domain.snapshots.log_chains import LogChain, cluster_of
@@ -70,6 +70,8 @@ class LastBackup:
     before_gaps: tuple[tuple[LastBackup, tuple[LostData, ...]], ...] = ()
     #: whether another machine has backups under the same name, so that a restore must name this one
     has_namesake: bool = False
+    #: for one of the `others`: the saved logs that have newer data of its databases
+    later_logs: LaterLogs | None = None
 
     @property
     def taken(self) -> Snapshot:
@@ -217,7 +219,11 @@ def _main_backup(
     gaps = [gap for entry in current for gap in entry.gaps if gap.losses and not gap.accepted]
     return replace(
         _with_logs(main, holdings),
-        others=tuple(read(entry) for entry in current if entry.snapshot.id != main.snapshot.id),
+        others=tuple(
+            _with_later_logs(read(entry), holdings)
+            for entry in current
+            if entry.snapshot.id != main.snapshot.id
+        ),
         before_gaps=tuple(
             (read(by_id[gap.last_without]), gap.losses) for gap in gaps if gap.last_without in by_id
         ),
@@ -256,6 +262,21 @@ def _last_backup(
     is_sound = not (entry.gaps or snapshot.incomplete or Selection.of(snapshot.selection).exclude_databases)
     is_fuller = backup.lacks(latest) and _included(latest) == _included(snapshot)
     return replace(backup, fuller=latest) if is_sound and is_fuller else backup
+
+
+def _with_later_logs(backup: LastBackup, holdings: Holdings) -> LastBackup:
+    """Return the backup of a second job with the saved logs that can be replayed for its databases."""
+    snapshot = backup.snapshot
+    chains = [chain for chain in holdings.chains if chain.cluster == cluster_of(snapshot)]
+    wanted = replace(_filter_for(snapshot), selected=Selection.of(snapshot.selection))
+    if not (chains and wanted.selected.databases):
+        return backup
+    try:
+        point = find_recovery_point(replace(holdings, chains=chains), Wish((wanted,)))
+    except HastewardError:  # The restore will explain that.
+        return backup
+    own = (logs for logs in point.later_logs if logs.backup.snapshot.id == snapshot.id)
+    return replace(backup, later_logs=next(own, None))
 
 
 def _with_logs(backup: LastBackup, holdings: Holdings) -> LastBackup:

@@ -20,7 +20,7 @@ from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.text import without_passwords
 from hasteward.domain.units import some_of
-from hasteward_hosts.first_config.survivors import Look, look_at
+from hasteward_hosts.first_config.survivors import Look, gone_since_saved_logs, look_at
 
 if TYPE_CHECKING:
     from hasteward.domain.option import Value
@@ -80,6 +80,8 @@ class ClusterRestores:
                 # A restore into another place gives up nothing, so there is no choice to make.
                 is_beside = "into" in options and (is_replacement or bool(look.losses))
                 self._add(backup, options, _BESIDE if is_beside else look, newer)
+        if all(look.survival.is_original and not look.is_whole for look in self._advice.looks):
+            self._add_only_logged()
         return self._advice
 
     def unseen(self) -> Iterator[Suggestion]:
@@ -212,9 +214,11 @@ class ClusterRestores:
             needed = tuple(path for path in needed if path in paths)
             settings["path"] = needed
         if needed:
-            command = self._command(is_whole=True).with_flags(snapshot=backup.snapshot.short_id, **settings)
-            self._advice.commands.append(command)
-            self._advice.reaches.append(backup.snapshot.time)
+            logs = backup.later_logs
+            named = logs.end.entry.snapshot if logs else backup.snapshot
+            command = self._command(is_whole=True).with_flags(at="latest" if logs else None)
+            self._advice.commands.append(command.with_flags(snapshot=named.short_id, **settings))
+            self._advice.reaches.append(logs.end.time if logs else backup.snapshot.time)
         return bool(needed)
 
     def _add_partial(self, backup: LastBackup, options: Mapping[str, Value], restore: PartialRestore) -> None:
@@ -239,6 +243,21 @@ class ClusterRestores:
                 merge = Suggestion("diff", arguments=snapshot, rows=True, cluster=self._name)
                 note = Hint(f"{note}, or merge the rows: ", merge.with_flags(database=database, table=table))
             self._advice.notes.append(note)
+
+    def _add_only_logged(self) -> None:
+        """Add the restore of the databases that a survivor has lost, and that only the saved logs have."""
+        main = self._main
+        if not (self._request and main.logs_base):
+            return
+        dumped = {name for backup in (main, *main.others) for name in sizes_of(backup.manifest).databases}
+        gone = gone_since_saved_logs(self._recovery, self._request, main)
+        if lost := tuple(name for name in gone if main.selects(name) and name not in dumped):
+            reason = f"it is the original, but lacks database {some_of(lost)}"
+            self._advice.looks.append(Look(Survival(Fate.DOUBTFUL, reason, is_original=True)))
+            # The snapshot keeps the replay to the saved logs. The server's own may hold the loss.
+            command = self._command(is_whole=False).with_flags(at="latest", snapshot=main.logs_base.short_id)
+            self._advice.commands.append(command.with_flags(database=lost))
+            self._advice.reaches.append(main.reach)
 
     def _accident(self, backup: LastBackup, losses: Sequence[LostData]) -> str:
         """Return the id of the first transaction after the backup that dropped or emptied the lost data.

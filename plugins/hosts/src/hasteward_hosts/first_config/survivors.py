@@ -8,7 +8,9 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from hasteward.app.recovery import LogAccess
 from hasteward.domain.backups.sizes import BackupPart, Sizes, sizes_of
+from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.hosts.machine import is_of_machine
 from hasteward.domain.reading import Known, Reading, Unread
@@ -29,6 +31,7 @@ from hasteward.pipelines.compare.measurement import measure_live
 from hasteward.pipelines.logs.survey import check_seam
 from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
+from hasteward.ports.recovery import RecoveryTarget
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -122,6 +125,28 @@ def look_at(
         unmeasured=unmeasured,
         may_be_older=may_be_older_copy(saved, live, is_in_log=is_in_log),
     )
+
+
+def gone_since_saved_logs(recovery: Recovery, request: ClusterRequest, backup: LastBackup) -> list[str]:
+    """Return the databases that exist at the end of the saved logs, but not on the server.
+
+    Only the plan of a recovery is made. If that fails, there is no restore to suggest either.
+    """
+    run = recovery.run
+    engine = run.engine(request)
+    context = run.context(request)
+    if not (backup.logs_chain and engine.saves_logs(request.options)):
+        return []
+    with suppress(HastewardError):
+        saved = LogAccess(run, request, recovery.source, snapshot=backup.taken.id).options
+        options = replace(saved, target=RecoveryTarget(latest=True))
+        planned = engine.require(Capability.RECOVER).recover(
+            context=context, cluster=request.cluster, options=options
+        )
+        member = backup.logs_chain.last.member
+        live = engine.hooks.logs(context=context, cluster=request.cluster, member=member).databases()
+        return [name for name in planned.databases or () if name not in live]
+    return []
 
 
 def _measure(
