@@ -102,6 +102,8 @@ start my
 my 'CREATE DATABASE wiki; CREATE TABLE wiki.pages (n int PRIMARY KEY); INSERT INTO wiki.pages VALUES (1)'
 hasteward config init --backups-path "$PWD/backups"
 hasteward run backup
+"""
+OLDER_IMAGE = """
 stop; cp -a my image; start my
 my 'INSERT INTO wiki.pages VALUES (2)'
 hasteward run logs
@@ -111,6 +113,11 @@ look dropped; paste; my 'SELECT count(*) FROM wiki.pages; SELECT n FROM wiki.lat
 stop; start image
 for n in 3 4 5; do my "INSERT INTO wiki.pages VALUES ($n)"; done
 look older
+"""
+ONLY_LOGGED = """
+my 'CREATE DATABASE blog; CREATE TABLE blog.posts AS SELECT 5 AS n'
+hasteward run logs
+my 'DROP DATABASE blog'; look dropped; paste; my 'SELECT n FROM blog.posts' >data
 """
 
 
@@ -180,12 +187,21 @@ def test_each_loss_comes_from_the_newest_series_that_has_it_and_newer_rows_stay(
 @pytest.mark.servers
 @pytest.mark.timeout(200)
 def test_saved_logs_show_an_older_copy_that_has_passed_their_position(tmp_path: Path) -> None:
-    play(MARIADB, tmp_path)
+    play(MARIADB + OLDER_IMAGE, tmp_path)
 
     restarted, older = (answer(tmp_path, name) for name in ("restarted", "older"))
     assert (restarted["state"], restarted["notes"]) == ("survived", [])
     assert (tmp_path / "data").read_text().split() == ["2", "7"]
     assert (older["state"], older["reason"]) == ("doubtful", "it is the original, but may lack saved changes")
+
+
+@pytest.mark.servers
+@pytest.mark.timeout(200)
+def test_a_lost_database_that_only_the_saved_logs_have_comes_back(tmp_path: Path) -> None:
+    play(MARIADB + ONLY_LOGGED, tmp_path)
+
+    assert answer(tmp_path, "dropped")["reason"] == "it is the original, but lacks database blog"
+    assert (tmp_path / "data").read_text() == "5\n"
 
 
 @needs_mongo
