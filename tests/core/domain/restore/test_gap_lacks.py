@@ -26,7 +26,7 @@ def test_a_gap_is_lacking_only_where_its_subject_is_restored() -> None:
     assert names(replace(GAP, torn=("shop.a", "blog.b", "*")), "blog") == ["blog.b", "its data"]
 
 
-@pytest.mark.parametrize("code", ["backup.shrunk", "backup.forked", "dump.stale"])
+@pytest.mark.parametrize("code", ["backup.shrunk", "backup.forked", "dump.stale", "files.symlink"])
 def test_a_backup_that_has_all_that_the_server_had_lacks_nothing_and_excuses_nothing(code: str) -> None:
     gap = replace(GAP, code=code)
 

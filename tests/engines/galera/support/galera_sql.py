@@ -209,7 +209,7 @@ class Database:
             (r"^SHOW PLUGINS", lambda _: ["InnoDB\tACTIVE\tSTORAGE ENGINE\tNULL\tGPL"]),
             (r"^SHOW GRANTS$", lambda _: ["GRANT ALL PRIVILEGES ON *.* TO `root`@`%`"]),
             (r"information_schema\.COLUMNS|FROM mysql\.(procs_priv|servers)", lambda _: []),
-            (r"TABLE_CONSTRAINTS", lambda _: []),
+            (r"TABLE_CONSTRAINTS|TABLES WHERE TABLE_SCHEMA = 'mysql'", lambda _: []),
             (rf"^SELECT HEX\('(\d+)'\).*EVENT_OBJECT_SCHEMA = CONVERT\({_HEX}", self._barriers),
             (rf"^SHOW CREATE VIEW {_TWO}", self._show_view),
             (r"^SHOW GLOBAL VARIABLES LIKE 'wsrep_on'", lambda _: galera),

@@ -11,7 +11,8 @@ from hasteward.domain.snapshots.torn import EVERYTHING, is_used
 from hasteward.domain.suggestion import Hint, with_flags
 
 #: A backup with these gaps has all that the server had. It may be the wrong choice, but it is whole.
-_OF_WHOLE_BACKUPS = frozenset({SHRUNK, FORKED, STALE})
+#: What a link leads to lies outside the saved directories, and a restore leaves it as it is.
+_OF_WHOLE_BACKUPS = frozenset({SHRUNK, FORKED, STALE, "files.symlink"})
 _ALL_DATA = "its data"
 
 

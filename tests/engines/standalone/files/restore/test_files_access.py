@@ -223,7 +223,7 @@ def test_the_printed_commands_set_the_acl_and_do_not_give_its_mask_to_the_group(
     assert "setfacl --set u::rwx,g::-,o::- /home" in opened_parent_error("/home/site", plain, [with_acl]).hint
 
 
-def test_the_data_behind_a_link_is_lacking_after_a_whole_restore(
+def test_the_plan_names_the_data_behind_a_link_which_the_restore_leaves_alone(
     either: Any, site: Path, tmp_path: Path
 ) -> None:
     write(tmp_path / "outside", {"data": "1"})
@@ -231,4 +231,5 @@ def test_the_data_behind_a_link_is_lacking_after_a_whole_restore(
     (site / "uploads").symlink_to(tmp_path / "outside")
     either.backup()
 
-    assert [lack.kind for lack in either.restore().lacks] == [LackKind.GAP]
+    assert (either.restore().lacks, (site / "uploads/data").read_text()) == ((), "1")
+    assert any("though a link leads there" in note for note in either.approval.plans[-1].notes)
