@@ -48,7 +48,7 @@ class BranchPosition:
     def own_past(self) -> dict[str, int]:
         """The numbers that the server has issued itself, on lines that are not in its `position`.
 
-        They need not be older than that: a promoted MariaDB whose log was reset still reports the position
+        They need not be older than that: a promoted replica whose log was reset still reports the position
         of its former primary, until its own numbers have passed it.
         """
         return {line: self.past[line] for line in self.writes or () if line in self.past}
