@@ -224,10 +224,9 @@ class Timeline:
                 continue
             # The restore of one database brings back nothing of the others.
             has_all = between.selects_all_of(data)
-            if (
-                relate(between.state, later if has_all else replace(later, has=frozenset()))
-                is Relation.CONTINUES
-            ):
+            # After a break, a state in between needs as much evidence as the data itself.
+            state = replace(between.state, is_broken=True) if data.state.is_broken else between.state
+            if relate(state, later if has_all else replace(later, has=frozenset())) is Relation.CONTINUES:
                 return True
             if has_all:
                 carrier = between
