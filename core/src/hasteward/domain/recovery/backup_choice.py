@@ -54,7 +54,7 @@ def choose_backup(
     usable = [entry for entry in candidates if not incomplete_databases(entry.snapshot, wanted[0].selected)]
     usable = [entry for entry in usable if not (entry.fork and entry.fork.given_up)] or usable
     best = most_complete(usable, wanted[0])
-    newest = _of_target_cluster(_of_target_branch(best, target, timeline), wanted, target, origins)
+    newest = _of_target_cluster(_of_target_branch(best, wanted[0], target, timeline), wanted, target, origins)
     if newest is None:
         return None
     # An older backup may take its place, but never one of another branch.
@@ -69,7 +69,7 @@ def choose_backup(
 
 
 def _of_target_branch(
-    backups: Sequence[SnapshotEntry], target: Recipient, timeline: Timeline
+    backups: Sequence[SnapshotEntry], wanted: SnapshotFilter, target: Recipient, timeline: Timeline
 ) -> Sequence[SnapshotEntry]:
     """Return the backups without those of branches that compete with the branch of the target.
 
@@ -110,13 +110,20 @@ def _of_target_branch(
             return on_branch(backups, own[0])
     if not target.refuses_forks:
         return backups
-    raise _either_branch_error(list(newest.values()), backups[0], target.command)
+    raise _either_branch_error(list(newest.values()), backups, wanted, target.command)
 
 
 def _either_branch_error(
-    branches: Sequence[tuple[ForkedBranch, Snapshot]], newest: SnapshotEntry, command: str
+    branches: Sequence[tuple[ForkedBranch, Snapshot]],
+    backups: Sequence[SnapshotEntry],
+    wanted: SnapshotFilter,
+    command: str,
 ) -> Refused:
-    """Return the refusal that offers the last backup of each branch, and the `newest` of all."""
+    """Return the refusal that offers the last backup of each branch, and the newest of all `backups`.
+
+    If the last backup of a branch leaves out wanted data, the last one that does not is offered too.
+    """
+    newest = backups[0]
     named = [f"{branch.position.name} ({describe_snapshot(last)})" for branch, last in branches]
     commands = [
         Hint(f"for {branch.position.name}: ", with_flags(command, snapshot=last.short_id))
@@ -129,6 +136,13 @@ def _either_branch_error(
                 with_flags(command, snapshot=newest.snapshot.short_id),
             )
         )
+    offered = {newest.snapshot.id, *(last.id for _, last in branches)}
+    for branch, last in branches:
+        of_branch = (entry.snapshot for entry in on_branch(backups, branch) if not entry.damaged)
+        fuller = next((backup for backup in of_branch if not wanted.misses(backup)), last)
+        if wanted.misses(last) and fuller.id not in offered:
+            purpose = f"for an older backup that selects what {last.short_id} leaves out: "
+            commands.append(Hint(purpose, with_flags(command, snapshot=fuller.short_id)))
     return Refused(
         f"`latest` could be of either branch of the cluster: {' or '.join(named)}",
         hint="name a backup of the branch that you mean\n" + Hint.of_lines(commands),
