@@ -62,7 +62,7 @@ class Ending:
         life.note("status of the empty server", of_status)
         if logs.has_backed_up:
             self._fault("the log job backs up the empty server")
-        if self._truth.newest(Kind.LOGS) and not logs.offers:
+        if self._truth.must_have_logs() and not logs.offers:
             self._fault("the log job suggests no restore for the empty server")
         return [*logs.offers, *of_status]
 
@@ -77,7 +77,7 @@ class Ending:
         if answer.must_choose:
             self._check_choice(answer)
         elif answer.is_refused:
-            has_logs = self._truth.newest(Kind.LOGS) is not None and not self._has_unknown_stand_in()
+            has_logs = self._truth.must_have_logs() and not self._has_unknown_stand_in()
             if self._life.is_calm and (has_logs or not restore.at_latest):
                 self._fault(f"{restore} is refused without a loss or a fork: {answer.error}")
         else:

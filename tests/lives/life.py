@@ -242,7 +242,7 @@ class Life:
                 self.truth.note_use_of_copy()
             case _:
                 self.site.prune()
-                self.truth.note_expiry(self.site.now())
+                self.truth.note_prune(self.site.now())
 
     def _back_up(self, databases: tuple[str, ...] = (), job: str = "") -> None:
         answer = self.note(self.moves[-1], self.site.back_up(databases, job))

@@ -84,6 +84,9 @@ KNOWN_FAULTS = [
     "named failover wiki second-job return failover return reset named failover backup",
     "backup logs failover blog logs return failover shop failback logs",
     "named failover shop backup failback logs",
+    "wiki failover reset backup blog logs second-job return logs",
+    "backup logs failover blog logs return failover partial shop failback logs",
+    "backup logs days days days backup prune",
 ]
 each_variant = pytest.mark.parametrize("variant", Variant)
 

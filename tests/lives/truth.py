@@ -65,6 +65,8 @@ class Saved:
     names_all: bool = False
     is_missed: bool = False
     is_excused: bool = False
+    #: whether it is a piece that `prune` was free to remove
+    may_be_pruned: bool = False
 
 
 @dataclass
@@ -147,6 +149,18 @@ class Truth:
         for saved in expired:
             if saved not in lasting:
                 saved.is_excused = True
+
+    def note_prune(self, now: datetime) -> None:
+        """Logs that have ended stay only until a backup with their commits is that much newer."""
+        self.note_expiry(now)
+        backup = self.newest(Kind.WHOLE_BACKUP)
+        logs = self.newest(Kind.LOGS)
+        if backup and logs and backup.time - logs.time >= KEPT_AFTER_LOSS:
+            logs.may_be_pruned |= not backup.data.lacks(logs.data.commits)
+
+    def must_have_logs(self) -> bool:
+        logs = self.newest(Kind.LOGS)
+        return logs is not None and not logs.may_be_pruned
 
     def newest(self, *kinds: Kind) -> Saved | None:
         return next((saved for saved in reversed(self.saved) if saved.kind in kinds), None)
