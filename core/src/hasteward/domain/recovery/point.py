@@ -158,7 +158,7 @@ class _Search:
         return self._with_passed_over(point, taken, candidates, logs)
 
     def _offer_logs(self, refusal: Refused, candidates: Sequence[SnapshotEntry]) -> None:
-        """A replacement that has rows is told to name a backup, which would drop the saved logs."""
+        """For a replacement that has rows, the refusal asks for a backup, which would drop the logs."""
         if refusal.code == "snapshot.other_cluster" and (logs := self._logs_after(candidates[0])):
             line = passing_over(logs, NEWER_LOGS, "")
             purpose = f"to restore the newer data of the saved logs, up to {format_moment(line.time)}: "

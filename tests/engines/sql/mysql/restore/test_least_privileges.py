@@ -1,4 +1,4 @@
-"""A login that can back up is told all that a restore needs, before any work."""
+"""A login that can back up learns all that a restore needs, before any work."""
 
 from __future__ import annotations
 
