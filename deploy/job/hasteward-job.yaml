@@ -68,6 +68,9 @@ rules:
   - apiGroups: [clinic.hasteward.prplanit.com]
     resources: [databaserestores/status]
     verbs: [patch]
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [get]
   # The clusters of the other engines, for `get status`.
   - apiGroups: [k8s.mariadb.com]
     resources: [mariadbs]

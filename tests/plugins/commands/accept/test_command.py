@@ -37,7 +37,7 @@ def test_lost_data_ends_with_5_until_the_printed_command_accepts_it(
     done = cli("backup", *there)
 
     assert (good.code, done.code, "Get it back" in done.out) == (5, 5, False)
-    assert f"(--snapshot {good.data['snapshot'][:8]})" in cli("restore", *there, "--dry-run").out
+    assert f"--snapshot {good.data['snapshot'][:8]}\n" in cli("restore", *there, "--dry-run").out
     listing = cli("get", "backups", *there).out
     assert f"the last backup without this gap is {good.data['snapshot'][:8]}" in listing
     words = next(shlex.split(line)[2:] for line in listing.splitlines() if "next: hasteward accept" in line)

@@ -10,7 +10,7 @@ from hasteward import Refused, Restores
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.facts import RestoreFolder, Traces
 from hasteward_standalone.files.plan import FileSelection, SwapScope, entries_to_restore, with_sidecar_names
-from hasteward_standalone.files.plan.undo import interrupted_restore, last_common_restore, undo_scope
+from hasteward_standalone.files.plan.undo import caution, interrupted_restore, last_common_restore, undo_scope
 
 FIRST, SECOND = (RestoreFolder(f".hasteward-old-2026010{day}T000000Z", f"r{day}") for day in (1, 2))
 UNDO = replace(SECOND, undoes="r1")
@@ -104,3 +104,26 @@ def test_without_kept_files_only_a_restore_that_is_undone_leaves_nothing_to_undo
     assert last_common_restore({"/a": discarded, "/b": replace(after(FIRST, UNDO), kept=(UNDO,))}) == ""
     with pytest.raises(Refused, match="run r1 cannot be undone"):
         last_common_restore({"/a": discarded})
+
+
+def test_a_swap_takes_what_is_in_its_paths_unless_that_is_excluded() -> None:
+    scope = SwapScope(("db", "page"), exclude=("db/cache",))
+
+    taken = [path for path in ("page", "db/app.db", "db/cache", "other") if scope.takes(path)]
+
+    assert taken == ["page", "db/app.db"]
+
+
+def test_discard_is_cautioned_about_every_copy_that_leads_back_to_before_the_first_try() -> None:
+    killed = Restores().swapped(FIRST.run, FIRST.job, ends_later=True)
+    repeated = killed.swapped(SECOND.run, SECOND.job).text
+    swapped_twice = Traces(repeated, kept=(FIRST, SECOND))
+    not_reached = after(SECOND)
+    both = (swapped_twice, not_reached)
+    is_original = "it has the data from before a restore that was interrupted and run again"
+    discarded = Traces(repeated, kept=(SECOND,))
+
+    assert caution(both, swapped_twice, FIRST.run) == is_original
+    assert caution(both, not_reached, SECOND.run) == is_original
+    assert caution(both, swapped_twice, SECOND.run).startswith("an undo needs it")
+    assert caution([discarded], discarded, SECOND.run) == ""
