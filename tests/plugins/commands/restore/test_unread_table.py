@@ -295,7 +295,9 @@ def test_an_accepted_table_is_not_missing_but_its_live_rows_are_still_protected(
 
 def test_any_open_gap_in_the_restored_data_is_a_lack_until_it_is_accepted(box: Box) -> None:
     good = box.backup()
-    box.cli.toy.events = (Gap("dump.excluded", "blog is not readable", "blog", missing=True, database="blog"),)
+    box.cli.toy.events = (
+        Gap("dump.excluded", "blog is not readable", "blog", missing=True, database="blog"),
+    )
     box.backup()
 
     done = box("restore", "--yes", "--output", "json")
@@ -313,7 +315,9 @@ def test_rows_that_an_engine_would_empty_need_a_force_of_this_run_and_are_listed
     box: Box, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     good = box.backup()
-    box.cli.toy.events = (Gap("dump.unlogged", "it is unlogged", "box.sessions", missing=True, database="box"),)
+    box.cli.toy.events = (
+        Gap("dump.unlogged", "it is unlogged", "box.sessions", missing=True, database="box"),
+    )
     box.backup()
     box.cli.toy.planned_lacks = (Lack(LackKind.ROWS, "box.sessions", "a standby has none", empties=True),)
     box.servers.live = LATER
