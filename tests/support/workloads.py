@@ -68,3 +68,20 @@ def without_room(api: FakeKubernetes, pattern: str = "hasteward-") -> Callable[[
 
 #: for `without_room`: the helper pods pass their trial, and then the room is gone
 AFTER_THE_TRIAL = "hasteward-(?!.*-trial)"
+
+
+def stateful_set(**spec: object) -> Json:
+    """The StatefulSet ``db``. It has three replicas and the default policy unless `spec` differs."""
+    return {
+        "metadata": {"name": "db", "namespace": "db", "uid": "set-1"},
+        "spec": {"replicas": 3, "selector": {"matchLabels": {"app": "db"}}, **spec},
+    }
+
+
+def running(name: str, *, ready: bool = True, since: float | None = 900, phase: str = "Running") -> Json:
+    """A pod of `stateful_set` whose readiness changed `since` seconds ago."""
+    condition = {"type": "Ready", "status": str(ready)}
+    if since is not None:
+        condition["lastTransitionTime"] = ago(since)
+    conditions = [{"type": "PodScheduled", "status": "True"}, condition]
+    return pending(name, 900, {"phase": phase, "conditions": conditions}, labels={"app": "db"})

@@ -174,6 +174,11 @@ from .domain.repair import CAPTURE as CAPTURE
 from .domain.repair import HOLD as HOLD
 from .domain.repair import RELEASE as RELEASE
 from .domain.repair import MANIFEST as MANIFEST
+from .domain.repair import RECREATED as RECREATED
+from .kit.kubernetes.recreation import delete_pod as delete_pod
+from .kit.kubernetes.recreation import require_recreation as require_recreation
+from .domain.recreation import why_not_recreated as why_not_recreated
+from .domain.recreation import NotRecreated as NotRecreated
 from .ports.context import Direction as Direction
 from .ports.context import Captures as Captures
 from .kit.repair.steps import Memo as Memo

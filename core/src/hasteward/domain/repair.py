@@ -23,6 +23,9 @@ HOLD = "hold"
 #: The argument of an act with the JSON of a pod or a PVC that it creates; ``manifest NAME`` for several.
 #: Each is tried before the first change of the repair.
 MANIFEST = "manifest"
+#: The argument of an act with the name of a pod that it deletes for its StatefulSet to recreate. The plan is
+#: refused if that would not happen.
+RECREATED = "recreated"
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from hasteward.domain.holdups import Holdup, HoldupKind, Workload, with_changes, with_findings
+from hasteward.domain.recreation import declared_pods, why_not_recreated
 from hasteward.domain.report import Assessment, Diagnosis, Health, Severity, TriageReport
 from hasteward.domain.suggestion import Suggestion, kubectl
 
@@ -55,29 +56,19 @@ def with_stateful_set(
     return with_changes(_with_starts(report, changes, ids), changes)
 
 
-def _declared_pods(stateful_set: Mapping[str, Any]) -> list[str]:
-    spec = stateful_set["spec"]
-    first = (spec.get("ordinals") or {}).get("start", 0)
-    ordinals = range(first, first + spec.get("replicas", 1))
-    return [f"{stateful_set['metadata']['name']}-{ordinal}" for ordinal in ordinals]
-
-
 def _awaited_pod(stateful_set: Mapping[str, Any], workload: Workload, name: str) -> str:
     """Return the pod that must be ready before the controller creates the pod `name`; "" if there is none."""
-    declared = _declared_pods(stateful_set)
-    is_parallel = stateful_set["spec"].get("podManagementPolicy") == "Parallel"
-    if is_parallel or name in workload.pods or name not in declared:
+    if name in workload.pods:
         return ""
-    return next(
-        (earlier for earlier in declared[: declared.index(name)] if not workload.is_ready(earlier)), ""
-    )
+    obstacle = why_not_recreated(stateful_set, workload.pods, name, workload.now)
+    return obstacle.awaited if obstacle else ""
 
 
 def _holdup(stateful_set: Mapping[str, Any], workload: Workload, name: str, awaited: str) -> Holdup | None:
     """Return what keeps the pod `name` from being created or from starting, if that is known."""
     if name in workload.pods:
         return workload.pod_holdup(name)
-    if awaited or name not in _declared_pods(stateful_set):
+    if awaited or name not in declared_pods(stateful_set):
         return None
     if quota := quota_holdup(stateful_set, workload, name):
         return quota

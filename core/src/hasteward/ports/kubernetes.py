@@ -36,6 +36,7 @@ PODS = Resource("", "v1", "pods")
 SECRETS = Resource("", "v1", "secrets")
 #: PersistentVolumeClaims, for the methods of ``context.kubernetes``.
 PERSISTENT_VOLUME_CLAIMS = Resource("", "v1", "persistentvolumeclaims")
+STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
 NAMESPACES = Resource("", "v1", "namespaces")
 CONFIG_MAPS = Resource("", "v1", "configmaps")
 EVENTS = Resource("", "v1", "events")

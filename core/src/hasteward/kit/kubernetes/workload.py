@@ -11,9 +11,7 @@ from hasteward.domain.stateful_sets import FindingIds, quota_holdup, with_statef
 from hasteward.kit.kubernetes.quota import QUOTAS
 from hasteward.kit.reading import attempt
 from hasteward.ports.context import EngineContext
-from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, Json, PodRef, Resource
-
-_STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
+from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, STATEFUL_SETS, Json, PodRef, Resource
 
 
 def read_workload(context: EngineContext, namespace: str, *, labels: str = "") -> Workload | None:
@@ -37,7 +35,7 @@ def read_workload(context: EngineContext, namespace: str, *, labels: str = "") -
 
 
 def _read_stateful_set(context: EngineContext, namespace: str, name: str) -> Json | None:
-    sets = attempt("the list of StatefulSets", lambda: context.kubernetes.list(_STATEFUL_SETS, namespace))
+    sets = attempt("the list of StatefulSets", lambda: context.kubernetes.list(STATEFUL_SETS, namespace))
     bodies = sets.value if isinstance(sets, Known) else []
     return next((body for body in bodies if body["metadata"]["name"] == name), None)
 

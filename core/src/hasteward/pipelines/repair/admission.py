@@ -5,8 +5,9 @@ from __future__ import annotations
 import json
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.repair import MANIFEST, RepairPlan
+from hasteward.domain.repair import MANIFEST, RECREATED, RepairPlan
 from hasteward.kit.kubernetes.admission import can_be_tried
+from hasteward.kit.kubernetes.recreation import require_recreation
 from hasteward.kit.kubernetes.trial_pods import require_helpers
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import Json
@@ -15,8 +16,15 @@ from hasteward.ports.kubernetes import Json
 def require_admission(context: EngineContext, cluster: ClusterRef, plan: RepairPlan) -> None:
     """Raise Refused if a pod or a PVC that the plan creates would not be admitted, or a pod would not start.
 
-    So the repair is refused before its first change, not halfway.
+    The same holds if a pod that it deletes would not be recreated. So the repair is refused before its first
+    change, not halfway.
     """
+    repaired: list[str] = []
+    for treatment in plan.treatments:
+        for act in treatment.acts:
+            if RECREATED in act.args:
+                require_recreation(context, cluster, act.args[RECREATED], repaired=repaired, seconds=0)
+        repaired.append(treatment.target.member)
     require_helpers(context, cluster.namespace, _kubernetes_manifests(plan))
 
 
