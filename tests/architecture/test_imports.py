@@ -20,7 +20,6 @@ pytestmark = pytest.mark.no_cover  # tracing doubles the time of walks over all 
 Sources = list[tuple[str, str, ast.Module]]
 #: The libraries have no public name that does the same. Their ranges of versions are closed for that reason.
 UNDOCUMENTED = {
-    "kubernetes.config.exec_provider.ExecProvider",
     "kubernetes.config.kube_config.ConfigNode",
     "kubernetes.config.kube_config.KubeConfigLoader",
 }
@@ -28,7 +27,6 @@ UNDOCUMENTED = {
 DOCUMENTED = {
     "kubernetes": (
         "kubernetes.client.",
-        "kubernetes.config.ConfigException",
         "kubernetes.utils.tcp_keepalive_",
     ),
     "typer": ("typer.core.TyperCommand", "typer.core.TyperGroup"),

@@ -21,6 +21,7 @@ from hasteward.ports.kubernetes import Kubernetes
 from hasteward.ports.request import Access, RepositoryRequest
 
 if TYPE_CHECKING:
+    from hasteward.adapters.kubernetes.plugin_process import Terminal
     from hasteward.adapters.kubernetes.rest import KubernetesApi
     from hasteward.adapters.restic.known_repositories import KnownRepositories
     from hasteward.config.resolve import Settings
@@ -59,22 +60,25 @@ class Lazy:
         return getattr(self.__object, name)
 
 
-def kubernetes(access: Access) -> Kubernetes:
-    """Create a client of the API server. Raises InvalidInput, DependencyError."""
-    return _api(access)
+def kubernetes(access: Access, terminal: Terminal | None = None) -> Kubernetes:
+    """Create a client of the API server, whose credential plugin may use the `terminal`.
+
+    Raises InvalidInput, DependencyError.
+    """
+    return _api(access, terminal)
 
 
-def server_version(access: Access) -> str:
+def server_version(access: Access, terminal: Terminal | None = None) -> str:
     """Return the version of the API server, for example ``v1.31.4``."""
-    with closing(_api(access, read_seconds=10)) as api:
+    with closing(_api(access, terminal, read_seconds=10)) as api:
         return api.version()
 
 
-def _api(access: Access, **timeouts: Any) -> KubernetesApi:
+def _api(access: Access, terminal: Terminal | None, **timeouts: Any) -> KubernetesApi:
     from hasteward.adapters.kubernetes.configuration import load as load_access
 
     # This comes first, because it reports the missing libraries that the next import needs.
-    configuration = load_access(access.kubeconfig, access.context or None).configuration
+    configuration = load_access(access.kubeconfig, access.context or None, terminal).configuration
     from hasteward.adapters.kubernetes.rest import KubernetesApi
 
     return KubernetesApi(configuration, **timeouts)

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from hasteward.app.execution import Execution
-from hasteward.app.world import World, has_kubernetes
+from hasteward.app.world import World, has_kubernetes, kubernetes, server_version
 from hasteward.cli.command import Answer, Text
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.render.console import Console, Log, OutputMode
@@ -69,7 +69,12 @@ class Session(Inputs):
             ask=self._ask,
             token=settings.text("confirm") if "confirm" in settings else "",
         )
-        world = world or World(child_processes=True, has_kubernetes=has_kubernetes)
+        world = world or World(
+            kubernetes=lambda access: kubernetes(access, self.journal.lend_terminal),
+            server_version=lambda access: server_version(access, self.journal.lend_terminal),
+            child_processes=True,
+            has_kubernetes=has_kubernetes,
+        )
         execution = Execution(
             command,
             self._traced(replace(world, reserved=self._reserved_names())),

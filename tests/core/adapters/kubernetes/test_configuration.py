@@ -6,6 +6,7 @@ import base64
 import contextlib
 import json
 import logging
+import os
 import ssl
 import subprocess
 import sys
@@ -267,10 +268,10 @@ def test_an_oidc_refresh_replaces_the_kubeconfig_as_a_whole_and_keeps_its_link_a
 @pytest.mark.parametrize(
     ("script", "words"),
     [
-        ("echo token has expired, log in >&2; exit 7", r"process returned 7\. token has expired, log in"),
-        ("echo not json", "failed to decode process output"),
+        ("echo token has expired, log in >&2; exit 7", r"exit status 7\. token has expired, log in"),
+        ("echo not json", "its output is not an ExecCredential"),
         (credential(), "missing token or clientCertificateData"),
-        ("exit 0", "failed to decode"),
+        ("echo no session >&2", "not an ExecCredential. no session"),
     ],
     ids=["exits 7", "not json", "no credentials", "no output"],
 )
@@ -512,3 +513,38 @@ def test_an_http_proxy_from_the_kubeconfig_overrides_the_environment(
     use(write(tmp_path, target.url, {"token": "t"}, **authority))
     assert len(tunnels) == 4
     assert len(recorder.seen) == 6
+
+
+def test_a_missing_exec_plugin_is_reported_with_its_install_hint(tmp_path: Path) -> None:
+    user = {"exec": {"apiVersion": "v1", "command": "no-such-helper", "installHint": "apt install helper"}}
+    with pytest.raises(DependencyError, match=r"No such file or directory\. apt install helper"):
+        load(write(tmp_path, "https://127.0.0.1:1", user))
+
+
+def test_an_exec_plugin_that_needs_a_terminal_is_not_started_without_one(tmp_path: Path) -> None:
+    user = plugin(tmp_path, credential(token="t"))
+    user["exec"]["interactiveMode"] = "Always"
+    with pytest.raises(DependencyError, match="standard input is not a terminal"):
+        load(write(tmp_path, "https://127.0.0.1:1", user))
+
+
+def test_a_browser_that_an_exec_plugin_has_started_is_not_waited_for(tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "quit")
+    user = plugin(tmp_path, f"cat {tmp_path}/quit >&2 &\n{credential(token='t')}")
+    credentials = load(write(tmp_path, "https://127.0.0.1:1", user)).configuration.credentials
+    (tmp_path / "quit").write_text("")
+    assert credentials.header() == "Bearer t"
+
+
+def test_an_exec_plugin_gets_the_cluster_and_its_own_variables_but_not_our_secrets(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("RESTIC_PASSWORD", "secret")
+    script = f'echo "$PROFILE$RESTIC_PASSWORD $KUBERNETES_EXEC_INFO" >{tmp_path}/seen\n'
+    user = plugin(tmp_path, script + credential(token="t"))
+    user["exec"] |= {"provideClusterInfo": True, "env": [{"name": "PROFILE", "value": "prod"}]}
+    extensions = [{"name": "client.authentication.k8s.io/exec", "extension": {"audience": "a"}}]
+    load(write(tmp_path, "https://127.0.0.1:1", user, extensions=extensions))
+    variables, request = (tmp_path / "seen").read_text().split(" ", 1)
+    cluster = {"server": "https://127.0.0.1:1", "config": {"audience": "a"}}
+    assert (variables, json.loads(request)["spec"]) == ("prod", {"interactive": False, "cluster": cluster})

@@ -16,6 +16,7 @@ from hasteward.domain.errors import InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.adapters.kubernetes.client import ClientConfiguration
+    from hasteward.adapters.kubernetes.plugin_process import Terminal
 
 _SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _PROXIES = {"http": ("HTTP_PROXY", "http_proxy"), "https": ("HTTPS_PROXY", "https_proxy")}
@@ -34,11 +35,14 @@ class ClientAccess:
     source: str
 
 
-def load(kubeconfig: Path | None = None, context: str | None = None) -> ClientAccess:
+def load(
+    kubeconfig: Path | None = None, context: str | None = None, terminal: Terminal | None = None
+) -> ClientAccess:
     """Read the given kubeconfig, else kubectl's default files, else the pod's service account.
 
-    A `context` is searched for in kubeconfigs only. Raises InvalidInput (``kubeconfig.*``) if a file cannot
-    be used, and DependencyError if the credential plugin fails or the official client is not installed.
+    A `context` is searched for in kubeconfigs only. A credential plugin may use the `terminal`.
+    Raises InvalidInput (``kubeconfig.*``) if a file cannot be used, and DependencyError if the credential
+    plugin fails or the official client is not installed.
     """
     require_client()
     if kubeconfig is not None:
@@ -49,7 +53,7 @@ def load(kubeconfig: Path | None = None, context: str | None = None) -> ClientAc
         merged = files.read([kubeconfig])
         if not merged.contexts and not merged.current:
             raise kubeconfig_error(kubeconfig, "it is empty")
-        return _from_files(merged, str(kubeconfig), context)
+        return _from_files(merged, str(kubeconfig), context, terminal)
     paths = os.environ.get("KUBECONFIG") or files.DEFAULT
     existing_files = files.files(paths)
     merged = files.read(existing_files)
@@ -61,7 +65,7 @@ def load(kubeconfig: Path | None = None, context: str | None = None) -> ClientAc
             hint="give --kubeconfig or set KUBECONFIG",
             code="kubeconfig.missing",
         )
-    return _from_files(merged, paths, context)
+    return _from_files(merged, paths, context, terminal)
 
 
 def _from_service_account() -> ClientAccess:
@@ -91,7 +95,9 @@ def _from_service_account() -> ClientAccess:
     return ClientAccess(configuration, namespace or "default", "the service account of this pod")
 
 
-def _from_files(merged: files.MergedKubeconfig, paths: str, context: str | None) -> ClientAccess:
+def _from_files(
+    merged: files.MergedKubeconfig, paths: str, context: str | None, terminal: Terminal | None
+) -> ClientAccess:
     """Configure the client from a kubeconfig context (None: the current one). `paths` is for messages."""
     chosen = files.select_context(merged, paths, context)
     cluster = _referenced_entry(merged.clusters, chosen, "cluster")
@@ -111,7 +117,7 @@ def _from_files(merged: files.MergedKubeconfig, paths: str, context: str | None)
     configuration.cert_file = certificate
     configuration.key_file = key
     if user is not None:
-        _set_credentials(configuration, user, cluster)
+        _set_credentials(configuration, user, cluster, terminal)
     namespace = chosen.text("namespace") or "default"
     return ClientAccess(configuration, namespace, f"{chosen} of {paths}")
 
@@ -153,7 +159,10 @@ def _server_url(cluster: KubeconfigEntry, paths: str, *, secure: bool) -> str:
 
 
 def _set_credentials(
-    configuration: ClientConfiguration, user: KubeconfigEntry, cluster: KubeconfigEntry
+    configuration: ClientConfiguration,
+    user: KubeconfigEntry,
+    cluster: KubeconfigEntry,
+    terminal: Terminal | None,
 ) -> None:
     """Set the user's credentials. Over plain HTTP, none are sent."""
     configuration.impersonation = tuple(impersonation(user))
@@ -163,7 +172,7 @@ def _set_credentials(
     def use_certificate(certificate: str, key: str) -> None:
         configuration.cert_file, configuration.key_file = certificate, key
 
-    configuration.credentials = credentials_of(user, cluster, use_certificate)
+    configuration.credentials = credentials_of(user, cluster, use_certificate, terminal)
     configuration.credentials.header()  # so that unusable credentials are reported before the first request
 
 

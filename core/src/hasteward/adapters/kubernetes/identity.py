@@ -20,12 +20,13 @@ from urllib.parse import quote
 from hasteward.adapters.kubernetes.api_errors import clip
 from hasteward.adapters.kubernetes.credentials import Credentials
 from hasteward.adapters.kubernetes.kubeconfig import KubeconfigEntry, kubeconfig_error, read
+from hasteward.adapters.kubernetes.plugin_process import PluginFailed, Terminal, run_plugin
 from hasteward.adapters.memory import memory_file
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
 
 _SKEW = timedelta(seconds=30)
-#: prefixes of variables that are not passed to a credential plugin
-_PRIVATE_PREFIXES = ("HASTEWARD_", "RESTIC_")
+#: the extension of a kubeconfig's cluster that is meant for its credential plugin
+_PLUGIN_EXTENSION = "client.authentication.k8s.io/exec"
 #: characters that are allowed in the name of a header
 _HEADER_NAME_CHARACTERS = "!#$&'*+-.^_`|~"
 #: A JWT with the claims ``{"exp":1}``. The library refreshes only a token that says it has expired.
@@ -85,11 +86,16 @@ class CredentialPlugin:
     """The `exec` program of a kubeconfig user, which prints a token or a client certificate."""
 
     def __init__(
-        self, user: KubeconfigEntry, cluster: KubeconfigEntry, certified: Callable[[str, str], None]
+        self,
+        user: KubeconfigEntry,
+        cluster: KubeconfigEntry,
+        certified: Callable[[str, str], None],
+        terminal: Terminal | None,
     ) -> None:
         """`certified` is called with the paths of a client certificate and key, if the plugin gives them."""
         self._user, self._cluster = user, cluster
         self._use_certificate = certified
+        self._terminal = terminal
         self._expires_at: datetime | None = None
         self._header: str | None = None
 
@@ -108,26 +114,19 @@ class CredentialPlugin:
 
     def _run(self) -> str:
         """Run the plugin, without our secrets in its environment, and return the Authorization header."""
-        # The library's public loaders give the plugin our secrets, and only log its failure.
-        from kubernetes.config import ConfigException
-        from kubernetes.config.exec_provider import ExecProvider
-        from kubernetes.config.kube_config import ConfigNode
-
-        exec_config = dict(self._user.body["exec"] or {})
-        command = str(exec_config.get("command") or "")
+        config = dict(self._user.body["exec"] or {})
+        command = str(config.get("command") or "")
+        if not (command and config.get("apiVersion")):
+            raise kubeconfig_error(self._user.file, f"exec of {self._user} needs a command and an apiVersion")
         if os.sep in command:
-            exec_config["command"] = command = str(self._user.file.absolute().parent / command)
-        exec_config["provideClusterInfo"] = str(exec_config.get("provideClusterInfo")).lower() == "true"
+            command = str(self._user.file.absolute().parent / command)
+        cluster = self._cluster_info() if str(config.get("provideClusterInfo")).lower() == "true" else None
         try:
-            provider = ExecProvider(
-                ConfigNode("exec", exec_config), None, ConfigNode("cluster", self._cluster_info())
+            return self._adopt_credentials(
+                run_plugin(command, config, cluster=cluster, terminal=self._terminal)
             )
-            provider.env = {
-                name: value for name, value in provider.env.items() if not name.startswith(_PRIVATE_PREFIXES)
-            }
-            return self._adopt_credentials(provider.run())
-        except (ConfigException, OSError, ValueError, TypeError, KeyError, AttributeError) as error:
-            why = clip(str(error).removeprefix("exec: ")) or "it gave no credentials"
+        except (PluginFailed, ValueError, TypeError, KeyError, AttributeError) as error:
+            why = " ".join(str(error).split())
             raise DependencyError(
                 f"the credential plugin {Path(command).name} of the kubeconfig failed: {why}",
                 hint="run it by hand, or log in again",
@@ -145,8 +144,9 @@ class CredentialPlugin:
             info["insecure-skip-tls-verify"] = True
         if authority := file_or_data(cluster, "certificate-authority"):
             info["certificate-authority-data"] = base64.b64encode(Path(authority).read_bytes()).decode()
-        if extensions := cluster.body.get("extensions"):
-            info["extensions"] = extensions
+        for extension in cluster.body.get("extensions") or ():
+            if extension.get("name") == _PLUGIN_EXTENSION:
+                info["config"] = extension.get("extension")
         return info
 
     def _adopt_credentials(self, status: dict[str, str]) -> str:
@@ -233,7 +233,10 @@ class AuthProvider:
 
 
 def credentials_of(
-    user: KubeconfigEntry, cluster: KubeconfigEntry, certified: Callable[[str, str], None]
+    user: KubeconfigEntry,
+    cluster: KubeconfigEntry,
+    certified: Callable[[str, str], None],
+    terminal: Terminal | None,
 ) -> Credentials:
     """Return the user's credentials, other than a client certificate of the kubeconfig.
 
@@ -250,7 +253,7 @@ def credentials_of(
         pair = base64.b64encode(f"{name}:{user.text('password')}".encode()).decode()
         return Credentials(lambda: f"Basic {pair}")
     if user.body.get("exec"):
-        plugin = CredentialPlugin(user, cluster, certified)
+        plugin = CredentialPlugin(user, cluster, certified, terminal)
         return Credentials(plugin, expire=plugin.expire)
     if user.body.get("auth-provider"):
         provider = AuthProvider(user)

@@ -8,7 +8,7 @@ import re
 import shutil
 import sys
 import threading
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
@@ -219,13 +219,28 @@ class Console:
 
     def ask(self, question: str) -> str:
         """Ask on standard error, and return the line that was typed."""
-        self._is_asking = True
-        try:
+        with self.prompting():
             self._err.write(question)
             self._err.flush()
             return sys.stdin.readline().strip()
+
+    @contextlib.contextmanager
+    def prompting(self) -> Iterator[None]:
+        """Mark the time in which the user may have to type."""
+        was_asking, self._is_asking = self._is_asking, True
+        try:
+            yield
         finally:
-            self._is_asking = False
+            self._is_asking = was_asking
+
+    def relay(self, text: str) -> None:
+        """Print a piece of another program's standard error as it is, or as entries of the structured log."""
+        if self.structured:
+            self.note(text.splitlines())
+            return
+        with self._lock, contextlib.suppress(OSError):
+            self._err.write(self.secrets(text))
+            self._err.flush()
 
 
 def complete_line(line: str, complete: Callable[[str], str]) -> str:

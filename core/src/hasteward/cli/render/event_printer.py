@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from datetime import datetime
 
@@ -107,6 +107,14 @@ class EventPrinter(Recorder):
         with self._lock, contextlib.suppress(OSError, ValueError):
             self._meter.close()
             self._console.note(text)
+
+    @contextlib.contextmanager
+    def lend_terminal(self) -> Iterator[Callable[[str], None]]:
+        """Draw no progress while another program may ask the user. Yields a function to show its text."""
+        with self._console.prompting():
+            with self._lock, contextlib.suppress(OSError, ValueError):
+                self._meter.close()
+            yield self._console.relay
 
     def _needs_attention(self, event: Event) -> bool:
         """Return whether the event is printed even with ``--quiet``."""
