@@ -1,5 +1,5 @@
-# The one Secret with root's password, which the client program in a member's pod is given. Write its real name here
-# if spec.rootPasswordSecretKeyRef of the MariaDB names another one.
+# The Secret with root's password, which the client program in a member's pod is given. These are its names in the
+# examples of mariadb-operator. Write yours here if spec.rootPasswordSecretKeyRef of the MariaDB has another.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -9,5 +9,5 @@ metadata:
 rules:
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [mariadb-root]
+    resourceNames: [mariadb, mariadb-root]
     verbs: [get]

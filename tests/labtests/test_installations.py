@@ -52,6 +52,20 @@ class Checkout:
                 uids[f"{body['kind']} {body['metadata']['name']}"] = body["metadata"]["uid"]
         return uids
 
+    def secrets_of(self, account: str, namespace: str) -> list[str]:
+        """Return the Secrets that the namespace's Roles name for a service account of the operator."""
+        bindings = json.loads(self.run(f"kubectl get rolebindings -n {namespace} -o json"))["items"]
+        roles = [
+            binding["roleRef"]["name"]
+            for binding in bindings
+            for subject in binding["subjects"]
+            if (subject.get("namespace"), subject["name"]) == ("hasteward", account)
+        ]
+        names = "{.rules[*].resourceNames[*]}"
+        return self.run(
+            *(f"kubectl get role {role} -n {namespace} -o jsonpath='{names} '" for role in roles)
+        ).split()
+
     def resources_of(self, role: str) -> list[str]:
         return self.run(f"kubectl get clusterrole {role} -o jsonpath='{{.rules[*].resources[*]}}'").split()
 
@@ -141,3 +155,15 @@ def test_the_operator_moves_from_kustomize_to_helm_and_back(checkout: Checkout) 
     assert (checkout.run(kept), checkout.uids("verify", "rbac", "crds")) == before
     assert "stores" not in checkout.resources_of("hasteward-repair")
     checkout.run("kubectl get -k deploy/operator")
+
+
+def test_the_roles_of_the_page_open_the_secrets_of_the_operators_examples(checkout: Checkout) -> None:
+    namespaces = (
+        f"kubectl get namespace {name} || kubectl create namespace {name}" for name in ("db", "vault")
+    )
+    grants = [command for command in commands("Galera and Vault") if " annotate " not in command]
+    checkout.run(INSTALL, *namespaces, "kubectl apply -k deploy/vault -n vault", *grants)
+
+    for account in ("hasteward-operator", "hasteward-run"):
+        assert checkout.secrets_of(account, "db") == ["mariadb", "mariadb-root"]
+        assert checkout.secrets_of(account, "vault") == ["hasteward-vault"]

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
-from hasteward import Absent, Known, Provisions, Reading, Unread
+from hasteward import Absent, Forbidden, Known, Provisions, Reading, Unread
 
 #: why the files of a stopped member were not read by a plain triage
 BY_HELPER: Final = "--deep reads them through a helper pod"
@@ -16,6 +16,11 @@ BY_HELPER: Final = "--deep reads them through a helper pod"
 BY_STOP: Final = "they can only be read while its server is kept stopped"
 #: a container that is down after this many restarts will not recover by itself
 CRASHES: Final = 3
+
+
+@dataclass(frozen=True, slots=True)
+class SecretForbidden(Forbidden):
+    """A reading that lacks only the permission to get the Secret with root's password."""
 
 
 @dataclass(frozen=True, slots=True, order=True)

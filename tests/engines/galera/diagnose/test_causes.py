@@ -2,13 +2,28 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from dataclasses import replace
+
 import pytest
 
-from hasteward import Refused, RestoreOptions
+from hasteward import (
+    ApiForbidden,
+    Depth,
+    DumpOptions,
+    EngineContext,
+    PermissionDenied,
+    Refused,
+    RestoreOptions,
+)
 from hasteward_galera.analyse import analyse
+from hasteward_galera.dump import dump
 from hasteward_galera.dump.member_choice import choose_member
 from hasteward_galera.evidence import Evidence
+from hasteward_galera.plugin import plugin
+from hasteward_galera.restore import restore
 from hasteward_galera.restore.preconditions import find_target
+from hasteward_galera.restore.undo import find_writer
 
 from tests.engines.galera.support.galera_kit import CLUSTER, Stage, found, ids
 
@@ -31,6 +46,51 @@ def test_triage_backup_and_restore_name_the_secret_whose_password_is_refused(sta
         choose_member(CLUSTER, evidence, analyse(evidence), None)
     with pytest.raises(Refused, match="Secret db-root"):
         find_target(CLUSTER, evidence, analyse(evidence), RestoreOptions())
+
+
+NO_RIGHT = "not allowed to get Secret db-root in namespace db, which has root's password"
+
+
+def forbid_secrets(call: str) -> None:
+    if "secrets" in call:
+        raise ApiForbidden("secrets is forbidden")
+
+
+def test_a_missing_right_to_the_secret_is_the_only_finding_and_has_the_command_that_grants_it(
+    stage: Stage,
+) -> None:
+    context = stage.context()
+    stage.api.on_call = forbid_secrets
+
+    [finding] = plugin.triage(context, CLUSTER).diagnoses
+
+    assert finding.summary == NO_RIGHT
+    assert finding.remedy.startswith(
+        "kubectl patch role hasteward-galera-secret -n db --type=json"
+        """ -p '[{"op": "add", "path": "/rules/0/resourceNames/-", "value": "db-root"}]'"""
+    )
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        lambda context: dump(context, CLUSTER, None, DumpOptions()),
+        lambda context: restore(context, CLUSTER, None, RestoreOptions()),
+        lambda context: find_writer(context, CLUSTER, force=False),
+        lambda context: plugin.triage(replace(context, depth=Depth.DEEP), CLUSTER),
+    ],
+    ids=["backup", "restore", "undo", "repair"],
+)
+def test_the_error_begins_with_the_missing_right_to_the_secret(
+    stage: Stage, command: Callable[[EngineContext], object]
+) -> None:
+    context = stage.context()
+    stage.api.on_call = forbid_secrets
+
+    with pytest.raises(PermissionDenied) as caught:
+        command(context)
+
+    assert caught.value.message == NO_RIGHT
 
 
 def test_one_member_that_refuses_the_password_does_not_prevent_a_backup(stage: Stage) -> None:

@@ -83,4 +83,4 @@ def test_without_the_right_to_roots_secret_no_backup_is_possible() -> None:
     found = checked(Stage(), denied="secrets")
 
     assert found["login"].verdict is CheckStatus.PROBLEM
-    assert found["login"].remedy == "kubectl auth can-i get secret/db-root -n db"
+    assert found["login"].remedy.startswith("kubectl patch role hasteward-galera-secret -n db ")

@@ -18,7 +18,8 @@ from hasteward_galera.analyse.replication_primary import named_primary
 from hasteward_galera.collect.login import password
 from hasteward_galera.collect.triage import collect, read_cluster
 from hasteward_galera.diagnose.checks import check_operator, check_pvc_retention
-from hasteward_galera.evidence import ClusterFacts, Evidence
+from hasteward_galera.diagnose.login import grant_secret
+from hasteward_galera.evidence import ClusterFacts, Evidence, SecretForbidden
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
 
@@ -78,6 +79,8 @@ def _check_restore_login(
 def _check_password_readable(cluster: ClusterRef, facts: ClusterFacts, root_password: Reading[str]) -> Check:
     if isinstance(root_password, Known):
         return Check("login", f"root's password is readable ({root_password.source})")
+    if isinstance(root_password, SecretForbidden):
+        return Check("login", root_password.reason, CheckStatus.PROBLEM, grant_secret(cluster, facts))
     secret_name, _key = facts.secret
     remedy = kubectl(f"auth can-i get secret/{secret_name} -n {cluster.namespace}")
     return Check(

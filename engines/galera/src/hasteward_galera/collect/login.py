@@ -6,18 +6,21 @@ import base64
 import binascii
 
 from hasteward import (
+    PODS,
     SECRETS,
     Absent,
     ClusterRef,
     DependencyError,
     EngineContext,
+    Forbidden,
     Known,
     Reading,
     Unread,
     attempt,
     kubectl,
 )
-from hasteward_galera.evidence import ClusterFacts
+from hasteward_galera.diagnose.login import forbidden_error
+from hasteward_galera.evidence import ClusterFacts, SecretForbidden
 
 
 def password(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts) -> Reading[str]:
@@ -26,6 +29,10 @@ def password(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts) -
     if not name:
         return Known("", "spec.rootEmptyPassword")
     secret = attempt(f"secret {name}", lambda: context.kubernetes.get(SECRETS, cluster.namespace, name))
+    if isinstance(secret, Forbidden) and not _is_exec_forbidden(context, cluster):
+        return SecretForbidden(
+            f"not allowed to get Secret {name} in namespace {cluster.namespace}, which has root's password"
+        )
     if not isinstance(secret, Known):
         return secret
     data = secret.value.get("data") or {}
@@ -38,11 +45,21 @@ def password(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts) -
         return Unread(f"key {key} of secret {name} is not text")
 
 
+def _is_exec_forbidden(context: EngineContext, cluster: ClusterRef) -> bool:
+    """Return whether exec into pods is known to be forbidden; False if the check itself fails."""
+    allowed = attempt(
+        "our privileges", lambda: context.kubernetes.may("create", PODS, cluster.namespace, "exec")
+    )
+    return isinstance(allowed, Known) and not allowed.value
+
+
 def require_password(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts) -> str:
-    """Return root's password. Raises DependencyError if it cannot be read."""
+    """Return root's password. Raises PermissionDenied or DependencyError if it cannot be read."""
     match password(context, cluster, facts):
         case Known(root_password):
             return root_password
+        case SecretForbidden() as forbidden:
+            raise forbidden_error(cluster, facts, forbidden)
         case Absent(why) | Unread(why):
             raise DependencyError(
                 f"root's password could not be read: {why}",

@@ -50,6 +50,7 @@ from hasteward_galera.collect.clusters import SINGLE_SERVER
 from hasteward_galera.collect.deep_triage import deepen
 from hasteward_galera.collect.last_stop import with_last_stops, with_proven_last
 from hasteward_galera.collect.login import password
+from hasteward_galera.diagnose.login import forbidden_error
 from hasteward_galera.evidence import (
     BY_STOP,
     ClaimFacts,
@@ -57,6 +58,7 @@ from hasteward_galera.evidence import (
     Evidence,
     MemberEvidence,
     PodFacts,
+    SecretForbidden,
     ServerFacts,
     Volume,
 )
@@ -205,8 +207,11 @@ def _collect_once(
         _initial_evidence(context, cluster, facts, inventory, name)
         for name in _member_names(cluster, facts, inventory)
     )
-    # A role that may only view objects can query no server. Health is then judged by the readiness probes.
-    if isinstance(secret, Forbidden) and _is_exec_forbidden(context, cluster):
+    if isinstance(secret, SecretForbidden):
+        if context.depth >= Depth.DEEP:  # a repair would miss the password after it has stopped the cluster
+            raise forbidden_error(cluster, facts, secret)
+    elif isinstance(secret, Forbidden):
+        # A role that may only view objects can query no server. Health is then judged by the probes.
         members = tuple(replace(member, view_only=True) for member in members)
     evidence = Evidence(facts, stateful_set, inventory.reading, members)
     evidence = _with_servers(context, cluster, evidence, secret)
@@ -215,14 +220,6 @@ def _collect_once(
     evidence = deepen(context, cluster, evidence, watch)
     evidence = with_proven_last(context, cluster, evidence)
     return with_space(context, cluster, evidence)
-
-
-def _is_exec_forbidden(context: EngineContext, cluster: ClusterRef) -> bool:
-    """Return whether exec into pods is known to be forbidden; False if the check itself fails."""
-    allowed = attempt(
-        "our privileges", lambda: context.kubernetes.may("create", PODS, cluster.namespace, "exec")
-    )
-    return isinstance(allowed, Known) and not allowed.value
 
 
 def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:
@@ -532,6 +529,8 @@ def ask(
 
     Without `argv`, the script reads Galera's status.
     """
+    if isinstance(secret, SecretForbidden):
+        return dict.fromkeys(names, secret)
     if not isinstance(secret, Known):
         failure_type = Forbidden if isinstance(secret, Forbidden) else Unread
         return {

@@ -1,11 +1,12 @@
-"""The finding that servers refuse root's password. Pure."""
+"""The findings that we may not read root's password, or that servers refuse it. Pure."""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 
-from hasteward import ClusterRef, Diagnosis, Hint, Known, Refused, Severity, Unread, kubectl
-from hasteward_galera.evidence import ClusterFacts, MemberEvidence, ReplicationMember
+from hasteward import ClusterRef, Diagnosis, Hint, Known, PermissionDenied, Refused, Severity, Unread, kubectl
+from hasteward_galera.evidence import ClusterFacts, MemberEvidence, ReplicationMember, SecretForbidden
 from hasteward_galera.facts.formatting import listed
 
 
@@ -14,13 +15,22 @@ def refuses_login(member: MemberEvidence | ReplicationMember) -> bool:
     return isinstance(member.server, Unread) and "ERROR 1045" in member.server.reason
 
 
+def has_no_login(member: MemberEvidence | ReplicationMember) -> bool:
+    """Tell whether `about_login` explains why the member's server has not answered."""
+    return refuses_login(member) or isinstance(member.server, SecretForbidden)
+
+
 def about_login(
     cluster: ClusterRef, facts: ClusterFacts, members: Sequence[MemberEvidence | ReplicationMember]
 ) -> list[Diagnosis]:
-    """Return a finding if servers refuse root's password.
+    """Return a finding if we may not read root's password, or servers refuse it.
 
-    It is critical, because these servers can be neither examined nor backed up.
+    A refusal is critical, because nobody can examine or back up these servers.
     """
+    for member in members:
+        if isinstance(member.server, SecretForbidden):
+            remedy = grant_secret(cluster, facts)
+            return [Diagnosis("galera-member-unread", Severity.WARNING, member.server.reason, (), remedy)]
     names = [member.name for member in members if refuses_login(member)]
     if not names:
         return []
@@ -69,3 +79,18 @@ def require_login(
         hint=_password_advice(cluster, secret_name),
         code="cluster.login",
     )
+
+
+def grant_secret(cluster: ClusterRef, facts: ClusterFacts) -> str:
+    """Return the command that lets the role of deploy/galera read the Secret with root's password."""
+    secret_name, _ = facts.secret
+    patch = json.dumps([{"op": "add", "path": "/rules/0/resourceNames/-", "value": secret_name}])
+    return Hint(
+        kubectl(f"patch role hasteward-galera-secret -n {cluster.namespace} --type=json -p '{patch}'"),
+        "   (the role of deploy/galera/secret-role.yaml, which must be bound to this account)",
+    )
+
+
+def forbidden_error(cluster: ClusterRef, facts: ClusterFacts, secret: SecretForbidden) -> PermissionDenied:
+    """Return the error of a command that cannot work without root's password."""
+    return PermissionDenied(secret.reason, hint=grant_secret(cluster, facts), code="permission.missing")

@@ -43,7 +43,7 @@ from hasteward_galera.diagnose.commands import (
     repair_command_for,
     sql_command,
 )
-from hasteward_galera.diagnose.login import refuses_login
+from hasteward_galera.diagnose.login import has_no_login
 from hasteward_galera.evidence import CRASHES, Evidence, MemberEvidence, ServerFacts
 
 
@@ -67,7 +67,7 @@ def about_member(
     if assessment is None:
         return []
     findings: list[Finding] = []
-    if work_of(evidence) is None and not refuses_login(member):
+    if work_of(evidence) is None and not has_no_login(member):
         remedy = _remedy(cluster, evidence, member, assessment, analysis)
         findings = _about_failed_join(member, analysis, remedy)
         if not findings and not _outage_explains(evidence, member, analysis):

@@ -36,7 +36,7 @@ from hasteward_galera.diagnose.commands import (
     wait_command,
 )
 from hasteward_galera.diagnose.hard_stop import hard_stop_advice
-from hasteward_galera.diagnose.login import refuses_login
+from hasteward_galera.diagnose.login import has_no_login
 from hasteward_galera.diagnose.space import space_advice
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.resources import claim_of
@@ -71,7 +71,7 @@ def about_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
         return [Diagnosis("galera-not-primary", Severity.CRITICAL, summary, details, remedy)]
     summary = "servers run but none answered: it is unknown whether the cluster works"
     remedy = logs_command(cluster, next(iter(running)))
-    explained_by_login = all(map(refuses_login, running.values()))
+    explained_by_login = all(map(has_no_login, running.values()))
     return (
         []
         if explained_by_login

@@ -33,7 +33,7 @@ from hasteward_galera.analyse.replicas import (
 from hasteward_galera.analyse.replication_primary import operator_work, primary_doubt
 from hasteward_galera.analyse.space import is_almost_full, is_exhausted
 from hasteward_galera.diagnose.commands import logs_command, sql_command
-from hasteward_galera.diagnose.login import about_login, refuses_login
+from hasteward_galera.diagnose.login import about_login, has_no_login
 from hasteward_galera.diagnose.rebuild import await_operator, rebuild
 from hasteward_galera.evidence import ReplicationEvidence, ReplicationMember
 from hasteward_galera.facts.formatting import listed
@@ -206,7 +206,7 @@ def _about_state(
     """
     name = member.name
     state = state_of(evidence, member)
-    if state.fault is None or refuses_login(member):
+    if state.fault is None or has_no_login(member):
         return
     finding, severity = _FINDINGS[state.fault]
     remedy = _remedy(cluster, evidence, member, state)

@@ -51,9 +51,9 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     facts = read_cluster(context, cluster)
     if not facts.galera:
         return _dump_without_galera(context, cluster, facts, sink, options)
+    root_password = require_password(context, cluster, facts)
     evidence = collect(context, cluster)
     chosen = choose_member(cluster, evidence, analyse(evidence), options.instance)
-    root_password = require_password(context, cluster, evidence.cluster)
     if chosen.doubt:
         context.reporter.emit(Gap("dump.uncompared", chosen.doubt, hint=Suggestion("triage", cluster.flags)))
     try:

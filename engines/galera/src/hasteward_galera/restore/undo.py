@@ -70,9 +70,9 @@ def find_writer(context: EngineContext, cluster: ClusterRef, *, force: bool) -> 
     """
     facts = read_cluster(context, cluster)
     if facts.galera:
+        password = require_password(context, cluster, facts)
         evidence = collect(context, cluster)
         target = find_target(cluster, evidence, analyse(evidence), RestoreOptions(force=force))
-        password = require_password(context, cluster, evidence.cluster)
         server = mysql.connect(context, pod_of(cluster, target.member), user="root", password=password)
     else:
         context, server = on_primary(context, cluster, facts, writes=True)
