@@ -133,7 +133,10 @@ def test_a_clone_of_a_tenth_of_the_suite_is_what_the_raw_tools_give(files: list[
         after = objects(source)
         assert {name: said for name, said in after.items() if not name.startswith(COPY)} == before
         for clone, lines in ((of_copies(after), renamed), (objects(other), moved)):
-            titles = [line.partition(", which ")[0] for line in lines if not line.startswith("event ")]
+            objects_off = [
+                line for line in lines if not line.startswith(("event ", "the views and programs "))
+            ]
+            titles = [line.partition(", which ")[0] for line in objects_off]
             off = "".join(f"{title.replace(COPY, '')}." for title in titles)
             assert len(titles) < len(before) / 10
             by_us = {name: pair for name, pair in differences(before, clone).items() if name not in by_raw}

@@ -118,6 +118,21 @@ def become(steward: Any, server: Any, grants: str) -> None:
     steward.options["db_user"] = "few"
 
 
+def test_a_copy_says_how_to_make_the_views_of_each_definer_work(server: Any, steward: Any) -> None:
+    for user in ("reader", "gone"):
+        server.sql(f"CREATE USER {user}; GRANT SELECT ON s.* TO {user}")
+        server.sql(f"CREATE DEFINER={user} VIEW s.of_{user} AS SELECT n FROM s.parent")
+    steward.backup()
+    server.sql("DROP USER gone")
+
+    lines = [line for line in restored(steward, "s", rename="c").switched_off if line.startswith("the views")]
+
+    remedies = [line.partition(": ")[2] for line in lines]
+    server.sql(";".join(remedies))
+    rows = server.sql("SELECT * FROM c.of_reader, c.of_gone; DROP USER reader, gone")
+    assert (len(remedies), remedies[1], rows) == (2, "GRANT SELECT ON `c`.* TO `reader`@`%`", "1\t1\n")
+
+
 def test_a_copy_works_on_its_own_tables_and_undo_takes_it_away(server: Any, steward: Any) -> None:
     steward.backup()
     server.sql("DROP TRIGGER s.noted; ALTER DATABASE s CHARACTER SET ascii")

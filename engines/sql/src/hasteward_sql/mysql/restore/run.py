@@ -42,6 +42,7 @@ from hasteward_sql.mysql.facts.rejections import Omissions
 from hasteward_sql.mysql.restore.counters.raiser import CounterRaiser
 from hasteward_sql.mysql.restore.edits.catalog_correction import reconciled
 from hasteward_sql.mysql.restore.edits.other_product import prepare_move
+from hasteward_sql.mysql.restore.inert.definers import powerless_definers
 from hasteward_sql.mysql.restore.kept_usage import record_baselines
 from hasteward_sql.mysql.restore.load.empty_schema import check_empty, make_live, publish
 from hasteward_sql.mysql.restore.load.rounded_floats import rounding_notes
@@ -230,6 +231,9 @@ class _Restore:
         lacks = [lack for lack in loading.account_lacks if lack.name not in planned]
         switched_off = self._switched_off_events(loading, schemas)
         switched_off += accounts.verdict.switched_off(accounts.remedies)
+        if self.options.rename and not self.options.table:
+            copy = items[0].names.live
+            switched_off += powerless_definers(self.context, self.server, original=items[0].name, copy=copy)
         return replace(outcome, lacks=(*outcome.lacks, *lacks), switched_off=tuple(switched_off))
 
     def _switched_off_events(self, loading: LoadState, schemas: Mapping[str, Schema]) -> list[str]:
