@@ -1,4 +1,4 @@
-"""The isolation check stops a primary that is cut off, but not one whose API server is only slow."""
+"""The isolation check stops a primary that misses the API server and any reported instance."""
 
 from __future__ import annotations
 
@@ -36,39 +36,37 @@ def silent() -> Iterator[tuple[str, int]]:
         yield listening.getsockname()
 
 
-def primary(folder: Path, door: tuple[str, int], *peers: str) -> Manager:
-    """A primary's instance manager that has not reached the API server for a long time."""
+def primary(folder: Path, door: tuple[str, int], *peers: str, enabled: bool = True) -> Probes:
+    """The probes of a primary, which have last seen a Cluster with these peers."""
     manager = Manager(Settings("pg-1", "db", "pg", folder, door, ""))
-    states = {f"pg-{number}": {"ip": address} for number, address in enumerate(peers, start=2)}
-    cluster = {"status": {"instancesReportedState": {"pg-1": {"ip": "127.77.0.9"}, **states}}}
-    manager.told = {"cluster": cluster, "level": {"isolation_check": True}, "scale": 0.1}
+    manager.told = {"cluster": {}, "level": {"isolation_check": True}, "scale": 0.1}
     manager.server = SimpleNamespace(running=True)
-    manager.api_seen = time.monotonic() - 60
-    return manager
+    states = {f"pg-{number}": {"ip": address} for number, address in enumerate((THERE, *peers), start=1)}
+    spec = {"probes": {"liveness": {"isolationCheck": {"enabled": enabled}}}}
+    probes = Probes(manager)
+    probes._cluster = {"spec": spec, "status": {"instancesReportedState": states}}
+    return probes
 
 
 @pytest.mark.parametrize(
-    ("peers", "code"), [((THERE,), 200), ((GONE, THERE), 200), ((GONE,), 500), ((GONE, GONE), 500), ((), 200)]
+    ("peers", "code"), [((THERE,), 200), ((THERE, GONE), 500), ((GONE,), 500), ((), 200)]
 )
-def test_a_slow_api_is_no_isolation_while_another_instance_is_there(
+def test_with_a_slow_api_one_dead_address_is_isolation(
     tmp_path: Path, silent: tuple[str, int], peers: tuple[str, ...], code: int
 ) -> None:
-    manager = primary(tmp_path, silent, *peers)
+    probes = primary(tmp_path, silent, *peers)
     began = time.monotonic()
-    assert Probes(manager).answer("/healthz", certified=False)[0] == code
+    assert probes.answer("/healthz", certified=False)[0] == code
     assert time.monotonic() - began < _LEAST_TIMEOUT, "the kubelet has gone before the answer"
 
 
 def test_a_replica_is_alive_whatever_it_reaches(tmp_path: Path, silent: tuple[str, int]) -> None:
-    manager = primary(tmp_path, silent, GONE)
     (tmp_path / "standby.signal").touch()
-    assert Probes(manager).answer("/healthz", certified=False)[0] == 200
+    assert primary(tmp_path, silent, GONE).answer("/healthz", certified=False)[0] == 200
 
 
-def test_an_api_that_answered_just_now_is_not_asked_again(tmp_path: Path, silent: tuple[str, int]) -> None:
-    manager = primary(tmp_path, silent, GONE)
-    manager.api_seen = time.monotonic()
-    assert Probes(manager).answer("/healthz", certified=False)[0] == 200
+def test_the_check_can_be_switched_off(tmp_path: Path, silent: tuple[str, int]) -> None:
+    assert primary(tmp_path, silent, GONE, enabled=False).answer("/healthz", certified=False)[0] == 200
 
 
 @pytest.mark.servers

@@ -268,7 +268,11 @@ class PostgresCluster:
                 body = {"metadata": {"name": name}, "status": {"phase": "Active"}}
                 store.create(NAMESPACES, body, status=True)
         add_nodes(store, int(spec["instances"]))
-        cluster = store.create(CLUSTERS, objects.cluster(lab.cluster, lab.namespace, spec))
+        declared = objects.cluster(lab.cluster, lab.namespace, spec)
+        if self._level.isolation_check:  # the default of the operator's webhook
+            liveness = declared["spec"].setdefault("probes", {}).setdefault("liveness", {})
+            liveness.setdefault("isolationCheck", {"enabled": True})
+        cluster = store.create(CLUSTERS, declared)
         install_plugin(store, cluster)
         self._make_secrets(cluster)
         view = self._desk.look()

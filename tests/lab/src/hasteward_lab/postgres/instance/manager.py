@@ -45,7 +45,6 @@ class Manager:
         self.told: dict[str, Any] = {"cluster": {}, "level": {}, "scale": 1.0}
         self.fenced = False
         self.rewinding = False
-        self.api_seen = time.monotonic()
         self._door = Door(settings)
         self._lease = PrimaryLease(self._door, settings.pod)
         self._stop_requested = False
@@ -71,14 +70,6 @@ class Manager:
     def scale(self) -> float:
         """The lab's `time_scale`."""
         return float(self.told["scale"])
-
-    def api_answers(self, patience: float) -> bool:
-        """Whether the API answers within `patience` seconds."""
-        try:
-            self._door.cluster(patience=patience)
-        except DoorError:
-            return False
-        return True
 
     def run(self) -> int:
         """Run until a stop signal arrives or the server exits."""
@@ -176,7 +167,6 @@ class Manager:
             version = self.cluster["metadata"]["resourceVersion"]
             try:
                 context = self._door.cluster(version, _LONG_POLL)
-                self.api_seen = time.monotonic()
             except (DoorError, ValueError):
                 time.sleep(0.3)
                 continue

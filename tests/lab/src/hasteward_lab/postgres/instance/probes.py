@@ -6,7 +6,8 @@ import socket
 import time
 from typing import TYPE_CHECKING, Any
 
-from . import conf, report, wire
+from . import conf, logs, report, wire
+from .door import Door, DoorError
 from .fencing import is_fenced
 from .settings import STATUS_PORT
 
@@ -15,9 +16,7 @@ if TYPE_CHECKING:
     from .web import Answer
 
 VERSION_FIELD = "instanceManagerVersion"
-_API_SILENCE = 5.0
-# Both timeouts of spec.probes.liveness.isolationCheck. A slow API must not get a primary killed, so the other
-# instances are contacted before the kubelet's probe times out.
+# How long a probe waits for the API server, and for each instance.
 _ISOLATION_TIMEOUT = 1.0
 
 
@@ -28,6 +27,9 @@ class Probes:
         self._manager = manager
         self._session = f"{time.time_ns():x}"
         self._ready = False
+        self._door = Door(manager.settings)
+        #: The Cluster as a probe has last fetched it. The manager's watch does not renew this copy.
+        self._cluster: dict[str, Any] = {}
 
     def answer(self, path: str, certified: bool) -> Answer:
         """Return the status and body for a path. `certified` means a client certificate or the local port."""
@@ -62,6 +64,9 @@ class Probes:
         return 500, f"server is not ready: {state}"
 
     def _readiness(self) -> Answer:
+        if self._checks_isolation() and not self._fetch_cluster():
+            text = "readiness probe using cached cluster definition"
+            logs.emit("instance-manager", text, "warning", apiServerReachable=False)
         self._ready = self._manager.server.running and not self._manager.fenced and self._is_ready()
         return (200, "OK") if self._ready else (500, "instance is not ready yet")
 
@@ -83,22 +88,34 @@ class Probes:
             return False
 
     def _liveness(self) -> Answer:
-        """Fail only for an isolated primary, which reaches neither the API nor any other instance."""
+        """Fail for a primary that misses the API server and any one address in its copy of the Cluster."""
+        if not self._checks_isolation() or self._fetch_cluster():
+            return 200, "OK"
+        spec = self._cluster.get("spec", {})
+        check = spec.get("probes", {}).get("liveness", {}).get("isolationCheck", {})
+        if not check.get("enabled", True) or spec.get("instances") == 1:
+            return 200, "OK"
+        for name, row in self._cluster.get("status", {}).get("instancesReportedState", {}).items():
+            if not _is_instance_reachable(row["ip"]):
+                logs.error("Instance connectivity error - liveness probe failing", apiServerReachable=False)
+                return 500, f"liveness check failed: instance {name} at {row['ip']} cannot be reached"
+        return 200, "OK"
+
+    def _checks_isolation(self) -> bool:
         manager = self._manager
-        if not manager.level.get("isolation_check") or not manager.server.running:
-            return 200, "OK"
-        is_api_silent = time.monotonic() - manager.api_seen > max(_API_SILENCE * manager.scale, 1.0)
-        if (
-            not is_api_silent
-            or not manager.settings.holds_primary()
-            or manager.api_answers(_ISOLATION_TIMEOUT)
-        ):
-            return 200, "OK"
-        states = manager.cluster.get("status", {}).get("instancesReportedState", {})
-        others = [row["ip"] for name, row in states.items() if name != manager.settings.pod]
-        if not others or any(map(_is_instance_reachable, others)):
-            return 200, "OK"
-        return 500, "liveness check failed: neither the API server nor any other instance can be reached"
+        is_primary = manager.server.running and manager.settings.holds_primary()
+        return is_primary and bool(manager.level.get("isolation_check"))
+
+    def _fetch_cluster(self) -> bool:
+        """Renew the probes' copy of the Cluster, and return whether the API server has answered in time."""
+        version = self._cluster.get("metadata", {}).get("resourceVersion", "")
+        try:
+            context = self._door.cluster(version, patience=_ISOLATION_TIMEOUT)
+        except DoorError:
+            return False
+        if context:
+            self._cluster = context["cluster"]
+        return True
 
     def _status(self) -> Answer:
         """Answer the operator's status poll. A fenced instance answers 200 although its server is down."""
