@@ -208,7 +208,7 @@ def test_the_wal_of_a_copy_matches_and_another_servers_does_not(
     assert isinstance(third, Known)
     assert first.value == second.value
     assert first.value != third.value
-    assert isinstance(gone, Absent)
+    assert gone == Absent(f"WAL segment {segment_name(1, Lsn(fork.position - 1), SEGMENT)}")
 
 
 @pytest.mark.servers
@@ -367,6 +367,11 @@ def test_wal_before_a_switch_is_in_the_new_timelines_file_or_in_a_partial_one() 
         "000000010000000000000001.partial",
     )
     assert segments_with(position, Lsn(0x1800000), SEGMENT) == ()
+    twice = Position(3, Lsn(0x1800000), (Fork(1, Lsn(0x1500000)), Fork(2, Lsn(0x1600000))))
+    assert segments_with(twice, Lsn(0x14FFFFF), SEGMENT)[3:] == (
+        "000000020000000000000001.partial",
+        "000000010000000000000001.partial",
+    )
 
 
 def test_pg_controldata_of_this_machine_is_understood(tmp_path_factory: pytest.TempPathFactory) -> None:

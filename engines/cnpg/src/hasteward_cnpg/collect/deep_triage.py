@@ -463,7 +463,10 @@ class _WalReader:
         if place is None:
             return Unread(f"the WAL of {self.member.name} cannot be read")
         segment_bytes = _segment_bytes(self.member)
-        return read_checksum(self.reader.context, place, self.position, relation.fork, segment_bytes)
+        checksum = read_checksum(self.reader.context, place, self.position, relation.fork, segment_bytes)
+        if isinstance(checksum, Absent):
+            return Absent(f"{self.member.name} no longer has {checksum.proof}")
+        return checksum
 
 
 def _segment_bytes(member: MemberEvidence) -> int:

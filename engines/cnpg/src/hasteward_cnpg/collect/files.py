@@ -314,14 +314,15 @@ def read_checksum(
 ) -> Reading[str]:
     """Return a checksum of the last WAL page before `fork`, from the start of that page up to the fork.
 
-    Equal checksums show that two members share their WAL there. The result is Absent if that part of the WAL
-    was removed.
+    Equal checksums show that two members share their WAL there. If that part of the WAL was removed, with
+    every copy that a promotion made of it, the result is Absent and names the segment.
     """
     source = f"the WAL of {place.pod.name}"
     last_byte = Lsn(fork.position - 1)
     segment_files = segments_with(position, last_byte, segment_bytes)
     if not segment_files:
         return Illegible(f"{source}: it does not reach back to {fork}")
+    segment = segment_name(stretches_past(position, last_byte)[0].timeline, last_byte, segment_bytes)
     byte_count = last_byte.position % _WAL_PAGE_BYTES + 1
     offset = last_byte.position % segment_bytes - byte_count + 1
     argv = ["sh", "-c", BYTES, "sh", place.directory, str(offset), str(byte_count), *segment_files]
@@ -330,7 +331,7 @@ def read_checksum(
     except HastewardError as error:
         return Unread(f"{source}: {error.message}")
     if answer.exit_status == _NO_SEGMENT_STATUS:
-        return Absent(f"{segment_files[-1]} is not there")
+        return Absent(f"WAL segment {segment}")
     if answer.exit_status != 0:
-        return Unread(f"{source}: reading {segment_files[-1]} exited with {answer.exit_status}")
+        return Unread(f"{source}: reading segment {segment} exited with {answer.exit_status}")
     return Known(answer.stdout.decode("ascii", "replace").strip(), source)

@@ -402,7 +402,8 @@ def segments_with(position: Position, at: Lsn, segment_bytes: int) -> tuple[str,
         for stretch in stretches
         if stretch.start.position // segment_bytes == segment or stretch is stretches[0]
     ]
-    return (*reversed(names), f"{names[0]}.partial")
+    renamed = names[:-1] or names  # a promotion renames the last segment of each timeline that it ends
+    return (*reversed(names), *(f"{name}.partial" for name in reversed(renamed)))
 
 
 def parse_tally(texts: Iterable[str]) -> Tally:
