@@ -114,9 +114,16 @@ def test_wal_that_the_archive_lacks_is_saved_first_and_the_gap_is_named() -> Non
     """An archive that fails is the usual reason for a volume full of WAL."""
     truth, world = make(FullTruth(unarchived=frozenset({1, 2, 3, 4})))
     _archived(world)
+    report = world.triage(ENGINE, Depth.DEEP)
 
     result = world.repair(ENGINE, RepairRequest())
 
+    still_needed = "64 MiB of WAL, of which the archive still needs 64 MiB"
+    assert report.diagnoses[0].evidence[1] == (
+        f"its volume is full, and a repair can remove {still_needed}: it saves that in the repository first,"
+        " but the archive gets a gap"
+    )
+    assert any(step.text.endswith(still_needed) for step in world.approval.plans[-1].steps)
     assert [one.member for one in result.treated] == ["pg-1"]
     assert truth.ran.index("save") < truth.ran.index("recover")
     assert "db/pg/1-wal.tar" in {snapshot.path for snapshot in world.repository.listed}

@@ -60,6 +60,16 @@ class Relief:
     running: bool = False
     #: a description of what retains most of the remaining WAL
     held: str = ""
+    #: the part of `frees` that the archive still needs
+    unarchived_bytes: int = 0
+
+    @property
+    def text(self) -> str:
+        """The amount of WAL that the checkpoint removes, and whether anybody needs it."""
+        size = f"{rounded_size(self.frees)} of WAL"
+        if not self.saved:
+            return f"{size} that is no longer needed"
+        return f"{size}, of which the archive still needs {rounded_size(self.unarchived_bytes)}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,10 +124,12 @@ def with_relief(evidence: Evidence, standing: Mapping[str, Standing], assessed: 
     outcome = find_relief(evidence, standing, member)
     if isinstance(outcome, str):
         return replace(assessed, reason=outcome)
-    reason = (
-        f"its volume is full, and its next checkpoint frees {rounded_size(outcome.frees)} of WAL that is no"
-        " longer needed"
-    )
+    reason = f"its volume is full, and its next checkpoint frees {outcome.text}"
+    if outcome.saved:
+        reason = (
+            f"its volume is full, and a repair can remove {outcome.text}: it saves that in the repository"
+            " first, but the archive gets a gap"
+        )
     if outcome.held:
         reason += f"; {outcome.held}"
     return replace(assessed, remediation=Remediation.RELIEF, reason=reason)
@@ -215,7 +227,8 @@ def _least_harmful_relief(
         removed = removable_segments(wal, retention, archive=keep_unarchived)
         frees = wal.segment_bytes * len(removed)
         if frees and wal.free + frees >= _SEGMENTS_FREE * wal.segment_bytes:
-            unarchived = wal.facts.unarchived & set(removed) if running else wal.facts.unarchived
+            removed_unarchived = wal.facts.unarchived & set(removed)
+            unarchived = removed_unarchived if running else wal.facts.unarchived
             leaves_gap = archives and not keep_unarchived
             return Relief(
                 frees=frees,
@@ -224,6 +237,7 @@ def _least_harmful_relief(
                 saved=tuple(sorted(unarchived)) if leaves_gap else (),
                 running=running,
                 held=_describe_retention(wal, retention),
+                unarchived_bytes=wal.segment_bytes * len(removed_unarchived),
             )
     return None
 

@@ -280,12 +280,10 @@ def _checkpoint_steps(member: MemberEvidence, remedy: Relief, args: dict[str, st
     checkpoint = SpaceStepKind.CHECKPOINT.value
     copies = SpaceStepKind.DROP_COPIES.value
     args = args | _retention_arguments(member, remedy)
-    text = (
-        f"recover {name} there up to its next checkpoint, at which PostgreSQL removes about"
-        f" {rounded_size(remedy.frees)} of WAL"
-    )
+    text = f"recover {name} there up to its next checkpoint, at which PostgreSQL removes about"
     if not remedy.retention.dropped:
-        return (Act(checkpoint, checkpoint, name, f"{text} that nobody needs", Reversal.REVERSIBLE, args),)
+        return (Act(checkpoint, checkpoint, name, f"{text} {remedy.text}", Reversal.REVERSIBLE, args),)
+    text += f" {rounded_size(remedy.frees)} of WAL"
     slots = f"replication slot {', '.join(remedy.retention.dropped)}"
     drop_args = {"drop": json.dumps(remedy.retention.dropped)}
     irreversible = Reversal.FORWARD_ONLY
