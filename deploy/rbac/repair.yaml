@@ -22,7 +22,7 @@ rules:
   - apiGroups: [postgresql.cnpg.io]
     resources: [clusters]
     verbs: [get, list, patch]
-  # A promotion sets the new primary.
+  # A promotion sets the new primary, and a repair takes a stopped replica out of the status.
   - apiGroups: [postgresql.cnpg.io]
     resources: [clusters/status]
     verbs: [patch]

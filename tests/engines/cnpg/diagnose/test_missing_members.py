@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 
-from hasteward import PERSISTENT_VOLUME_CLAIMS, PODS, InvalidInput, Json, Refused, Severity, testing
+from hasteward import PERSISTENT_VOLUME_CLAIMS, PODS, Depth, InvalidInput, Json, Refused, Severity, testing
 from hasteward.kit.kubernetes.quota import QUOTAS
 from hasteward_cnpg.resources import CLUSTERS, HIBERNATION, RECONCILIATION, VOLUME_STATUS
 from hasteward_commands.triage.request import triage_data
@@ -331,20 +333,44 @@ def test_no_repair_treats_a_missing_member_or_ends_healthy() -> None:
         repair(world, instance=4, force=True)
 
 
-def test_the_repair_of_another_member_names_the_stuck_job_before_and_after() -> None:
+def crashing_replica() -> tuple[Truth, testing.World]:
     truth, world = scaled_up()
     truth.volumes["pg-2"]["pgdata"] = BEHIND
     truth.crashing.add("pg-2")
     truth.operator = False  # it waits for the Job
     truth.tick(world.kubernetes)
+    return truth, world
+
+
+@pytest.mark.parametrize("request_", [{}, {"instance": 3, "force": True}])
+def test_no_pod_is_deleted_while_a_job_is_stuck(request_: dict[str, Any]) -> None:
+    _, world = crashing_replica()
     add_job(world, 20, NO_CLAIM)
+    before = world.essence()
+
+    with pytest.raises(Refused, match=f"nothing would recreate it: {STUCK}") as caught:
+        repair(world, **request_)
+
+    assert (caught.value.code, caught.value.hint) == ("plan.not_recreated", DELETE_JOB)
+    assert world.essence() == before
+    advice = next(row.remedy for row in world.triage(ENGINE, Depth.DEEP).diagnoses if row.member == "pg-2")
+    assert advice.splitlines() == [DELETE_JOB, "hasteward repair -e cnpg -c pg -n db"]
+
+
+def test_a_job_that_gets_stuck_after_the_deletion_is_named() -> None:
+    _, world = crashing_replica()
+
+    def start_job(_call: object) -> None:
+        if (PODS.title, "db", "pg-2") not in world.kubernetes.objects:
+            world.on_call = lambda _call: None
+            add_job(world, 20, NO_CLAIM)
+
+    world.on_call = start_job
     started = world.clock.monotonic()
 
     result = repair(world)
 
     assert ([target.member for target in result.treated], result.well) == (["pg-2"], False)
-    note, advice = world.approval.plans[-1].notes[-2:]
-    assert (note.startswith(STUCK), advice) == (True, f"better first: {DELETE_JOB}")
     assert any(f"pg-2 gets no pod: {STUCK}" in getattr(event, "text", "") for event in world.reporter.events)
     assert world.clock.monotonic() - started < 120
     summary, commands = first_finding(world, "pg-2")

@@ -9,6 +9,9 @@ from hasteward_cnpg.analyse.authority import CONTAINED, Standing, cluster_of
 from hasteward_cnpg.analyse.grace import SETTLE_SECONDS
 from hasteward_cnpg.evidence import Evidence, MemberEvidence
 
+#: how an instance manager ends if no WAL segment fits on its volume
+_NO_SPACE = "exit 4"
+
 
 def operator_inactive(evidence: Evidence) -> str:
     """Return evidence that the operator does not reconcile the Cluster; "" if there is none.
@@ -48,6 +51,23 @@ def blocking_fences(evidence: Evidence, name: str) -> tuple[str, ...]:
         return ()
     with_pod = [member.name for member in evidence.members if isinstance(member.pod, Known)]
     return tuple(other for other in with_pod if other != name and cluster.is_fenced(other))
+
+
+def why_holds_up_pods(member: MemberEvidence) -> str:
+    """Return the state in which the member's pod keeps the operator from creating any pod; "" if it does not.
+
+    The operator waits for a pod that is pending or being deleted, and halts for one whose volume is full.
+    """
+    if not isinstance(member.pod, Known) or member.seeding:
+        return ""
+    pod = member.pod.value
+    if not pod.ready and pod.last.partition(",")[0] == _NO_SPACE:
+        return "is out of disk space"
+    if (pod.unready or 0) <= SETTLE_SECONDS:
+        return ""
+    if pod.terminating:
+        return "is stuck in its deletion"
+    return "is Pending" if pod.phase == "Pending" else ""
 
 
 def rewound_at_start(evidence: Evidence, standing: Mapping[str, Standing], fenced: str) -> tuple[str, ...]:

@@ -179,6 +179,10 @@ def _member_findings(
 
     is_down = assessment.health is Health.DOWN
     repair_command = _repair_command(cluster, analysis, assessment)
+    job = evidence.unfinished_job
+    deletes_pod = isinstance(member.pod, Known) and assessment.remediation is not Remediation.RELIEF
+    if repair_command and deletes_pod and job is not None and job.holdup is not None:
+        repair_command = Hint(job.remedy, "\n", repair_command)  # the pod would not be recreated before that
     primary = evidence.member(analysis.primary)
     yield from replay_paused(cluster, member)
     yield from not_ready(cluster, member, primary=member is primary)

@@ -30,6 +30,7 @@ from hasteward_cnpg.evidence import ClusterFacts, ContainerState, ServerFacts
 from hasteward_cnpg.evidence.vacancies import UnfinishedJob
 from hasteward_cnpg.facts.objects import failed_join, is_bootstrapping, mapping, name_of, parse_pod, uid_of
 from hasteward_cnpg.facts.server import why_not_following
+from hasteward_cnpg.plan.checks import not_recreated
 from hasteward_cnpg.resources import (
     CA_MOUNT,
     CLUSTERS,
@@ -284,6 +285,14 @@ class ClusterClient:
                 raise
             text = f"the operator does not answer, so no pod would be recreated: {error.message}"
             raise Refused(text, hint=OPERATOR_PODS, code="heal.no_operator") from error
+
+    def check_no_stuck_job(self, context: EngineContext, member: str) -> None:
+        """Raise Refused if the member has a pod, and a Job that is stuck would keep it from returning."""
+        if self.pod(context, member) is None:
+            return
+        job = read_unfinished_job(context, self.cluster, cluster_body(context, self.cluster))
+        if job is not None and job.holdup is not None:
+            raise not_recreated(member, job.text, job.remedy)
 
     def why_not_streaming(self, context: EngineContext, member: str) -> str:
         """Return why the member does not stream from the primary; "" if it does, or has become the

@@ -34,7 +34,8 @@ from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.timeline import MARK
 from hasteward_cnpg.heal.base import BaseStep, entry_of, helper_of
 from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient, Donor
-from hasteward_cnpg.heal.isolation import Fence, Pause, Remove, fenced_by, read_annotation, remove_fence
+from hasteward_cnpg.heal.cluster_updates import read_annotation
+from hasteward_cnpg.heal.isolation import Fence, Pause, Remove, fenced_by, remove_fence
 from hasteward_cnpg.heal.pods import HelperPod
 from hasteward_cnpg.heal.volumes import CaptureFiles, run_script
 from hasteward_cnpg.plan.acts import StepKind
@@ -218,6 +219,7 @@ class StopServer(Fence):
             why = f"{record.preconditions['primary']} has become the primary since the plan was made"
             raise self.client.refused("primary_changed", why)
         self.client.check_operator(context)
+        self.client.check_no_stuck_job(context, act.member)
         self.client.check_same_pod(context, act.member, record)
         annotation = read_annotation(context, self.client, FENCED_INSTANCES)
         fenced_names = self._parse_or_refuse(annotation)

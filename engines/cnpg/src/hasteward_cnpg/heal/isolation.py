@@ -1,25 +1,19 @@
-"""Steps that stop a member: its own fence, paused reconciliation, and the deletion of its pod.
-
-Both annotations of the Cluster are changed with compare-and-swap, so that changes by others are kept.
-"""
+"""Steps that stop a member: its own fence, paused reconciliation, and the deletion of its pod."""
 
 from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Callable
 
 from hasteward import (
     Act,
     ActState,
-    ApiConflict,
     EngineContext,
     HastewardError,
     Hint,
     Json,
     Memo,
     Record,
-    Resource,
     RunFailed,
     Suggestion,
     Wait,
@@ -29,12 +23,18 @@ from hasteward import (
     short,
 )
 from hasteward_cnpg.evidence import ContainerState
-from hasteward_cnpg.facts.objects import mapping, parse_fences, parse_pod
+from hasteward_cnpg.facts.objects import parse_fences, parse_pod
 from hasteward_cnpg.facts.shell import SERVES, script
 from hasteward_cnpg.heal.base import BaseStep
 from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient
+from hasteward_cnpg.heal.cluster_updates import (
+    annotation_of,
+    read_annotation,
+    update_annotation,
+    update_cluster,
+)
+from hasteward_cnpg.heal.paused_status import check_deletable, update_paused_status, withdraw_address
 from hasteward_cnpg.resources import (
-    CLUSTERS,
     DATA_DIRECTORY,
     FENCED_INSTANCES,
     HELD_BY,
@@ -42,7 +42,6 @@ from hasteward_cnpg.resources import (
     pod_of,
 )
 
-_PATCH_ATTEMPTS = 20
 _DISABLED = "disabled"
 #: a fence stops a server with a fast shutdown; one that does not stop is ended with its pod
 _STOP_SECONDS = 60.0
@@ -51,66 +50,6 @@ _STOP_SECONDS = 60.0
 _GRACE_SECONDS = 30
 #: the operator creates a pod within seconds, unless something prevents it
 _RETURN_SECONDS = 30.0
-
-
-def update_cluster(
-    context: EngineContext,
-    client: ClusterClient,
-    change: Callable[[Json], Json | None],
-    resource: Resource = CLUSTERS,
-) -> None:
-    """Patch the Cluster with compare-and-swap, and retry if somebody else has changed it meanwhile.
-
-    `change` gets the current Cluster object and returns a merge patch, or None if there is nothing to do.
-    `resource` is what gets patched: the Cluster itself, or its status subresource.
-    """
-    cluster = client.cluster
-    wait = Wait(context, "heal", "others to stop changing the Cluster")
-    for attempt in range(1, _PATCH_ATTEMPTS + 1):
-        body = context.kubernetes.get(CLUSTERS, cluster.namespace, cluster.name)
-        patch = change(body)
-        if patch is None:
-            return
-        metadata = dict(mapping(patch.get("metadata")))
-        metadata["resourceVersion"] = mapping(body.get("metadata")).get("resourceVersion")
-        patch = {**patch, "metadata": metadata}
-        try:
-            context.check_lease()
-            context.kubernetes.patch(resource, cluster.namespace, cluster.name, patch)
-        except ApiConflict:
-            if attempt == _PATCH_ATTEMPTS:
-                raise
-            wait.sleep(POLL_SECONDS)
-        else:
-            return
-
-
-def update_annotation(
-    context: EngineContext, client: ClusterClient, name: str, transform: Callable[[str | None], str | None]
-) -> None:
-    """Set an annotation of the Cluster to what `transform` returns for its current value.
-
-    None stands for a missing annotation, both as the argument and as the result.
-    """
-
-    def change(body: Json) -> Json | None:
-        current = _annotation_of(body, name)
-        wanted = transform(current)
-        return None if wanted == current else {"metadata": {"annotations": {name: wanted}}}
-
-    update_cluster(context, client, change)
-
-
-def read_annotation(context: EngineContext, client: ClusterClient, name: str) -> str | None:
-    """Read an annotation of the Cluster; None if it is not set."""
-    return _annotation_of(
-        context.kubernetes.get(CLUSTERS, client.cluster.namespace, client.cluster.name), name
-    )
-
-
-def _annotation_of(body: Json, name: str) -> str | None:
-    value = mapping(mapping(body.get("metadata")).get("annotations")).get(name)
-    return None if value is None else str(value)
 
 
 def _fenced_names(text: str | None) -> frozenset[str]:
@@ -153,10 +92,11 @@ class Fence(BaseStep):
 
         Raise Refused if the primary or the member's pod has changed, or if a member that did not stream when
         the plan was made ("follows") streams again. A fence on the member is refused too, unless the plan
-        knew of it; the step then has the argument "theirs".
+        knew of it; the step then has the argument "theirs". So is a pod that cannot be deleted safely now.
         """
         self.client.planned_donor(context, record)
         self.client.check_same_pod(context, act.member, record)
+        check_deletable(context, self.client, act.member)
         if record.preconditions["follows"] == "no" and self.client.streams_again(context, act.member):
             raise self.client.refused("member_well", f"{act.member} streams again: it needs no repair")
         annotation = read_annotation(context, self.client, FENCED_INSTANCES)
@@ -291,9 +231,10 @@ class Pause(BaseStep):
         return {} if text is None else {"was": text}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Pause reconciliation by annotating the Cluster. This takes effect at the operator's next pass."""
+        """Pause reconciliation from the operator's next pass on, and update the status in its place."""
         del act, record, memo
         update_annotation(context, self.client, RECONCILIATION, lambda _text: _DISABLED)
+        update_paused_status(context, self.client)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Resume reconciliation by restoring the annotation, unless somebody else has changed it.
@@ -305,9 +246,9 @@ class Pause(BaseStep):
 
         def make_patch(body: Json) -> Json | None:
             changes: dict[str, str | None] = {}
-            if _annotation_of(body, RECONCILIATION) == _DISABLED:
+            if annotation_of(body, RECONCILIATION) == _DISABLED:
                 changes[RECONCILIATION] = memo.get("was")
-            if _annotation_of(body, HELD_BY):
+            if annotation_of(body, HELD_BY):
                 changes[HELD_BY] = None
             return {"metadata": {"annotations": changes}} if changes else None
 
@@ -331,23 +272,18 @@ class Remove(BaseStep):
         """
         del memo
         cluster = self.client.cluster
+        self._delete(context, act.member)
         wait = Wait(context, "heal", f"pod {act.member} to be deleted", context.tuning.delete_seconds)
         was_done = any(entry.act == act and entry.state is ActState.DONE for entry in record.entries)
         checks_needed = 1 if was_done else 2
         times_absent = 0
         while times_absent < checks_needed:
-            body = self.client.pod(context, act.member)
-            if body is None:
+            if self.client.pod(context, act.member) is None:
                 times_absent += 1
                 wait.sleep(POLL_SECONDS if times_absent < checks_needed else 0)
                 continue
             times_absent = 0
-            if "deletionTimestamp" not in mapping(body.get("metadata")):
-                self.client.check_not_primary(context, act.member)
-                # if others have ended our pause, the pod would return at once, and rewind a former primary
-                update_annotation(context, self.client, RECONCILIATION, lambda _text: _DISABLED)
-                context.check_lease()
-                self.client.delete_pod(context, act.member, grace=_GRACE_SECONDS)
+            self._delete(context, act.member)
             if wait.is_over:
                 raise RunFailed(
                     f"pod {act.member} cannot be deleted",
@@ -359,6 +295,20 @@ class Remove(BaseStep):
                     code="heal.pod_stays",
                 )
             wait.sleep(POLL_SECONDS)
+        update_paused_status(context, self.client)
+
+    def _delete(self, context: EngineContext, member: str) -> None:
+        """Delete the member's pod, if it has one that is not being deleted, once the primary can spare it."""
+        body = self.client.pod(context, member)
+        if body is None or parse_pod(body).terminating:
+            return
+        self.client.check_not_primary(context, member)
+        # if others have ended our pause, the pod would return at once, and rewind a former primary
+        update_annotation(context, self.client, RECONCILIATION, lambda _text: _DISABLED)
+        withdraw_address(context, self.client, member)
+        self.client.check_not_primary(context, member)  # that may have taken a while
+        context.check_lease()
+        self.client.delete_pod(context, member, grace=_GRACE_SECONDS)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Do nothing: the operator recreates the deleted pod once reconciliation resumes."""

@@ -27,22 +27,25 @@ from hasteward_cnpg.evidence.directory import Leftovers
 from hasteward_cnpg.facts.objects import mapping, parse_pod
 from hasteward_cnpg.heal.base import BaseStep, claims_of, helper_of
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS
+from hasteward_cnpg.heal.paused_status import check_deletable
 from hasteward_cnpg.plan.acts import StepKind
 from hasteward_cnpg.resources import UNRECOVERABLE, pod_of
-
-#: seconds between messages while waiting
 
 
 class Restart(BaseStep):
     """Deletes a pod; the operator recreates it on the same volumes, which also ends a back-off."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Raise Refused if the restart has become needless, the plan is outdated, or the operator is down."""
+        """Raise Refused if the restart is needless, the plan is outdated, or the pod would not return."""
         self.client.planned_donor(context, record)
         if self.client.streams_again(context, act.member):
             raise self.client.refused("member_well", f"{act.member} streams again: it needs no repair")
         self.client.check_same_pod(context, act.member, record)
         self.client.check_operator(context)
+        if read_cluster(context, self.client.cluster).reconciliation_off:
+            text = f"reconciliation is paused, so the operator would not recreate pod {act.member}"
+            raise self.client.refused("reconciliation_off", text)
+        check_deletable(context, self.client, act.member)
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -69,6 +72,7 @@ class MarkUnrecoverable(BaseStep):
         self.client.planned_donor(context, record)
         if not self._is_empty(context, act.member):
             raise self.client.refused("holds_data", f"{act.member} may have data now, so it is not deleted")
+        check_deletable(context, self.client, act.member)
         return {"run": context.run.id}
 
     def _is_empty(self, context: EngineContext, name: str) -> bool:

@@ -44,7 +44,8 @@ from hasteward_cnpg.heal.cluster_stop import (
     Reread,
     StopServer,
 )
-from hasteward_cnpg.heal.isolation import Pause, Remove, update_cluster
+from hasteward_cnpg.heal.cluster_updates import update_cluster
+from hasteward_cnpg.heal.isolation import Pause, Remove
 from hasteward_cnpg.heal.pods import Rejoin
 from hasteward_cnpg.heal.primary_watch import PrimaryLost
 from hasteward_cnpg.heal.recheck import Rechecked

@@ -24,8 +24,10 @@ from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.heal.base import entry_of
 from hasteward_cnpg.heal.client import ClusterClient
 from hasteward_cnpg.heal.cluster_stop import stays_fenced
+from hasteward_cnpg.heal.cluster_updates import update_annotation
 from hasteward_cnpg.heal.failover import await_primary
-from hasteward_cnpg.heal.isolation import fenced_by, update_annotation
+from hasteward_cnpg.heal.isolation import fenced_by
+from hasteward_cnpg.heal.paused_status import update_paused_status
 from hasteward_cnpg.heal.primary_watch import why_no_primary
 from hasteward_cnpg.plan.acts import StepKind
 from hasteward_cnpg.resources import HELD_BY
@@ -109,6 +111,7 @@ class RollbackGuard:
             return
         if entry_of(record, StepKind.PAUSE).begun:
             update_annotation(context, self.client, HELD_BY, lambda _text: record.run)
+            update_paused_status(context, self.client)
             stays = "reconciliation stays paused, so there is no failover"
             if record.target.remediation.overwrites and (lost := why_no_primary(context, self.client)):
                 stays += f" although {lost}"

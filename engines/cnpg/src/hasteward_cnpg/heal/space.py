@@ -41,7 +41,8 @@ from hasteward_cnpg.facts.relocation import MOVE_BACK, MOVE_OUT, NO_ROOM, RECOVE
 from hasteward_cnpg.facts.shell import script
 from hasteward_cnpg.heal.base import BaseStep, entry_of, helper_of
 from hasteward_cnpg.heal.client import POLL_SECONDS
-from hasteward_cnpg.heal.isolation import Fence, Pause, read_annotation
+from hasteward_cnpg.heal.cluster_updates import read_annotation
+from hasteward_cnpg.heal.isolation import Fence, Pause
 from hasteward_cnpg.heal.pods import HelperPod
 from hasteward_cnpg.heal.primary import PrimaryClient
 from hasteward_cnpg.heal.recycle import (

@@ -8,7 +8,7 @@ from hasteward import Act, EngineContext, Json, Memo, Record
 from hasteward_cnpg.facts.objects import parse_cluster
 from hasteward_cnpg.heal.base import BaseStep
 from hasteward_cnpg.heal.client import ClusterClient
-from hasteward_cnpg.heal.isolation import update_cluster
+from hasteward_cnpg.heal.cluster_updates import update_cluster
 from hasteward_cnpg.resources import FENCED_INSTANCES
 
 

@@ -326,7 +326,7 @@ class CaptureFiles(_VolumeStep):
         place = self.place(context, act, record)
         captures = self.captures
         if record.target.remediation.overwrites:  # a promotion has stopped the primary
-            watch = CaptureWatch(PrimaryWatch(context, self.volumes.client), act.member, place)
+            watch = CaptureWatch(PrimaryWatch(context, self.volumes.client, record), act.member, place)
             captures = watched_captures(captures, watch.check)
         save_pgdata(
             context,
@@ -359,7 +359,7 @@ def _clone(context: EngineContext, volumes: VolumeMaintenance, act: Act, record:
     conninfo, algorithm = volumes.verify_source(context, pod, record)
     context.check_lease()
     argv = shell.script(shell.CLONE, *script_arguments(act, conninfo))
-    watch = PrimaryWatch(context, volumes.client)
+    watch = PrimaryWatch(context, volumes.client, record)
     status, message = run_tool(context, pod, argv, what="pg_basebackup", algorithm=algorithm, watch=watch)
     if status != 0:
         raise RunFailed(
@@ -489,7 +489,7 @@ class Rewind(_VolumeStep):
         """Run pg_rewind. Return "" on success, or the reason why the member has to be cloned instead."""
         context.check_lease()
         argv = shell.script(shell.REWIND, *script_arguments(act, conninfo))
-        watch = PrimaryWatch(context, self.volumes.client)
+        watch = PrimaryWatch(context, self.volumes.client, record)
         status, message = run_tool(context, pod, argv, what="pg_rewind", algorithm=algorithm, watch=watch)
         if status == 0:
             return ""

@@ -13,6 +13,15 @@ from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.resources import FENCED_INSTANCES, HIBERNATION, OPERATOR_PODS, RECONCILIATION
 
 
+def not_recreated(member: str, reason: str, remedy: str) -> Refused:
+    """Return the error for a pod that would not return. `reason` is a clause."""
+    return Refused(
+        f"pod {member} is not deleted, because nothing would recreate it: {reason}",
+        hint=remedy,
+        code="plan.not_recreated",
+    )
+
+
 class BasePlanner:
     """Base of the planners. The constructor refuses unless the operator would start a repaired member."""
 
@@ -81,29 +90,36 @@ class BasePlanner:
         )
 
     def _check_fence(self, member: str) -> None:
-        """Raise Refused if the member is fenced, because it would not start after its repair.
-
-        The hint shows how to lift the fence. If that would let the operator rewind members with commits of
-        their own, the hint begins with the commands that back them up.
-        """
+        """Raise Refused if the member is fenced, because it would not start after its repair."""
         if self._facts.is_fenced(member):
-            endangered = rewound_at_start(self._evidence, analyse(self._evidence).standing, member)
-            save_commands = "".join(
-                Hint(commands.save(self._cluster, ordinal_of(name)), "\n") for name in endangered
-            )
             raise self._refuse(
                 "fenced",
                 f"{member} is fenced (annotation {FENCED_INSTANCES}) and would not start after a repair;"
                 " remove the fence first",
-                Hint(save_commands, "to lift it: ", commands.unfence(self._cluster, self._facts, member)),
+                self._unfence_commands(member),
             )
 
+    def _unfence_commands(self, member: str) -> str:
+        """Return the command that lifts the member's fence.
+
+        If that would let the operator rewind members with commits of their own, the commands that back them
+        up come first.
+        """
+        endangered = rewound_at_start(self._evidence, analyse(self._evidence).standing, member)
+        save_commands = "".join(
+            Hint(commands.save(self._cluster, ordinal_of(name)), "\n") for name in endangered
+        )
+        return Hint(save_commands, "to lift it: ", commands.unfence(self._cluster, self._facts, member))
+
+    def check_no_stuck_job(self, member: str) -> None:
+        """Raise Refused if the operator would create no pod for the member because of a Job that is stuck."""
+        job = self._evidence.unfinished_job
+        if job is not None and job.holdup is not None:
+            raise not_recreated(member, job.text, job.remedy)
+
     def job_notes(self) -> tuple[str, ...]:
-        """Return notes if a pod that the plan deletes will not come back while the operator awaits a Job."""
+        """Return a note if a pod that the plan deletes comes back only when a Job has finished."""
         job = self._evidence.unfinished_job
         if job is None:
             return ()
-        note = f"{job.text}, so a member whose pod this plan deletes stays down until then"
-        if job.holdup is None:
-            return (note,)
-        return (note, *(Hint("better first: ", command) for command in job.remedy.splitlines()))
+        return (f"{job.text}, so a member whose pod this plan deletes stays down until then",)

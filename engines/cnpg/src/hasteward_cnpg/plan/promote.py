@@ -49,6 +49,7 @@ def promotion_plan(
 ) -> RepairPlan:
     """Return the plan that promotes `target` on the new `timeline`. Raise Refused if that is impossible."""
     planner = _PromotionPlanner(cluster, evidence, inputs, target, timeline)
+    planner.check_no_stuck_job(target.member)
     note = f"{cluster} is down until {target.member} accepts writes; the others follow later"
     losses_to_confirm = planner.lifted_fences(
         member.name for member in evidence.members if member.name != target.member

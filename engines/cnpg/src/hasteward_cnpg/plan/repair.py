@@ -29,7 +29,7 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse import Analysis, Standing, analyse
 from hasteward_cnpg.analyse.members import readable_when_stopped, server_of
-from hasteward_cnpg.analyse.operator import blocking_fences
+from hasteward_cnpg.analyse.operator import blocking_fences, why_holds_up_pods
 from hasteward_cnpg.analyse.remedy import is_lost, is_streaming
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.space import space_advice
@@ -41,7 +41,7 @@ from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import MemberInputs, RepairInputs
 from hasteward_cnpg.facts.server import is_damaged_but_streaming, is_needed_for_commits
 from hasteward_cnpg.plan.acts import StepKind, VolumePlanner, describe_lower_number, rejoin, unfence
-from hasteward_cnpg.plan.checks import BasePlanner
+from hasteward_cnpg.plan.checks import BasePlanner, not_recreated
 from hasteward_cnpg.plan.space import relief_plan, with_checkpoint
 from hasteward_cnpg.resources import UNRECOVERABLE
 
@@ -64,6 +64,7 @@ def repair_plan(
     planner = _RepairPlanner(cluster, evidence, inputs, analyse(evidence))
     treatments = with_checkpoint(evidence, tuple(planner.treat(target) for target in targets))
     names = [target.member for target in targets]
+    planner.check_recreation(names)
     return RepairPlan(
         treatments,
         notes=(*_pause_notes(treatments), *planner.fence_notes(names), *planner.job_notes()),
@@ -84,6 +85,7 @@ def stop_plan(
         return RepairPlan(())
     planner = _RepairPlanner(cluster, evidence, inputs, analyse(evidence))
     treatments = tuple(planner.stop(member) for member in unresponsive)
+    planner.check_recreation([member.name for member in unresponsive])
     return RepairPlan(treatments, notes=(*_pause_notes(treatments), *planner.job_notes()))
 
 
@@ -158,11 +160,44 @@ class _RepairPlanner(BasePlanner):
 
     def fence_notes(self, names: list[str]) -> Iterator[str]:
         """Yield a note for each of these members that will get no pod because another member is fenced."""
-        if self._inputs.version is not None and self._inputs.version >= _PASSES_FENCES_SINCE:
-            return
         for name in names:
-            for other in blocking_fences(self._evidence, name):
+            for other in self._blocking_fences(name):
                 yield f"the operator creates no pod for {name} while {other} is fenced; that fence stays"
+
+    def _blocking_fences(self, name: str) -> tuple[str, ...]:
+        """Return the other members for whose fence this version of the operator creates no pod."""
+        if self._inputs.version is not None and self._inputs.version >= _PASSES_FENCES_SINCE:
+            return ()
+        return blocking_fences(self._evidence, name)
+
+    def check_recreation(self, names: list[str]) -> None:
+        """Raise Refused if the plan for these members deletes a pod that the operator would not recreate.
+
+        A pod that holds up the operator itself may go although another does too: no pod returns before both
+        are gone, so one of them has to be the first.
+        """
+        for member in self._evidence.members:
+            if member.name not in names or not isinstance(member.pod, Known):
+                continue
+            self.check_no_stuck_job(member.name)
+            if not self._facts.is_fenced(member.name) and not why_holds_up_pods(member):
+                self._check_others_let_return(member.name, treated=names)
+
+    def _check_others_let_return(self, name: str, *, treated: list[str]) -> None:
+        """Raise Refused if a member that the plan leaves as it is keeps the operator from creating a pod."""
+        for other in self._evidence.members:
+            if other.name in treated:
+                continue
+            if state := why_holds_up_pods(other):
+                remedy = self._enlarge_commands(other) or commands.describe_pod(self._cluster, other.name)
+                raise not_recreated(name, f"the operator creates no pod while {other.name} {state}", remedy)
+            if other.name in self._blocking_fences(name):
+                remedy = Hint(
+                    self._unfence_commands(other.name),
+                    "\nor rebuild it first: ",
+                    commands.repair(self._cluster, ordinal_of(other.name)),
+                )
+                raise not_recreated(name, f"the operator creates no pod while {other.name} is fenced", remedy)
 
     # -- one member --------------------------------------------------------------------------------------
 
