@@ -92,11 +92,10 @@ def story(lab: Lab, tool: Tool) -> Story:
 TRIED = {"view": {"get pods", "get pods/exec", "create pods/exec", "get pods/log", "get configmaps"}}
 #: The roles have these, but the lab binds them in one namespace.
 CLUSTER_WIDE = ("list backuppolicies", "list backuprepositories")
-#: Only needed for a full primary, a promotion and a DatabaseRestore, which other tests run under this role.
+#: Only needed for a full primary and a DatabaseRestore, which other tests run under this role.
 RARE = {
     "create persistentvolumeclaims",
     "delete persistentvolumeclaims",
-    "patch clusters/status.postgresql.cnpg.io",
     "get databaserestores.clinic.hasteward.prplanit.com",
     "patch databaserestores/status.clinic.hasteward.prplanit.com",
 }

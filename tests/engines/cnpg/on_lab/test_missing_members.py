@@ -104,9 +104,11 @@ def test_a_quota_that_refuses_a_claim_is_named_and_then_the_job_that_it_has_left
 
     # The operator waits for the Job, so the end of the quota does not help, and no other pod comes back.
     lab.client.call("DELETE", f"{QUOTAS}/tight")
-    said = tool.said("repair", *CLUSTER, "-i", "2", "--force", "--no-escrow", "--yes", status=20)
-    assert said.index("no pod while Job pg-3-join is stuck") < said.index("heal: ")
-    assert "pg-2 gets no pod: the operator creates no pod while Job pg-3-join is stuck" in said
+    said = tool.said("repair", *CLUSTER, "-i", "2", "--force", "--no-escrow", "--yes", status=21)
+    assert "nothing would recreate it: the operator creates no pod while Job pg-3-join is stuck" in said
+    assert "heal: " not in said
+    lab.delete_pod("pg-2")
+    lab.wait(lambda: "pg-2" not in lab.pods, 60)
     missing = finding(tool, "pg-3")
     assert missing["summary"] == "pg-3 is missing: Job pg-3-join waits for PVC pg-3, which does not exist"
     assert missing["remedy"] == finding(tool, "pg-2")["remedy"] == DELETE_JOB
