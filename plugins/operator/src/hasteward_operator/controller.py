@@ -130,10 +130,10 @@ class Controller:
         self._ledger.queue_missing(now)
         for task in self._queue.start(now):
             self._start(task, now)
-        self._ledger.mark(*self._announcer.health_changed())
+        self._ledger.mark(*self._announcer.health.changed())
         self._ledger.review(now)
         self._flush(now)
-        self._announcer.update_queue(self._queue)
+        self._announcer.tasks.update_queue(self._queue)
 
     def _flush(self, now: datetime) -> None:
         """Send queued writes to the API server for up to `_FLUSH_SECONDS`, while this replica leads.
@@ -141,7 +141,7 @@ class Controller:
         A cluster or repository whose writes have started or stopped failing is marked for a new assessment.
         """
         for name in self._repositories.changed():
-            self._announcer.write_later("status", name, partial(self._repositories.write, name))
+            self._announcer.writer.later("status", name, partial(self._repositories.write, name))
         until = self._clock.monotonic() + _FLUSH_SECONDS
         changed = self._announcer.flush(now, lambda: self._clock.monotonic() < until and self._leading())
         self._ledger.mark(*changed)
@@ -248,7 +248,7 @@ class Controller:
 
         def publish(group: list[tuple[Task, Outcome]]) -> None:
             for task, outcome in group:
-                self._announcer.ended(task, outcome, self._managed_cluster(task))
+                self._announcer.tasks.ended(task, outcome, self._managed_cluster(task))
                 self._published_but_unsaved.add(task)
                 with contextlib.suppress(HastewardError):
                     self._mark_published(task)
@@ -256,7 +256,7 @@ class Controller:
         map_in_threads(tuple(groups.values()), publish, self._announcer.at_once)
         for task, _ in rows:
             if task in self._published_but_unsaved:
-                self._announcer.write_later(task.name, task.subject, partial(self._mark_published, task))
+                self._announcer.writer.later(task.name, task.subject, partial(self._mark_published, task))
 
     def _mark_published(self, task: Task) -> None:
         """Save on the task's object that its outcome was published, so that no leader publishes it again."""
@@ -310,7 +310,7 @@ class Controller:
             return
         # An earlier leader may have published the outcome, but failed to write the annotations.
         if was_unrecorded or not outcome.published:
-            self._announcer.succeeded(task, outcome, managed)
+            self._announcer.tasks.succeeded(task, outcome, managed)
         for copy in copy_tasks(task, managed.policy):
             if copy not in started and self._timetable.contains(copy):
                 self._ledger.put(copy)
@@ -325,7 +325,7 @@ class Controller:
         """End a task as failed that has no Job or ConfigMap, and therefore no outcome of its own."""
         now = self._clock.now()
         outcome = Outcome(status, now, now, code, message)
-        self._announcer.ended(task, outcome, self._managed_cluster(task))
+        self._announcer.tasks.ended(task, outcome, self._managed_cluster(task))
         self._finish(task, outcome, {})
 
     def _fail_lost_tasks(self, tasks: Tasks, names: Collection[str] | None) -> None:
@@ -378,7 +378,7 @@ class Controller:
             if isinstance(error, ApiUnavailable) and this_attempt - first_attempt < _START_SECONDS:
                 # the task may have been started although the response was lost; the next attempt will show
                 self._first_start_attempt[task.series] = first_attempt
-                self._announcer.problem(error.message)
+                self._announcer.writer.problem(error.message)
                 self._queue.put_back(task)
             else:
                 self._fail(task, error.exit_code, error.code, error.message)
@@ -388,7 +388,7 @@ class Controller:
         else:
             self._ledger.started(task, now)
         if started:
-            self._announcer.started(task)
+            self._announcer.tasks.started(task, managed)
         # if another leader has started it, it may already have ended
         self._changed_tasks.add(task.name)
 

@@ -176,7 +176,7 @@ class _Operator:
         """Log once for each reason why the Lease or an Event could not be written."""
         problems = {text for text in (self._leader.problem, self._events.problem) if text}
         for text in problems - self._problems:
-            self._announcer.problem(text)
+            self._announcer.writer.problem(text)
         self._problems = problems
 
     def _plugin_flags(self) -> dict[str, Value]:
@@ -276,4 +276,4 @@ class _Operator:
         try:
             self._controller.step()
         except HastewardError as error:
-            self._announcer.problem(error.message)
+            self._announcer.writer.problem(error.message)

@@ -167,11 +167,11 @@ class DeadRunWatch:
             repair = open_repair(self._api, cluster, now)
             scratch = abandoned_scratch(self._api, managed.found, now)
         except HastewardError as error:
-            self._announcer.problem(f"{cluster}: {error.message}")
+            self._announcer.writer.problem(f"{cluster}: {error.message}")
             if error.retryable or has_traces(managed.found):
                 self._polls.set(cluster, now + _MINUTE)
             return None
-        self._announcer.update_dead_runs(managed, DeadRuns.of(repair, scratch))
+        self._announcer.health.update_dead_runs(managed, DeadRuns.of(repair, scratch))
         if repair or has_traces(managed.found):
             self._polls.set(cluster, now + _POLL_INTERVAL)
         return repair
@@ -190,5 +190,5 @@ class DeadRunWatch:
             # The repository, or its volume, may be the very reason why the last attempt has failed.
             task = replace(task, repository="")
             reason += " and could not be finished; undoing what is safe to undo"
-        self._announcer.repairing(task, managed, reason)
+        self._announcer.health.repairing(task, managed, reason)
         return task

@@ -93,7 +93,7 @@ class TriageSchedule:
                 if task := self._handle_triage(managed, triage, now, queue):
                     repairs.append(task)
             except HastewardError as error:
-                self._announcer.problem(error.message)  # the next triage decides
+                self._announcer.writer.problem(error.message)  # the next triage decides
         return [*repairs, *self.dead_runs.repairs(self.managed, queue, now)]
 
     def _handle_triage(
@@ -106,9 +106,9 @@ class TriageSchedule:
             return None
         scheduled = policy.triage.next(now)
         self._timers.set(cluster, scheduled)
-        self._announcer.triaged(managed, triage.finished, now)
+        self._announcer.health.triaged(managed, triage.finished, now)
         if triage.recovery:
-            self._announcer.recovery_checked(managed, triage.recovery)
+            self._announcer.health.recovery_checked(managed, triage.recovery)
         if triage.finished.error is not None or not triage.finished.data.healthy:
             self.dead_runs.read_soon(cluster)
         if triage.finished.error is not None or policy.mode is not Mode.REPAIR:
@@ -133,7 +133,7 @@ class TriageSchedule:
             return None
         # If held, only a cluster without a primary is repaired: starting it first saves what it overwrites.
         if journal and journal.held and data.primaries:
-            self._announcer.not_repairing(managed, f"this needs your decision: {journal.held}")
+            self._announcer.health.not_repairing(managed, f"this needs your decision: {journal.held}")
             return None
         unfinished = journal is not None
         # our own backups make no member unhealthy, and a repair waits for them in the queue
@@ -148,7 +148,7 @@ class TriageSchedule:
         if history.since and is_repair_queued(cluster, queue):
             return None
         if not decision.repair:
-            self._announcer.not_repairing(managed, decision.reason if history.since else "")
+            self._announcer.health.not_repairing(managed, decision.reason if history.since else "")
             return None
-        self._announcer.repairing(task, managed, decision.reason)
+        self._announcer.health.repairing(task, managed, decision.reason)
         return task

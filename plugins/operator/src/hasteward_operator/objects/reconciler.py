@@ -96,7 +96,7 @@ class ObjectReconciler:
                 wanted = self._reconcile(key, self._read(key), decide, now)
             except HastewardError as error:
                 # the cache reports the object when it can read it again
-                self._announcer.problem(error.message)
+                self._announcer.writer.problem(error.message)
             before = self._queued.pop(key, None)
             if before and before != wanted:
                 queue.drop(before.series)
@@ -114,7 +114,7 @@ class ObjectReconciler:
             try:
                 metas = [body["metadata"] for body in self._api.list(resource, self._namespace)]
             except HastewardError as error:
-                self._announcer.problem(f"no {kind} is carried out: {error.message}")
+                self._announcer.writer.problem(f"no {kind} is carried out: {error.message}")
             else:
                 self._marked.update(ObjectKey(resource, meta["namespace"], meta["name"]) for meta in metas)
 
@@ -188,7 +188,7 @@ class ObjectReconciler:
 
     def _write_later(self, key: ObjectKey, purpose: str, act: partial[None]) -> None:
         """Queue the API write `act`, in place of any waiting write with the same object and `purpose`."""
-        self._announcer.write_later(f"object {purpose}", _title(key), act)
+        self._announcer.writer.later(f"object {purpose}", _title(key), act)
 
     def _delete(self, key: ObjectKey) -> None:
         """Delete an object if it is still finished: a new object may have taken its name."""
@@ -213,7 +213,7 @@ class ObjectReconciler:
         if (before.get("phase"), before.get("message")) != (status["phase"], status["message"]):
             about = ClusterObject(key.resource, key.namespace, key.name, meta["uid"], meta["resourceVersion"])
             event = EventText(state.reason, status["message"], warning=state.reason not in _NORMAL_REASONS)
-            self._announcer.event(_title(key), about, event)
+            self._announcer.writer.event(_title(key), about, event)
 
 
 def _needs_ended_task(body: Json | None, task: Task) -> bool:

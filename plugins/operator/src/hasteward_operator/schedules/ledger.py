@@ -226,7 +226,9 @@ class Ledger:
                 if census and len(records[promise].gaps) > len(before.gaps):
                     # The new gap says that backups have vanished.
                     span = census.span_of(str(cluster))
-                    self._announcer.vanished(managed, repository, before=span.oldest if span else census.time)
+                    self._announcer.tasks.vanished(
+                        managed, repository, before=span.oldest if span else census.time
+                    )
 
     def queue_missing(self, now: datetime) -> None:
         """Queue the backups and copies that clusters lack, without waiting for their schedules.
@@ -353,7 +355,7 @@ class Ledger:
         self._announcer.judged(subject, about, reasons, now)
 
         review_times = [record.due + _LATE for record in records.values() if record.due]
-        if reasons or self._announcer.unwritten(subject):
+        if reasons or self._announcer.writer.unwritten(subject):
             review_times.append(now)
         if review_times:
             self._timers.set(subject, max(min(review_times), now + _AGAIN))
@@ -362,9 +364,7 @@ class Ledger:
         self, managed: ManagedCluster, records: Mapping[Promise, PromiseRecord], now: datetime
     ) -> Iterator[Fact]:
         """Yield the facts about a cluster's health, dead runs, policy, promises and failed restore test."""
-        yield from self._announcer.health(managed)
-        yield from self._announcer.dead_run_facts(managed)
-        yield from self._announcer.recovery_facts(managed)
+        yield from self._announcer.health.facts(managed)
         yield from policy_facts(managed.policy, self._repositories.names, now)
         yield from cluster_facts(managed.found, managed.policy, records)
         yield from verdict_on_object(managed.found)
@@ -409,7 +409,7 @@ class Ledger:
 
     def _write_failure_facts(self, subject: Subject, now: datetime) -> Iterator[Fact]:
         """Yield a fact if writing the subject's status has been failing for at least `_LATE`."""
-        failure = self._announcer.unwritten(subject)
+        failure = self._announcer.writer.unwritten(subject)
         if failure and now >= failure.since + _LATE:
             text = f"the operator cannot write its status, which is therefore outdated: {failure.message}"
             repository = subject if isinstance(subject, str) else ""
