@@ -9,6 +9,7 @@ import pytest
 from tests.engines.galera.support.galera_kit import OTHER, ZERO, Stage, U, found, ids
 
 UNSAFE = "galera-operator-unsafe"
+UNPROVEN = "galera-operator-unproven"
 SUSPEND = """kubectl patch mariadb db -n db --type merge -p '{"spec":{"suspend":true}}'"""
 REPAIR = "hasteward repair -e galera -c db -n db"
 SCALE = """kubectl patch statefulset db -n db --type merge -p '{"spec":{"replicas":0}}'"""
@@ -27,10 +28,44 @@ def test_before_the_recovery_the_operator_is_suspended_unless_the_flags_are_know
 
     first = stage.triage().diagnoses[0]
 
-    assert (first.id, first.remedy) == (UNSAFE, SUSPEND)
-    assert UNSAFE not in ids(stage.triage(deep=True))
+    assert (first.id, first.remedy) == (UNPROVEN, SUSPEND)
+    assert not {UNSAFE, UNPROVEN} & set(ids(stage.triage(deep=True)))
     stage.world.spec = {"suspend": True}
-    assert UNSAFE not in ids(stage.triage())
+    assert not {UNSAFE, UNPROVEN} & set(ids(stage.triage()))
+
+
+@pytest.mark.parametrize("has_chosen", [False, True], ids=["flags-unread", "seqnos-reset"])
+@pytest.mark.parametrize("serves", [False, True])
+def test_an_ordinary_recovery_is_not_said_to_lose_data(stage: Stage, has_chosen: bool, serves: bool) -> None:
+    """All pods were deleted. Their logs are gone, and the new servers have reset each seqno to -1."""
+    if serves:
+        stage.world.stop("db-0")
+        stage.world.among("db-1", "db-2")
+    else:
+        stage.world.kill(100, 101, 102)
+    if has_chosen:
+        chose_db_2(stage, (U, -1), (U, -1))
+
+    report = stage.triage()
+
+    assert UNSAFE not in ids(report)
+    assert not [finding for finding in report.diagnoses if "lost" in finding.summary]
+
+
+@pytest.mark.parametrize(
+    ("flagged", "others"),
+    [((U, 90), (U, 91)), ((ZERO, -1), (U, -1)), ((OTHER, 500), (U, 91))],
+    ids=["behind", "empty", "other-history"],
+)
+def test_evidence_against_the_choice_warns_of_a_loss(
+    stage: Stage, flagged: tuple[str, int], others: tuple[str, int]
+) -> None:
+    stage.world.kill(100, 102, 90)
+    chose_db_2(stage, flagged, others)
+
+    first = stage.triage().diagnoses[0]
+
+    assert (first.id, "or data may be lost" in first.summary) == (UNSAFE, True)
 
 
 @pytest.mark.parametrize(
@@ -102,7 +137,7 @@ def test_a_serving_member_is_not_stopped_for_a_mere_lack_of_evidence(stage: Stag
 
 def test_nobody_is_told_to_scale_down_if_that_deletes_volumes(stage: Stage) -> None:
     stage.world.kill(100, 102, 90)
-    chose_db_2(stage, (U, 90), (U, -1))
+    chose_db_2(stage, (U, 90), (U, 91))
     stage.world.retention = "Delete"
 
     assert found(stage.triage(), UNSAFE).remedy == SUSPEND

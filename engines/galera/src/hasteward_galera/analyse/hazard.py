@@ -9,7 +9,13 @@ from __future__ import annotations
 from hasteward import Absent, Authority, Known, Unread
 from hasteward_galera.analyse.authority import AuthorityDecision
 from hasteward_galera.analyse.components import possible_writers, server_of
-from hasteward_galera.analyse.last_stop import LastStopProof, flagged_member, may_lack_data, stopped_last
+from hasteward_galera.analyse.last_stop import (
+    LastStopProof,
+    flagged_member,
+    may_lack_data,
+    stop_of,
+    stopped_last,
+)
 from hasteward_galera.analyse.operator_activity import stranded_member
 from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence, OperatorState
 from hasteward_galera.facts.formatting import listed
@@ -40,6 +46,23 @@ def hazard_of(evidence: Evidence, decision: AuthorityDecision, *, down: bool) ->
     if not down or not facts.recovery_enabled or possible_writers(evidence):
         return ""
     return why_bootstrap_is_unsafe(evidence, decision) or _unread_flag_hazard(evidence)
+
+
+def lacks_only_evidence(evidence: Evidence, decision: AuthorityDecision) -> bool:
+    """Tell whether nothing speaks against the operator's choice, although nothing proves it right either.
+
+    Every ordinary recovery looks so for a while: a pod that is being replaced shows no flag, a starting
+    server resets its seqno to -1, and the logs with the positions go with the pods.
+    """
+    if not why_bootstrap_is_unsafe(evidence, decision):
+        return True
+    flagged = flagged_member(evidence)
+    is_judged = decision.authority is Authority.DIVERGED or (decision.newest and not decision.components)
+    if flagged is None or evidence.cluster.forced_pod or is_judged or decision.illegible:
+        return False
+    stop = stop_of(evidence, flagged)
+    has_no_history = stop is not None and stop.uuid == ZERO
+    return stopped_last(evidence, flagged) is LastStopProof.MISSING and not has_no_history
 
 
 def _unread_flag_hazard(evidence: Evidence) -> str:

@@ -10,9 +10,11 @@ from hasteward_galera.analyse import (
     can_halt,
     failed_recovery,
     server_of,
+    unread_flags,
     work_of,
 )
 from hasteward_galera.analyse.components import components, servers_keep_starting
+from hasteward_galera.analyse.hazard import lacks_only_evidence
 from hasteward_galera.analyse.last_stop import LastStopProof, flagged_member, members_at_stake, stopped_last
 from hasteward_galera.analyse.operator_activity import stranded_member
 from hasteward_galera.analyse.outage import pending_members
@@ -40,7 +42,8 @@ _WORK_FINDINGS = {
 def about_hazard(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
     """Return a finding, with the commands that stop the operator, if its recovery may lose data.
 
-    Triage lists it first, because the operator acts within seconds.
+    Triage lists it first, because the operator acts within seconds. It speaks of a loss only if there is
+    evidence against the operator's choice, or if the recovery is stuck.
     """
     if not analysis.hazard:
         return []
@@ -57,8 +60,25 @@ def about_hazard(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
     else:
         action = "stop the operator's recovery before anything else"
         remedy = Hint.of_lines(_fence_commands(cluster, evidence))
+    is_stuck = analysis.outage is not None and analysis.outage.recovery.course is RecoveryStatus.STUCK
+    if lacks_only_evidence(evidence, analysis.verdict) and not is_stuck:
+        return [_about_unproven_choice(evidence, analysis, when, remedy)]
     summary = f"{action}, or data may be lost: {analysis.hazard}"
     return [Diagnosis("galera-operator-unsafe", Severity.CRITICAL, summary, (when,), remedy)]
+
+
+def _about_unproven_choice(evidence: Evidence, analysis: Analysis, when: str, remedy: str) -> Diagnosis:
+    """Return the finding about a recovery that looks ordinary, but whose choice cannot be checked."""
+    flagged = flagged_member(evidence)
+    unknown = analysis.hazard
+    if flagged is not None and not unread_flags(evidence):
+        unknown = f"{flagged.name} has safe_to_bootstrap, but it is not known where each member stopped"
+    details = (unknown, when, "these commands are only needed to have all volumes compared first")
+    if analysis.outage is None:
+        summary = "the operator has started the cluster; nothing speaks against its choice, or proves it"
+        return Diagnosis("galera-operator-unproven", Severity.WARNING, summary, details, remedy)
+    summary = "the cluster is down; nothing speaks against the operator's recovery so far, or proves it right"
+    return Diagnosis("galera-operator-unproven", Severity.CRITICAL, summary, details, remedy)
 
 
 def _repair_is_in_time(evidence: Evidence, analysis: Analysis) -> bool:
