@@ -366,6 +366,38 @@ spec:
                         type: string
                       message:
                         type: string
+                protected:
+                  description: The clusters whose disappearance is reported, as ENGINE/NAMESPACE/NAME.
+                  type: array
+                  items:
+                    type: string
+                missing:
+                  description: Those of them that have disappeared.
+                  type: array
+                  items:
+                    description: A protected cluster that the operator no longer finds.
+                    type: object
+                    required:
+                      - name
+                      - since
+                    properties:
+                      name:
+                        description: ENGINE/NAMESPACE/NAME.
+                        type: string
+                      since:
+                        description: When the operator noticed it.
+                        type: string
+                        format: date-time
+                      unseen:
+                        description: Why it cannot be listed. Without this, it was deleted.
+                        type: string
+                      lastBackup:
+                        description: The time of its last backup.
+                        type: string
+                        format: date-time
+                      repository:
+                        description: The BackupRepository that has that backup.
+                        type: string
                 uncoveredTold:
                   description: Clusters without a policy have been reported if they were created by this time.
                   type: string

@@ -13,10 +13,13 @@ from fast_operator import START, FastOperator, Fate
 from killed_repairs import kill_repair, use_pausing_toy
 
 from hasteward import EngineInfo, HastewardError, RecoveryWindow, Refused, hookimpl
+from hasteward.domain.errors import ExitCode
 from hasteward.ports.kubernetes import ApiForbidden
 from hasteward.scheduling.census import encode_census
 from hasteward.testing import ToyEngine
 from hasteward.testing.entry import FakeEntryPoint
+from hasteward.testing.toy.engine import BOXES
+from hasteward.testing.toy.world import CLUSTER
 
 from .host import Host
 
@@ -248,6 +251,20 @@ def may_not_list(site: FastOperator) -> None:
 def torn_member(site: FastOperator) -> None:
     site.toy.harm("torn", "box-3")
     _triage_soon(site)
+
+
+def cluster_deleted(site: FastOperator) -> None:
+    site.api.remove(BOXES, CLUSTER.namespace, CLUSTER.name)
+
+
+def repair_refused(site: FastOperator) -> None:
+    refusal = Fate(1, ExitCode.REFUSED, "plan.full", "it is full")
+    site.fate = lambda kind, _job: refusal if kind == "repair" else Fate(1)
+    site.toy.harm("torn", "box-3")
+    site.policy(backupSchedule="1 * * * *", triageSchedule="* * * * *", mode="repair")
+    site.restart()
+    for _ in range(8):
+        site.wait_for_triage()
 
 
 def _triage_soon(site: FastOperator) -> None:

@@ -76,6 +76,8 @@ TABLE = (
         in_kubernetes=True,
     ),
     Row(obstacles.torn_member, "health.unhealthy", in_kubernetes=True),
+    Row(obstacles.repair_refused, "repair.refused", beside=("health.unhealthy",), in_kubernetes=True),
+    Row(obstacles.cluster_deleted, "cluster.gone", in_kubernetes=True),
     Row(obstacles.bucket_emptied, "backup.vanished", in_kubernetes=True),
     Row(obstacles.killed_in_a_pause, "repair.paused", beside=("health.unhealthy",), in_kubernetes=True),
     Row(

@@ -21,6 +21,7 @@ from hasteward.scheduling.evidence import (
     NearlyFull,
     Obstacle,
     Promised,
+    RefusedRepair,
     Scheduled,
     Triaged,
 )
@@ -237,3 +238,21 @@ def test_an_abandoned_scratch_cluster_is_to_be_discarded() -> None:
         "hasteward discard db-x -c db",
         item="db-x",
     )
+
+
+def test_a_refused_repair_needs_a_decision_until_a_triage_finds_the_cluster_healthy() -> None:
+    refused = RefusedRepair("it is full", "enlarge it", "-c db")
+    expected = Reason(
+        about="repair",
+        repository="",
+        since=NOW,
+        code="repair.refused",
+        text="the automatic repair is refused: it is full",
+        summary="repair needs your decision",
+        next="hasteward repair -c db --dry-run",
+        hint="enlarge it",
+    )
+
+    assert only_reason(refused) == expected
+    assert attention_reasons([refused, Triaged("changing", "", "-c db")], NOW) == [expected]
+    assert attention_reasons([refused, Triaged("healthy", "", "-c db")], NOW) == []

@@ -74,6 +74,8 @@ class HastewardError(Exception):
     exit_code: ExitCode = ExitCode.FAILED
     code: str = "run.failed"
     retryable: bool = False
+    #: set where the `code` alone does not tell that only a person can remove the cause
+    needs_person: bool = False
     is_forcible: bool = False
     forcing_flag: str = "--force"
     is_of_existing_table: bool = False

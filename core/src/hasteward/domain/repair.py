@@ -36,7 +36,7 @@ class RepairRequest:
     `promote` is the ordinal of the member whose data stays; only one of the two can be given.
 
     `escrow` is False with ``--no-escrow``. `discard_branch` is the member whose own commits are discarded
-    without a capture.
+    without a capture. `leave` names members that a repair of all members does not restart or overwrite.
     """
 
     instance: int | None = None
@@ -44,6 +44,7 @@ class RepairRequest:
     escrow: bool = True
     discard_branch: int | None = None
     promote: int | None = None
+    leave: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

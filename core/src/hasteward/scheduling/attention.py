@@ -28,6 +28,7 @@ from hasteward.scheduling.evidence import (
     Obstacle,
     PointInTime,
     Promised,
+    RefusedRepair,
     Remark,
     ReplayTest,
     SavedLogs,
@@ -72,6 +73,7 @@ RECOVERY = "recovery"
 #: codes of reasons
 FAILOVER_OFF = "repair.paused"
 INTERRUPTED = "repair.interrupted"
+REFUSED = "repair.refused"
 ABANDONED = "scratch.abandoned"
 DAMAGED = "check.damaged"
 DIFFERS = "verify.differs"
@@ -135,6 +137,7 @@ def attention_reasons(facts: Iterable[Fact], now: datetime) -> list[Reason]:
             or _repeats_job(fact, reason, candidates)
             or _is_needless_about_logs(fact, reason, facts)
             or _is_needless_about_replay(reason, facts)
+            or _is_outdated_refusal(fact, facts)
         ):
             continue
         key = (reason.about, reason.repository, reason.code, reason.item)
@@ -198,6 +201,13 @@ def _is_needless_about_replay(reason: Reason, facts: Sequence[Fact]) -> bool:
     After a break, the advice to back up could be wrong: the server may have lost data.
     """
     return reason.code == REPLAY_FAILED and (has_break(facts) or is_cured(facts, reason.since))
+
+
+def _is_outdated_refusal(fact: Fact, facts: Sequence[Fact]) -> bool:
+    """Return whether the fact is the refused repair of a cluster that a triage has since found healthy."""
+    return isinstance(fact, RefusedRepair) and any(
+        isinstance(other, Triaged) and other.state == "healthy" for other in facts
+    )
 
 
 def _with_cure(reason: Reason, facts: Sequence[Fact]) -> Reason:
@@ -266,6 +276,8 @@ def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:  # noqa: C901, PLR0
             yield _obstacle_reason(fact, now)
         case InterruptedRepair():
             yield _repair_reason(fact, now)
+        case RefusedRepair():
+            yield _refusal_reason(fact, now)
         case AbandonedScratch():
             yield _scratch_reason(fact, now)
         case PointInTime():
@@ -454,6 +466,20 @@ def _repair_reason(fact: InterruptedRepair, now: datetime) -> Reason:
         text += f"; {fact.held}"
     command = Suggestion("repair", fact.flags)
     return Reason(about=REPAIR, repository="", since=now, code=code, text=text, summary=summary, next=command)
+
+
+def _refusal_reason(fact: RefusedRepair, now: datetime) -> Reason:
+    """Return the reason for a refused repair. A dry run shows the choices as they are by then."""
+    return Reason(
+        about=REPAIR,
+        repository="",
+        since=now,
+        code=REFUSED,
+        text=f"the automatic repair is refused: {fact.text}",
+        summary="repair needs your decision",
+        next=Suggestion("repair", fact.flags, dry_run=True),
+        hint=fact.hint,
+    )
 
 
 def _failure_summary(command: str, code: str) -> str:

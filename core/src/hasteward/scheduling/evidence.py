@@ -161,6 +161,15 @@ class InterruptedRepair:
 
 
 @dataclass(frozen=True, slots=True)
+class RefusedRepair:
+    """An automatic repair that is refused until a person acts. `text` and `hint` are those of the refusal."""
+
+    text: str
+    hint: str
+    flags: str
+
+
+@dataclass(frozen=True, slots=True)
 class AbandonedScratch:
     """A scratch cluster that an interrupted recovery has left behind."""
 
@@ -238,6 +247,7 @@ class ReplayTest:
 
 Fact = (
     InterruptedRepair
+    | RefusedRepair
     | AbandonedScratch
     | Triaged
     | Promised

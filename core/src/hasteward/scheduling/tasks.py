@@ -49,7 +49,8 @@ class Task:
 
     `owner` is the DatabaseBackup or DatabaseRestore that asks for the task, as ``NAME/UID``; a plan adds
     ``/GENERATION``. `values` are its settings for the command, known only until the task has started.
-    `purpose` is set for a repair that follows an interrupted one.
+    `purpose` is set for a repair that follows an interrupted one. `memo` is a text that the scheduler saves
+    with the task, and gets back with its outcome.
     """
 
     kind: TaskKind
@@ -60,6 +61,7 @@ class Task:
     owner: str = ""
     values: Mapping[str, Value] = field(default_factory=dict, compare=False)
     purpose: Purpose | None = None
+    memo: str = field(default="", compare=False)
 
     @property
     def series(self) -> Series:

@@ -24,12 +24,14 @@ from hasteward_operator.policies.objects import not_installed, policy_spec
 from hasteward_operator.policies.rules import (
     PREFIX,
     ClusterPolicy,
+    Mode,
     PolicyGap,
     PolicySpec,
     belongs_to,
     is_uncovered,
     policy_name,
 )
+from hasteward_operator.roster import Sighting
 
 _GRANT_HINT = "; grant it by the chart's engineRights.clusters, or in the role hasteward-operator"
 
@@ -64,6 +66,7 @@ class Clusters:
         """
         self._run = run
         self._operator_namespace = operator
+        self.namespace = namespace
         self._search = Search(Access(), namespace, options)
         self._engines = discovering_engines(run)
         self._by_engine: dict[str, list[tuple[Engine, FoundCluster]]] = {}
@@ -77,6 +80,8 @@ class Clusters:
         self._last_task_due: dict[ClusterRef, datetime] = {}
         #: by engine, why its clusters cannot be listed
         self.unlisted: dict[str, str] = {}
+        #: the engines whose clusters may not be listed
+        self._forbidden: set[str] = set()
         #: the BackupPolicies of other operators, and the clusters that name one of them
         self._foreign_policies: set[str] = set()
         self.foreign: set[ClusterRef] = set()
@@ -144,17 +149,32 @@ class Clusters:
                     task.due, self._last_task_due.get(task.cluster, task.due)
                 )
 
-    def unseen(self) -> dict[ClusterRef, str]:
-        """Return the formerly managed clusters that this leader cannot see, each with the reason.
+    def unseen(self) -> set[ClusterRef]:
+        """Return the formerly managed clusters that this leader has never seen.
 
         They had tasks, but their engine is not installed or has failed every listing. So they may still
         exist.
         """
-        return {
-            cluster: self.unlisted.get(cluster.engine, f"the engine {cluster.engine} is not installed")
-            for cluster in self._last_task_due
-            if cluster.engine not in self._by_engine
+        return {cluster for cluster in self._last_task_due if cluster.engine not in self._by_engine}
+
+    def sighting(self) -> Sighting:
+        """Return which clusters exist, and which of them are protected.
+
+        An engine's last list outlasts a failure of the API server, but not the loss of our right to list.
+        """
+        protected = {
+            cluster: managed.policy.policy
+            for cluster, managed in self._managed.items()
+            if managed.policy.policy in self.policies and managed.policy.mode is not Mode.DISABLED
         }
+        unseen = {
+            engine: why
+            for engine, why in self.unlisted.items()
+            if engine in self._forbidden or engine not in self._by_engine
+        }
+        present = {discovered.cluster for _, discovered in chain.from_iterable(self._by_engine.values())}
+        engines = {engine.info.name for engine in self._engines}
+        return Sighting(protected, present, unseen, engines, self.unseen())
 
     def uncovered(self) -> list[FoundCluster]:
         """Return the clusters that have no policy and are not excluded; none while an engine cannot list."""
@@ -247,6 +267,7 @@ class Clusters:
         self._by_engine |= rows
         self._by_namespace = None
         self.unlisted = {}
+        self._forbidden = {engine.info.name for engine, reading in unread if isinstance(reading, Forbidden)}
         for engine, reading in unread:
             problem = f"the clusters of {engine.info.name} cannot be listed: {reading.reason}"
             if isinstance(reading, Forbidden):

@@ -23,7 +23,9 @@ from hasteward_operator.clusters import Clusters, ManagedCluster
 from hasteward_operator.health.triage_schedule import TriageSchedule
 from hasteward_operator.objects.reconciler import ObjectReconciler
 from hasteward_operator.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
+from hasteward_operator.policies.missing_clusters import LastBackup
 from hasteward_operator.publishing.announcer import Announcer
+from hasteward_operator.roster import Roster
 from hasteward_operator.runners.protocol import Runner
 from hasteward_operator.schedules.last_pieces import LastPieces
 from hasteward_operator.schedules.ledger import Ledger
@@ -91,7 +93,8 @@ class Controller:
         self._task_resource = task_resource
         self._timetable = Timetable()
         self._queue = Queue(limit)
-        self._ledger = Ledger(self._timetable, self._queue, repositories, announcer)
+        self._roster = Roster(clusters.namespace)
+        self._ledger = Ledger(self._timetable, self._queue, repositories, announcer, self._roster)
         self._last_pieces = LastPieces()
         self._managed: Mapping[ClusterRef, ManagedCluster] = {}
         #: since when each cluster is managed
@@ -130,7 +133,7 @@ class Controller:
         self._ledger.queue_missing(now)
         for task in self._queue.start(now):
             self._start(task, now)
-        self._ledger.mark(*self._announcer.health.changed())
+        self._ledger.mark(*self._announcer.health.changed(), *self._roster.review(now))
         self._ledger.review(now)
         self._flush(now)
         self._announcer.tasks.update_queue(self._queue)
@@ -303,6 +306,7 @@ class Controller:
         """
         managed = self._managed_cluster(task)
         self._repositories.ended(task, outcome, now)
+        self._roster.task_ended(task, outcome)
         was_unrecorded = self._ledger.ended(task, outcome, now)
         if task.kind is TaskKind.REPAIR and task.cluster:
             self._triages.repair_ended(task.cluster, task, outcome)
@@ -415,7 +419,7 @@ class Controller:
         managed = self._clusters.refresh(discover=discover)
         unseen = self._clusters.unseen()
         # assess again the clusters that have become invisible, or visible again
-        self._ledger.mark(*(unseen.keys() ^ self._ledger.unseen.keys()))
+        self._ledger.mark(*(unseen ^ self._ledger.unseen))
         if changed := repositories.symmetric_difference(self._repositories.names):
             self._ledger.mark(*managed, *changed)
         self._triages.managed = self._ledger.managed = managed
@@ -423,6 +427,9 @@ class Controller:
         for cluster in self._managed.keys() - managed.keys():
             self._apply_policy(cluster, None, now)
             self._triages.dead_runs.forget(cluster)
+            former = self._managed[cluster]
+            if backup := LastBackup.annotated(former.found, former.policy):
+                self._roster.left(cluster, backup)
         for cluster, after in managed.items():
             before = self._managed.get(cluster)
             if before is not after:
@@ -431,7 +438,11 @@ class Controller:
         self._objects.clusters_changed()
         stale.end()
         self._announcer.update_clusters(managed, self._clusters.problems)
-        self._announcer.update_policies(self._clusters.policies, managed, self._clusters.unlisted)
+        policies = self._clusters.policies
+        self._roster.update(
+            self._clusters.sighting(), {name: body for name, (body, _) in policies.items()}, now
+        )
+        self._announcer.update_policies(policies, managed, self._clusters.unlisted, self._roster)
         self._announcer.update_uncovered(self._clusters.uncovered(), now)
         self._ledger.review_engines(self._clusters.unlisted, now)
         for discovered in self._clusters.released:

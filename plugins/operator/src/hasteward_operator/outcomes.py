@@ -18,6 +18,7 @@ from hasteward.domain.units import counted, size
 from hasteward.scheduling.attention import DAMAGED
 from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 from hasteward_commands.triage.request import TriageData
+from hasteward_operator.health.attempts import has_succeeded
 from hasteward_operator.policies.records import LAST_SUCCESS_ANNOTATIONS
 from hasteward_operator.policies.rules import PREFIX, ClusterPolicy
 
@@ -148,7 +149,7 @@ def event_of(task: Task, outcome: Outcome, command: Sequence[str]) -> EventText:
     command_line = shlex.join(command)
     if task.purpose is Purpose.UNPAUSE:
         kind = "Unpause"
-    if outcome.succeeded:
+    if has_succeeded(task.memo, outcome):
         return EventText(f"{kind}Succeeded", f"{describe_success(task, outcome)}   [{command_line}]")
     text = with_hint(failure_of(task, outcome).message, hint_of(outcome))
     return EventText(f"{kind}Failed", f"{text}   [{command_line}]", warning=True)

@@ -12,6 +12,7 @@ from hasteward.plugins import Plugins
 from hasteward.ports.discovery import FoundCluster
 from hasteward.scheduling.tasks import Purpose, Task, TaskKind
 from hasteward_commands.restore.command import AT, BEFORE
+from hasteward_operator.health.attempts import Attempt
 from hasteward_operator.policies.kinds import location_of
 from hasteward_operator.policies.records import cluster_records
 from hasteward_operator.policies.rules import ClusterPolicy
@@ -41,6 +42,15 @@ def _logs_values(policy: ClusterPolicy) -> dict[str, Value]:
         "logs_may_contain": policy.logs_may_contain,
         "may_shrink": policy.may_shrink,
     }
+
+
+def _repair_values(task: Task) -> dict[str, Value]:
+    """Return the settings of a repair."""
+    unpause = task.purpose is Purpose.UNPAUSE
+    # without a repository, a repair cannot save the data (the escrow) before it replaces it
+    values: dict[str, Value] = {"unpause": unpause, "no_escrow": not (task.repository or unpause)}
+    attempt = Attempt.of_memo(task.memo)
+    return values | {"leave": attempt.left} if attempt and attempt.left else values
 
 
 def _loss_values(cluster: FoundCluster) -> dict[str, Value]:
@@ -139,9 +149,7 @@ class TaskCommands:
                 command = "backup"
                 values |= {"method": "logs", "restart_chain": True, **task.values}
             case TaskKind.REPAIR:
-                values["unpause"] = task.purpose is Purpose.UNPAUSE
-                # without a repository, a repair cannot save the data (the escrow) before it replaces it
-                values["no_escrow"] = not (task.repository or values["unpause"])
+                values |= _repair_values(task)
             case TaskKind.COPY:
                 values["to"] = (location_of(task.target),)
             case TaskKind.PRUNE:

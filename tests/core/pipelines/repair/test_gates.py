@@ -412,3 +412,29 @@ def test_less_evidence_never_turns_a_refusal_into_a_repair() -> None:
             *known.assessments, authority=Authority.UNDETERMINABLE, newest=known.newest, donors=known.donors
         )
         assert rule_of(decide(hidden, request)) is GateRule.UNDETERMINABLE
+
+
+def test_a_member_that_is_left_is_not_treated_and_lifts_no_gate() -> None:
+    both = report(member(1), member(2, Remediation.RESEED), member(3, Remediation.RESTART))
+    request = RepairRequest(leave=("box-2",))
+
+    found = decide(both, request)
+
+    assert [target.member for target in targets_of(found)] == ["box-3"]
+    assert isinstance(found, RepairDecision)
+    assert found.skipped == ("box-2 is left to a later run: so it is", "box-1 needs no repair")
+    behind = replace(both, authority=Authority.LEADER_NOT_PRIMARY)
+    assert rule_of(decide(behind, request)) is GateRule.LEADER_NOT_PRIMARY
+
+
+@pytest.mark.parametrize(
+    ("facts", "needs_person"),
+    [({}, False), ({"illegible": ("box-2",)}, True), ({"hard_stop_remedy": "replace the volume"}, True)],
+)
+def test_an_unknown_authority_needs_a_person_only_if_reading_again_cannot_help(
+    facts: dict[str, Any], needs_person: bool
+) -> None:
+    found = decide(replace(BROKEN, authority=Authority.UNDETERMINABLE, **facts), RepairRequest())
+
+    assert isinstance(found, GateRefusal)
+    assert found.needs_person is needs_person

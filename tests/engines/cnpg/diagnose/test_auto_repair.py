@@ -10,7 +10,8 @@ import pytest
 from hasteward.ports.context import Depth
 from hasteward_cnpg.plugin import plugin
 from hasteward_commands.triage.request import triage_data
-from hasteward_operator.health.auto_repair import Observation, TriageHistory, decide_repair
+from hasteward_operator.health.auto_repair import decide_repair
+from hasteward_operator.health.triage_history import Observation, TriageHistory
 
 from tests.engines.cnpg.support import heal_kit
 
@@ -26,6 +27,6 @@ def test_every_persistently_broken_member_but_a_diverged_one_is_repaired(state: 
         history = TriageHistory.after(history, Observation.of(found, NOW + timedelta(minutes=minute)))
     assert history is not None
 
-    decision = decide_repair(history, (), now=history.last.time, scheduled=NOW + timedelta(days=1))
+    decision = decide_repair(history, {}, now=history.last.time, scheduled=NOW + timedelta(days=1))
 
-    assert decision.repair is not state.startswith("diverged"), decision.reason
+    assert bool(decision.attempt) is not state.startswith("diverged"), decision.reason

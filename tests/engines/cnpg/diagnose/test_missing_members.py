@@ -11,7 +11,7 @@ from hasteward.kit.kubernetes.quota import QUOTAS
 from hasteward_cnpg.resources import CLUSTERS, HIBERNATION, RECONCILIATION, VOLUME_STATUS
 from hasteward_commands.triage.request import triage_data
 from hasteward_commands.triage.state import state_and_reason
-from hasteward_operator.health.auto_repair import Observation
+from hasteward_operator.health.triage_history import Observation
 
 from tests.engines.cnpg.support.heal_kit import BEHIND, Truth, make
 from tests.engines.cnpg.support.repair_kit import ENGINE, annotate, repair

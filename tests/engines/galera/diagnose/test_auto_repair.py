@@ -8,7 +8,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from hasteward_commands.triage.request import triage_data
-from hasteward_operator.health.auto_repair import Observation, TriageHistory, decide_repair
+from hasteward_operator.health.auto_repair import decide_repair
+from hasteward_operator.health.triage_history import Observation, TriageHistory
 
 from tests.engines.galera.support.galera_heal import stalls
 from tests.engines.galera.support.galera_kit import Stage, World
@@ -39,6 +40,6 @@ def test_a_member_that_stays_broken_is_repaired_unless_maintenance_is_under_way(
         history = TriageHistory.after(history, Observation.of(found, NOW + timedelta(minutes=minute)))
     assert history is not None
 
-    decision = decide_repair(history, (), now=history.last.time, scheduled=NOW + timedelta(days=1))
+    decision = decide_repair(history, {}, now=history.last.time, scheduled=NOW + timedelta(days=1))
 
-    assert decision.repair is not suspended, decision.reason
+    assert bool(decision.attempt) is not suspended, decision.reason

@@ -17,7 +17,7 @@ from hasteward_galera.collect.replication import collect_replication, on_primary
 from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.evidence import Condition, ReplicationEvidence
 from hasteward_galera.plugin import plugin
-from hasteward_operator.health.auto_repair import Observation
+from hasteward_operator.health.triage_history import Observation
 
 from tests.engines.galera.support.galera_kit import CLUSTER, Stage, found, ids
 from tests.engines.galera.support.galera_replication import DETACHED, PURGED, staged
@@ -288,7 +288,7 @@ def test_no_member_is_stopped_and_the_operator_starts_no_repair() -> None:
 
     seen = Observation.of(triage_data(report), context.clock.now())
 
-    assert (seen.treated, seen.refusal) == ((), report.unrepaired)
+    assert (seen.treated, seen.refusal and seen.refusal.message) == ((), report.unrepaired)
     assert plugin.plan_stop(context, CLUSTER, report).treatments == ()
 
 

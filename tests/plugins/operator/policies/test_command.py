@@ -144,6 +144,7 @@ def test_without_the_right_to_read_policies_the_annotations_are_shown(shelf: Any
 def test_nobody_needs_a_right_on_policies_where_no_cluster_names_one(cli: Any) -> None:
     calls: list[str] = []
     cli.kubernetes.on_call = calls.append
+    cli.kubernetes.denied.add(("list", "backuppolicies"))
     cli.toy.clusters = Known((found("db/box", last_backup="yesterday\x1b[2J"),), "the shelf")
 
     done = cli("get", "status")

@@ -269,12 +269,15 @@ def test_a_policy_is_not_kept_while_clusters_cannot_be_listed(notify: Path, mail
     site.errors["list boxes"] = ApiForbidden("not allowed")
     site.restart()
     site.wait(55)
-    assert (site.condition("Kept")["status"], subjects(mailbox)) == ("False", [])
-    assert site.metric("needs_attention") == {'about="health",code="status.unlisted"': 1}
-    assert codes(site) == ["status.unlisted"]
+    assert (site.condition("Kept")["status"], subjects(mailbox)) == (
+        "False",
+        ["db/box: database cannot be seen"],
+    )
+    assert site.metric("needs_attention")['about="health",code="status.unlisted"'] == 1
+    assert codes(site) == ["cluster.unseen", "status.unlisted"]
     site.errors["list boxes"] = ApiForbidden("still not allowed")
     site.wait(12)
-    assert subjects(mailbox) == ["operator cannot list the clusters of toy"]
+    assert subjects(mailbox)[1:] == ["operator cannot list the clusters of toy"]
 
     site.errors.clear()
     site.wait(6)

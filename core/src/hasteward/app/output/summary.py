@@ -63,6 +63,8 @@ def summary_of(
     facts = _map_strings(facts, clean)
     if isinstance(failure, ConnectionLost):
         facts["lostAt"] = failure.table_id
+    if failure and failure.needs_person:
+        facts["needsPerson"] = True
     return Summary(
         command=answer.command,
         run=answer.run_id,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 from hasteward.domain.repair import RepairRequest, Target
@@ -44,13 +44,15 @@ class RepairChoice:
 class GateRefusal:
     """A gate's refusal: the evidence, and the command that helps.
 
-    If the user must decide, the hint names all `choices`.
+    If the user must decide, the hint names all `choices`. `needs_person` marks an undeterminable authority
+    that neither waiting nor reading again can settle.
     """
 
     rule: GateRule
     message: str
     hint: str
     choices: tuple[RepairChoice, ...] = ()
+    needs_person: bool = field(default=False, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

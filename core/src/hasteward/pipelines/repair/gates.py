@@ -33,6 +33,8 @@ from hasteward.pipelines.repair.decision import (
 )
 from hasteward.pipelines.repair.promotion import decide_blind_promotion, decide_promotion
 
+_MEMBER_REMEDIATIONS = frozenset({Remediation.RESTART, Remediation.REWIND, Remediation.RESEED})
+
 
 def decide(report: TriageReport, request: RepairRequest) -> RepairDecision | GateRefusal:
     """Return the members that the requested repair may touch, or the reason why it is refused."""
@@ -85,6 +87,7 @@ def _cluster_gate(report: TriageReport, request: RepairRequest) -> GateRefusal |
                 f"{_waiting_prefix(report)}cannot tell which member has the latest data:"
                 f" {report.authority_reason}; --force does not override this",
                 report.hard_stop_remedy or again,
+                needs_person=bool(report.hard_stop_remedy),
             )
         case Authority.DIVERGED if not names_member:
             no_primary = "" if report.primaries else ", and none accepts writes"
@@ -173,7 +176,15 @@ def _decide_all_members(report: TriageReport, request: RepairRequest) -> RepairD
     targets: list[Target] = []
     skipped: list[str] = []
     waiting: list[str] = []
-    full_first = sorted(report.assessments, key=lambda member: member.remediation is not Remediation.RELIEF)
+    # Freeing space and starting a stopped cluster serve all members, so `leave` does not prevent them.
+    left = [
+        member
+        for member in report.assessments
+        if member.member in request.leave and member.remediation in _MEMBER_REMEDIATIONS
+    ]
+    skipped += [f"{member.member} is left to a later run: {member.reason}" for member in left]
+    others = [member for member in report.assessments if member not in left]
+    full_first = sorted(others, key=lambda member: member.remediation is not Remediation.RELIEF)
     for member in full_first:
         match member.remediation:
             case Remediation.RELIEF:
@@ -285,6 +296,7 @@ def _decide_with_illegible(report: TriageReport, request: RepairRequest) -> Repa
             f" {', '.join(report.illegible)} give no position, so only you can decide, with --force; files"
             " are captured before they are overwritten",
             Suggestion("triage", report.cluster.flags, deep=True),
+            needs_person=True,
         )
         return _with_choices(report, refusal)
     member = find_member(report, ordinal)

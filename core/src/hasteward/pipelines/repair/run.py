@@ -465,7 +465,9 @@ def _may_save(target: Target) -> bool:
 def refusal_error(refusal: GateRefusal) -> HastewardError:
     """Return the error to raise for a gate's refusal."""
     kind = InvalidInput if refusal.rule is GateRule.UNKNOWN_MEMBER else Refused
-    return kind(refusal.message, hint=refusal.hint, code=f"gate.{refusal.rule}")
+    error = kind(refusal.message, hint=refusal.hint, code=f"gate.{refusal.rule}")
+    error.needs_person = refusal.needs_person
+    return error
 
 
 def _check_plan(plan: RepairPlan, targets: tuple[Target, ...]) -> None:

@@ -33,6 +33,13 @@ PROMOTE = per_run(
     "Continue the cluster from the data of member N. Use this if the primary lacks the latest data.",
     metavar="N",
 )
+LEAVE = per_run(
+    "leave",
+    Kind.LIST,
+    "Set by the operator: a member whose own repair is not due, and that this run does not treat.",
+    metavar="MEMBER",
+    internal=True,
+)
 UNPAUSE = per_run(
     "unpause",
     Kind.BOOLEAN,
@@ -98,6 +105,7 @@ def _work(inputs: Inputs) -> Work:
         depth=depth_of(settings),
         promote=settings.integer("promote"),
         unset=repository_error,
+        leave=settings.items("leave"),
     )
     if find_repository is not None:
         return Work(RepairWithRepositoryOnDemand(request, find_repository), repair)
@@ -109,7 +117,7 @@ COMMAND = Command(
     "Examines every member as `triage --deep` does, then repairs the unhealthy members one at a time. Data"
     " that exists on only one member is backed up before it is overwritten. If a repair is interrupted, the"
     " next `repair` finishes it or rolls it back. `hasteward undo` only rolls it back.",
-    settings=(DEEP, NO_ESCROW, DISCARD_BRANCH, PROMOTE, UNPAUSE, YES, CONFIRM, *CLUSTER, *REPOSITORY),
+    settings=(DEEP, NO_ESCROW, DISCARD_BRANCH, PROMOTE, LEAVE, UNPAUSE, YES, CONFIRM, *CLUSTER, *REPOSITORY),
     exit_codes={
         **WORK_CODES,
         ExitCode.REPOSITORY_LOCKED: "the repository is locked",

@@ -11,6 +11,7 @@ from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.domain import repair as asked
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, InvalidInput, Refused
+from hasteward.domain.report import Health
 from hasteward.domain.suggestion import Flag, Flags, Suggestion
 from hasteward.pipelines.repair.advice import with_advice
 from hasteward.pipelines.repair.branches import SavedBranch, saved_branches
@@ -94,9 +95,12 @@ class RepairData(Result):
     def summarize(self) -> dict[str, Any]:
         """Return the summary that a Job reports to the operator.
 
-        `treated` has the remediation of each member. `healthy` is None if there was no triage.
+        `treated` has the remediation of each member. `healthy` is None if there was no triage. `unhealthy`
+        are the members that did not serve at the end.
         """
         last_triage = self.after or self.before
+        members = last_triage.members if last_triage else ()
+        serving = {Health.HEALTHY, Health.LAGGING}
         return {
             "treated": {target.member: target.remediation for target in self.treated},
             "done": self.done,
@@ -104,6 +108,7 @@ class RepairData(Result):
             "snapshots": self.snapshots,
             "settled": self.settled,
             "healthy": last_triage.healthy if last_triage else None,
+            "unhealthy": [member.member for member in members if member.health not in serving],
         }
 
 
@@ -124,6 +129,7 @@ class RepairRequest:
     depth: Depth = Depth.PLAIN
     promote: int | None = None
     unset: InvalidInput | None = None
+    leave: tuple[str, ...] = ()
 
     def perform(self, run: Execution, *, on_demand: Repository | None = None) -> RepairData:
         """Repair the members one after the other, the least destructive way that works.
@@ -152,6 +158,7 @@ class RepairRequest:
             escrow=repository is not None or self.unset is not None,
             discard_branch=self.discard_branch,
             promote=self.promote,
+            leave=self.leave,
         )
         context = run.context(self.cluster, self.depth)
         try:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
@@ -43,6 +43,17 @@ def read_promises(run: Execution, access: Access, clusters: tuple[FoundCluster, 
         if cluster.annotation("policy") or cluster.annotation("managed") == "true":
             run.plugins.require("policies", f"judging the policy of {cluster.cluster}")
     return _merge(run.plugins.collect("promises", run=run, access=access, clusters=clusters))
+
+
+def only_about(promises: Promises, selects: Callable[[ClusterRef], bool]) -> Promises:
+    """Leave out the clusters that were not asked about. A plugin may know clusters that no longer exist."""
+    evidence = [item for item in promises.evidence if isinstance(item.subject, str) or selects(item.subject)]
+    broken = [
+        row
+        for row in promises.broken
+        if not row.cluster or selects(ClusterRef(row.cluster.engine, row.cluster.namespace, row.cluster.name))
+    ]
+    return replace(promises, evidence=tuple(evidence), broken=tuple(broken))
 
 
 def _merge(answers: Sequence[Promises]) -> Promises:

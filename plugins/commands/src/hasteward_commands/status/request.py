@@ -34,7 +34,7 @@ from hasteward_commands.status.point_in_time import (
     recovery_of_listed,
     wanted_by,
 )
-from hasteward_commands.status.promises import read_promises, timetables
+from hasteward_commands.status.promises import only_about, read_promises, timetables
 from hasteward_commands.status.reasons import (
     UNLISTED,
     UncoveredData,
@@ -109,7 +109,7 @@ class StatusRequest:
         configured = machine.named.get(machine.only)
         if configured is None:
             data = self._survey(run, machine)
-            if not data.clusters:
+            if not data.clusters and not any(reason.cluster for reason in data.reasons):
                 _report_unknown_cluster(run, machine.only, data)
             return data
         if configured.via is not None:
@@ -162,7 +162,7 @@ class StatusRequest:
         if machine:
             discovered = [(engine, item) for engine, item in discovered if machine.selects(item.cluster)]
         clusters = tuple(cluster for _, cluster in discovered)
-        promises = read_promises(run, self.access, clusters)
+        promises = only_about(read_promises(run, self.access, clusters), partial(self._selects, machine))
         now = run.clock.now()
 
         listed = [
@@ -187,6 +187,15 @@ class StatusRequest:
         if self.published:
             evidence += promises.if_published
         return data, evidence
+
+    def _selects(self, machine: LocalMachine | None, cluster: ClusterRef) -> bool:
+        """Return whether the options ask about a cluster, be it listed or not."""
+        has_engine = self.engine.lower() in {"", cluster.engine}
+        return (
+            has_engine
+            and self.namespace in {"", cluster.namespace}
+            and (not machine or machine.selects(cluster))
+        )
 
     def _row_of_listed(self, run: Execution, search: Search, listed: _ListedCluster) -> ClusterStatusData:
         """Return the row of a cluster in Kubernetes, from a new triage or from the published one."""

@@ -8,252 +8,223 @@ refuse, or while another run or a user works on the cluster.
 The operator's triage starts no helper pods, so it cannot read the data of a server that is down, and the
 authority is undeterminable. In this case, a repair is started, which reads the data first. It refuses if the
 authority is still undeterminable.
+
+Each member has its own delay after failures. A refusal that needs a person is not retried like a
+failure: it stands until the evidence changes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.lock_holder import describe_holder
-from hasteward.domain.repair import RepairRequest
-from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
-from hasteward.pipelines.repair.decision import GateRefusal
-from hasteward.pipelines.repair.gates import decide
-from hasteward.scheduling.backoff import backoff
-from hasteward.scheduling.tasks import Outcome
-from hasteward_commands.triage.request import TriageData
+from hasteward.domain.report import Authority, Health, Remediation
+from hasteward.pipelines.repair.decision import GateRefusal, GateRule
+from hasteward.scheduling.promise import utc_minute
+from hasteward_operator.health.attempts import CLUSTER, UNNAMED, Attempt, Tallies, Tally
+from hasteward_operator.health.refusals import CHOICES, Refusal
+from hasteward_operator.health.triage_history import PRELIMINARY, Observation, TriageHistory
 
 #: a member must be unhealthy in this many consecutive triages, and for this time
 _MIN_TRIAGES = 3
 _UNHEALTHY_FOR = timedelta(minutes=5)
 #: the time if another member is recovering, for example in a slow rolling update
 _UNHEALTHY_FOR_WHILE_RECOVERING = timedelta(hours=1)
-#: a repair was successful if the cluster was healthy for this time after it
-_HEALTHY_FOR = timedelta(hours=1)
-
-_SERVING = frozenset({Health.HEALTHY, Health.LAGGING})
-#: the remediation is not known yet, or may change soon
-_PRELIMINARY = frozenset({Remediation.NONE, Remediation.WAIT})
-
-
-@dataclass(frozen=True, slots=True)
-class Observation:
-    """The parts of a triage that matter for a repair.
-
-    `unhealthy` are the members that do not serve, with their remediations; `health` is the state of each.
-    `treated` are those that a repair would treat, or whose data it would read. `refusal` is the reason why a
-    repair would refuse. `busy` says who is working on the cluster. `unfinished` is set if a repair has
-    postponed acts, or holds a cluster that is down; `dead_runs` takes care of other unfinished repairs.
-    """
-
-    time: datetime
-    healthy: bool
-    unhealthy: Mapping[str, Remediation] = field(default_factory=dict)
-    treated: tuple[str, ...] = ()
-    refusal: str = ""
-    busy: str = ""
-    unfinished: bool = False
-    health: Mapping[str, Health] = field(default_factory=dict)
-
-    @classmethod
-    def of(
-        cls, triage: TriageData, time: datetime, *, holder: str = "", unfinished: bool = False
-    ) -> Observation:
-        """Summarise a triage, and work out whether a repair would treat members or refuse.
-
-        `holder` is the holder of the cluster's Lease, "" if it is free. `unfinished` is whether an earlier
-        repair has left its journal, and so has steps to finish.
-        """
-        report = _as_report(triage)
-        decision = decide(report, RepairRequest())
-        unhealthy = {
-            assessment.member: assessment.remediation
-            for assessment in report.assessments
-            if assessment.health not in _SERVING or assessment.remediation not in _PRELIMINARY
-        }
-        if holder:
-            busy = f"another run is working on the cluster: {describe_holder(holder)}"
-        elif unfinished:
-            busy = ""  # the interrupted repair has itself paused the database's operator
-        else:
-            busy = triage.maintenance
-        healthy = triage.healthy and not unfinished
-        health = {assessment.member: assessment.health for assessment in report.assessments}
-        observation = cls(time, healthy, unhealthy, busy=busy, unfinished=unfinished, health=health)
-        if not isinstance(decision, GateRefusal):
-            return replace(observation, treated=tuple(target.member for target in decision.targets))
-        # the refusal may only be for lack of evidence, which a repair can get from stopped members
-        if members := _members_to_read(report, unhealthy):
-            return replace(observation, treated=members)
-        return replace(observation, refusal=decision.message)
-
-
-def _members_to_read(report: TriageReport, unhealthy: Mapping[str, Remediation]) -> tuple[str, ...]:
-    """Return the unhealthy members whose files a repair would read to learn who has the latest data.
-
-    The operator's triage starts no helper pods, so it cannot read a server that is down. A repair can, so it
-    is worth starting although the triage could not decide. The result is empty if reading cannot help.
-    """
-    # `illegible`: the files were read, and settle nothing. `unrepaired`: the engine refuses every repair.
-    if report.authority is not Authority.UNDETERMINABLE or report.illegible or report.unrepaired:
-        return ()
-    readable = [
-        assessment
-        for assessment in report.assessments
-        if assessment.member in unhealthy and _is_worth_reading(assessment)
-    ]
-    # there is something to learn only if a member has no definite remediation yet
-    if not any(assessment.remediation in _PRELIMINARY for assessment in readable):
-        return ()
-    return tuple(assessment.member for assessment in readable)
-
-
-def _is_worth_reading(member: Assessment) -> bool:
-    """Whether a repair may learn more about an unhealthy member by reading its data.
-
-    Not if the engine has given up on the member, or waits for a member that is not down.
-    """
-    match member.remediation:
-        case Remediation.NONE:
-            # if the engine gives a reason, it knows that nothing can be done
-            return not member.reason
-        case Remediation.WAIT:
-            return member.health is Health.DOWN
-        case _:
-            return True
-
-
-@dataclass(frozen=True, slots=True)
-class UnhealthyStreak:
-    """Since when a member has been unhealthy, in how many consecutive triages, and its remediation."""
-
-    since: datetime
-    triages: int
-    remediation: Remediation
-
-
-@dataclass(frozen=True, slots=True)
-class TriageHistory:
-    """A summary of all observations. `since` is when the cluster became unhealthy, None if it is healthy.
-    `members` are those that are unhealthy in the last observation.
-    """
-
-    last: Observation
-    since: datetime | None = None
-    members: Mapping[str, UnhealthyStreak] = field(default_factory=dict)
-
-    @classmethod
-    def after(cls, before: TriageHistory | None, last: Observation) -> TriageHistory:
-        """Return the history extended by the observation `last`. A healthy observation resets it."""
-        if last.healthy:
-            return cls(last)
-        # Members may be unhealthy because of work on the cluster, so the count begins again after it.
-        streaks = {} if before is None or last.busy or before.last.busy else before.members
-        members = {
-            name: _extend_streak(streaks.get(name), last.time, remediation)
-            for name, remediation in last.unhealthy.items()
-        }
-        since = before.since if before and before.since else last.time
-        return cls(last=last, since=since, members=members)
-
-
-def _extend_streak(
-    streak: UnhealthyStreak | None, time: datetime, remediation: Remediation
-) -> UnhealthyStreak:
-    """Count another triage, at `time`, in which a member is unhealthy. `streak` is None for the first.
-
-    An automatic repair needs several triages that agree. So the count restarts if one definite remediation
-    replaces another. NONE and WAIT are not definite.
-    """
-    if streak is None:
-        return UnhealthyStreak(since=time, triages=1, remediation=remediation)
-    if remediation in _PRELIMINARY:
-        return replace(streak, triages=streak.triages + 1)
-    if remediation == streak.remediation or streak.remediation in _PRELIMINARY:
-        return replace(streak, triages=streak.triages + 1, remediation=remediation)
-    return UnhealthyStreak(since=time, triages=1, remediation=remediation)
 
 
 @dataclass(frozen=True, slots=True)
 class AutoRepairDecision:
-    """Whether to repair the cluster now, with the reason, and when to triage it again."""
+    """Whether to repair the cluster now, with the reason, and when to triage it again.
 
-    repair: bool
+    `attempt` is the repair to start, if any. With `is_recheck`, it only finds out whether a refusal still
+    holds. `refusal` is set while a person is needed. With `is_open`, this triage does not show whether one
+    is.
+    """
+
     reason: str
     next_triage: datetime
+    attempt: Attempt | None = None
+    is_recheck: bool = False
+    refusal: Refusal | None = None
+    is_open: bool = False
+
+
+def current_tallies(tallies: Tallies, history: TriageHistory) -> Tallies:
+    """Return the tallies after a triage: a member that is healthy has no failures, whoever has healed it."""
+    last = history.last
+    current = {}
+    for member, tally in tallies.items():
+        if member in history.members:
+            unhealthy_since: datetime | None = history.members[member].since
+        elif member == UNNAMED or (member == CLUSTER and (last.is_outage or last.unfinished)):
+            unhealthy_since = history.since
+        else:
+            unhealthy_since = None
+        updated = tally if unhealthy_since else tally.recovered()
+        is_needless = member == UNNAMED and unhealthy_since is None
+        if not is_needless and not updated.is_outdated(unhealthy_since or last.time):
+            current[member] = updated
+    return current
 
 
 def decide_repair(
-    history: TriageHistory, repairs: Sequence[Outcome], *, now: datetime, scheduled: datetime
+    history: TriageHistory, tallies: Tallies, *, now: datetime, scheduled: datetime
 ) -> AutoRepairDecision:
     """Decide after a triage whether to repair the cluster now, and when to triage it again.
 
-    `repairs` are the cluster's earlier repairs, the oldest first. `scheduled` is the next regular triage.
+    `tallies` come from `current_tallies`. `scheduled` is the next regular triage.
     """
     if history.since is None:
-        return AutoRepairDecision(repair=False, reason="healthy", next_triage=scheduled)
-    # The longer the cluster has been unhealthy, the less often it is triaged.
-    shortest_interval = _UNHEALTHY_FOR / (_MIN_TRIAGES - 1)
-    interval = max(shortest_interval, (now - history.since) / 2)
-    next_triage = min(scheduled, now + interval)
-    if objection := _objection(history):
-        return AutoRepairDecision(repair=False, reason=objection, next_triage=next_triage)
-    backoff_end = _backoff_end(history.since, repairs)
-    if backoff_end and now < backoff_end:
-        if repairs[-1].succeeded:
-            cause = "the cluster is unhealthy again soon after a repair"
-        else:
-            cause = "the last repair did not succeed"
-        reason = f"{cause}; the next one starts after {backoff_end:%Y-%m-%d %H:%M} UTC"
-        return AutoRepairDecision(repair=False, reason=reason, next_triage=min(next_triage, backoff_end))
-    return AutoRepairDecision(repair=True, reason=_describe_need(history), next_triage=next_triage)
+        return AutoRepairDecision("healthy", scheduled)
+    last = history.last
+    # The longer nothing new has happened, the less often the cluster is triaged.
+    changes = (history.since, history.refused_since, *(streak.since for streak in history.members.values()))
+    interval = max(_UNHEALTHY_FOR / (_MIN_TRIAGES - 1), (now - max(filter(None, changes))) / 2)
+    standing = next((tally.refusal for tally in tallies.values() if tally.refusal), None)
+    waiting = AutoRepairDecision("", min(scheduled, now + interval), refusal=standing)
+    if last.busy:
+        return replace(waiting, reason=last.busy, is_open=True)
+    if last.refusal and not last.unfinished:
+        return _decide_refused(history, last.refusal, waiting)
+    members = (CLUSTER,) if last.unfinished or (last.is_outage and last.treated) else last.treated
+    delays = {member: _delay(member, tallies, history, now) for member in members}
+    due = [member for member, delay in delays.items() if delay is None]
+    if members and not due:
+        return _decide_delayed({member: delay for member, delay in delays.items() if delay}, history, waiting)
+    if objection := _objection(history, due):
+        is_refused = standing and all(member in tallies and tallies[member].refusal for member in due)
+        reason = _asking(standing) if standing and is_refused else objection
+        return replace(waiting, reason=reason, is_open=last.authority is Authority.UNDETERMINABLE)
+    attempt = _attempt(due, tallies, history, now)
+    is_recheck = all(
+        member in tallies and tallies[member].stands(history.evidence) for member in attempt.members
+    )
+    reason = _describe_need(last, attempt.members)
+    return replace(waiting, reason=reason, attempt=attempt, is_recheck=is_recheck)
 
 
-def _objection(history: TriageHistory) -> str:
-    """Return the reason not to repair the cluster automatically now; "" if there is none.
+def _asking(refusal: Refusal) -> str:
+    return f"this needs your decision: {refusal.text}"
 
-    Nobody may be working on the cluster. An unfinished repair then continues at once. Otherwise the members
-    that a repair would treat must have been unhealthy for some time, and for longer while another member
-    recovers, as in a rolling update.
+
+def _decide_refused(
+    history: TriageHistory, gate: GateRefusal, waiting: AutoRepairDecision
+) -> AutoRepairDecision:
+    """Decide for a cluster whose repair the triage itself shows to be refused.
+
+    A failover or a rollout looks like most refusals for a while, and a member that was not read may answer
+    again. So a person is asked for only if the evidence is complete, or the refusal has lasted.
     """
     last = history.last
-    if last.busy:
-        return last.busy
+    if gate.rule is GateRule.UNSUPPORTED:
+        return replace(waiting, reason=gate.message)
+    is_unread = gate.rule is GateRule.UNDETERMINABLE and Health.UNDETERMINABLE in last.health.values()
+    has_lasted = last.time - (history.refused_since or last.time) >= _UNHEALTHY_FOR
+    if gate.needs_person or gate.rule in CHOICES or (has_lasted and not is_unread and not last.recovering):
+        # Only a repair knows which of the choices the engine can carry out.
+        refusal = Refusal(gate.message, "" if gate.choices else gate.hint)
+        return replace(waiting, reason=_asking(refusal), refusal=refusal)
+    reason = last.recovering or f"no repair is possible for now: {gate.message}"
+    return replace(waiting, reason=reason, is_open=not has_lasted)
+
+
+@dataclass(frozen=True, slots=True)
+class _Delay:
+    """The time until which a member gets no repair, and the tally that causes it."""
+
+    until: datetime
+    tally: Tally
+
+
+def _delay(member: str, tallies: Tallies, history: TriageHistory, now: datetime) -> _Delay | None:
+    """Return what delays a member's next repair; None if nothing does."""
+    for tally in filter(None, (tallies.get(member), tallies.get(UNNAMED))):
+        until = tally.next_run(history.evidence)
+        if now < until:
+            return _Delay(until, tally)
+    return None
+
+
+def _decide_delayed(
+    delays: dict[str, _Delay], history: TriageHistory, waiting: AutoRepairDecision
+) -> AutoRepairDecision:
+    """Say why none of the members that need a repair gets one now, and triage again when the first may."""
+    reasons = []
+    for member, delay in delays.items():
+        tally = delay.tally
+        name = member or "the cluster"
+        retry = f"the next one starts after {utc_minute(delay.until)}"
+        if tally.refusal:
+            reasons.append(_asking(tally.refusal))
+        elif tally.failures:
+            reasons.append(f"the last repair of {name} did not succeed; {retry}")
+        else:
+            reasons.append(f"{name} is unhealthy again after {tally.recoveries} repairs; {retry}")
+    reason = history.last.recovering or "; ".join(dict.fromkeys(reasons))
+    next_triage = min(waiting.next_triage, *(delay.until for delay in delays.values()))
+    return replace(waiting, reason=reason, next_triage=next_triage)
+
+
+def _objection(history: TriageHistory, due: Sequence[str]) -> str:
+    """Return the reason not to repair the members that are `due` yet; "" if there is none.
+
+    An unfinished repair continues at once. Otherwise they must have been unhealthy for some time, and for
+    longer while another member recovers, as in a rolling update.
+    """
+    last = history.last
     if last.unfinished:
         return ""
-    if last.refusal:
-        return f"this needs your decision: {last.refusal}"
     recovering = [
         name
         for name, remediation in last.unhealthy.items()
         if remediation is Remediation.WAIT and name not in last.treated
     ]
-    if not last.treated:
+    if not due:
         return f"{', '.join(recovering)} may recover by itself" if recovering else "a repair would not help"
     min_duration = _UNHEALTHY_FOR_WHILE_RECOVERING if recovering else _UNHEALTHY_FOR
-    streaks = [history.members[name] for name in last.treated]
+    streaks = [history.members[name] for name in _named(last, due)]
     if not all(
         streak.triages >= _MIN_TRIAGES and last.time - streak.since >= min_duration for streak in streaks
     ):
         minutes = min_duration // timedelta(minutes=1)
-        return f"{_describe_need(history)}; a repair starts if that lasts for {minutes} minutes"
+        need = last.recovering or _describe_need(last, due)
+        return f"{need}; a repair starts if that lasts for {minutes} minutes"
     return ""
 
 
-def _describe_need(history: TriageHistory) -> str:
+def _attempt(due: Sequence[str], tallies: Tallies, history: TriageHistory, now: datetime) -> Attempt:
+    """Return the repair of the members that are `due`, which leaves alone those that are not.
+
+    A run ends at its first failure. So after one, the members get a run each, the least likely to fail first.
+    """
+    known = {member: tallies[member] for member in due if member in tallies}
+    members = tuple(due)
+    if any(tally.failures or tally.is_suspect for tally in known.values()):
+        members = (min(due, key=lambda member: known[member].failures if member in known else 0),)
+    left = []
+    if not history.last.is_outage:
+        for member in history.members:
+            if member not in members and (member in due or _delay(member, tallies, history, now)):
+                left.append(member)
+    return Attempt(members, tuple(left), history.evidence, tallies)
+
+
+def _named(last: Observation, members: Sequence[str]) -> Sequence[str]:
+    """Return the names of the members that a repair is for, also if that is the whole cluster."""
+    return last.treated if CLUSTER in members else members
+
+
+def _describe_need(last: Observation, members: Sequence[str]) -> str:
     """Describe why the cluster needs a repair, for example ``pg-2 is down, pg-3 does not replicate``."""
-    last = history.last
     if last.unfinished:
         return "an interrupted repair must be finished"
-    return ", ".join(f"{member} {_describe_member(last, member)}" for member in last.treated)
+    return ", ".join(f"{member} {_describe_member(last, member)}" for member in _named(last, members))
 
 
 def _describe_member(last: Observation, member: str) -> str:
     """Describe an unhealthy member. An unreachable member is not called down, because it may be running."""
-    if last.unhealthy[member] not in _PRELIMINARY:
+    if last.unhealthy[member] not in PRELIMINARY:
         return f"needs a {last.unhealthy[member]}"
     match last.health.get(member):
         case Health.DOWN:
@@ -262,52 +233,3 @@ def _describe_member(last: Observation, member: str) -> str:
             return "does not replicate"
         case _:
             return "cannot be assessed"
-
-
-def _backoff_end(unhealthy_since: datetime, repairs: Sequence[Outcome]) -> datetime | None:
-    """Return when the next repair is allowed; None if there is no delay.
-
-    The delay grows with each consecutive repair that failed, or after which the cluster did not stay healthy.
-    `repairs` are the cluster's earlier repairs, the oldest first.
-    """
-    failures = 0
-    healthy_until = unhealthy_since
-    for repair in reversed(repairs):
-        if repair.succeeded and healthy_until - repair.ended > _HEALTHY_FOR:
-            break
-        failures += 1
-        healthy_until = repair.begun
-    if not failures:
-        return None
-    return repairs[-1].ended + backoff(failures)
-
-
-def _as_report(triage: TriageData) -> TriageReport:
-    """Convert a triage's output back to a report, so that a repair's safety checks can be tried on it.
-
-    Fields that these checks do not use are left empty.
-    """
-    return TriageReport(
-        cluster=ClusterRef(triage.cluster.engine, triage.cluster.namespace, triage.cluster.name),
-        authority=Authority(triage.authority),
-        authority_reason=triage.authority_reason,
-        assessments=tuple(
-            Assessment(
-                member=member.member,
-                role=member.role,
-                health=Health(member.health),
-                evidence=member.evidence,
-                ordinal=member.ordinal,
-                remediation=Remediation(member.remediation),
-                reason=member.reason,
-                branch=None if member.branch is None else Branch(member.branch.text, member.branch.commits),
-            )
-            for member in triage.members
-        ),
-        diagnoses=(),
-        newest=triage.newest,
-        primaries=triage.primaries,
-        donors=triage.donors,
-        illegible=triage.illegible,
-        unrepaired=triage.unrepaired,
-    )

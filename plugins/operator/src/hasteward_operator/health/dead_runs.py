@@ -25,6 +25,7 @@ from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 from hasteward.scheduling.timers import Timers
 from hasteward_commands.status.leftovers import DeadRuns, has_traces
 from hasteward_operator.clusters import ManagedCluster
+from hasteward_operator.health.refusals import has_given_way
 from hasteward_operator.policies.rules import PREFIX, Mode
 from hasteward_operator.publishing.announcer import Announcer
 from hasteward_operator.schedules.timetable import repair_task
@@ -33,8 +34,6 @@ _POLL_INTERVAL = timedelta(seconds=5)
 _MINUTE = timedelta(minutes=1)
 #: so that a new leader with thousands of clusters still starts the tasks that are due
 _READS_PER_STEP = 20
-#: the errors of an attempt that has given way to another run, and has changed nothing
-_GAVE_WAY = frozenset({"lease.held", "journal.changed"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +60,7 @@ def next_attempt(repair: OpenRepair, last: LastAttempt | None, now: datetime) ->
     if last is None or last.task.purpose is None or (created and created > last.outcome.ended):
         return Purpose.RESUME
     waited = now - last.outcome.ended
-    if last.outcome.error in _GAVE_WAY:
+    if has_given_way(last.outcome):
         return last.task.purpose if waited >= _MINUTE else None
     if last.task.purpose is Purpose.RESUME:
         return Purpose.UNPAUSE
@@ -135,6 +134,14 @@ class DeadRunWatch:
         self._attempts[cluster] = LastAttempt(task, outcome, rounds)
         self.read_soon(cluster)
 
+    def next_due(self, cluster: ClusterRef, now: datetime) -> datetime:
+        """Return the time for a cluster's next repair task, which starts at once.
+
+        Tasks are named by the minute they are due, so that must differ from the last.
+        """
+        last = self._attempts.get(cluster)
+        return max(now, last.task.due + _MINUTE) if last else now
+
     def repairs(
         self, managed: Mapping[ClusterRef, ManagedCluster], queue: Queue, now: datetime
     ) -> list[Task]:
@@ -181,10 +188,7 @@ class DeadRunWatch:
     ) -> Task:
         """Announce and return the task that resumes an interrupted repair, or unpauses its cluster."""
         cluster = managed.found.cluster
-        last = self._attempts.get(cluster)
-        # Tasks are named by the minute they are due, so this must differ from the last. It starts at once.
-        due = max(now, last.task.due + _MINUTE) if last else now
-        task = replace(repair_task(cluster, managed.policy, due), purpose=purpose)
+        task = replace(repair_task(cluster, managed.policy, self.next_due(cluster, now)), purpose=purpose)
         reason = f"the repair of run {repair.journal.run} was interrupted"
         if purpose is Purpose.UNPAUSE:
             # The repository, or its volume, may be the very reason why the last attempt has failed.

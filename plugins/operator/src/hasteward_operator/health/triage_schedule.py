@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import datetime
 
 from hasteward.domain.cluster import ClusterRef
@@ -17,16 +18,23 @@ from hasteward.scheduling.timers import Timers
 from hasteward_commands.status.point_in_time import wanted_by
 from hasteward_commands.triage.request import TriageData
 from hasteward_operator.clusters import ManagedCluster
-from hasteward_operator.health.auto_repair import Observation, TriageHistory, decide_repair
+from hasteward_operator.health.attempts import (
+    CLUSTER,
+    UNNAMED,
+    Attempt,
+    Tallies,
+    healed_members,
+    tallies_after,
+)
+from hasteward_operator.health.auto_repair import current_tallies, decide_repair
 from hasteward_operator.health.dead_runs import DeadRunWatch, is_repair_queued
+from hasteward_operator.health.refusals import has_given_way
+from hasteward_operator.health.triage_history import Observation, TriageHistory
 from hasteward_operator.health.triage_pool import FinishedTriage, TriagePool
 from hasteward_operator.policies.records import triage_due
 from hasteward_operator.policies.rules import ClusterPolicy, Mode
 from hasteward_operator.publishing.announcer import Announcer
 from hasteward_operator.schedules.timetable import repair_task
-
-#: the number of earlier repairs of a cluster that determine the delay before the next one
-_MAX_REPAIRS = 20
 
 
 def _is_backup_running(cluster: ClusterRef, queue: Queue) -> bool:
@@ -48,7 +56,7 @@ class TriageSchedule:
         self.dead_runs = DeadRunWatch(api, announcer)
         self._timers: Timers[ClusterRef] = Timers()
         self._histories: dict[ClusterRef, TriageHistory] = {}
-        self._repairs: dict[ClusterRef, list[Outcome]] = {}
+        self._tallies: dict[ClusterRef, Tallies] = {}
 
     def set_policy(self, cluster: ClusterRef, policy: ClusterPolicy | None, now: datetime) -> None:
         """Schedule a cluster's next triage by its new policy. Forget the cluster if it gets no triages."""
@@ -59,7 +67,8 @@ class TriageSchedule:
             return
         self._timers.cancel(cluster)
         self._histories.pop(cluster, None)
-        self._repairs.pop(cluster, None)
+        if policy is None:  # A suspension does not end the delays.
+            self._tallies.pop(cluster, None)
 
     def repair_ended(self, cluster: ClusterRef, task: Task, outcome: Outcome) -> None:
         """Record a repair for the backoff. Call this in the order in which the repairs have ended.
@@ -68,10 +77,21 @@ class TriageSchedule:
         """
         self.dead_runs.repair_ended(cluster, task, outcome)
         if task.purpose is not Purpose.UNPAUSE:
-            self._repairs[cluster] = [*self._repairs.get(cluster, ()), outcome][-_MAX_REPAIRS:]
+            attempt = Attempt.of_memo(task.memo) or self._attempt(cluster, UNNAMED)
+            self._tallies[cluster] = tallies_after(attempt, outcome)
+            # Without a delay, only a new count keeps the next repair from starting at once.
+            if history := self._histories.get(cluster):
+                has_no_delay = outcome.succeeded or has_given_way(outcome)
+                self._histories[cluster] = history.without(
+                    history.members if has_no_delay else healed_members(outcome)
+                )
         # a published outcome is an old one, which a new leader only reads back
         if cluster in self._timers and not outcome.published:
             self._timers.set(cluster, outcome.ended)
+
+    def _attempt(self, cluster: ClusterRef, member: str) -> Attempt:
+        """Return the attempt of a repair that no triage has asked for."""
+        return Attempt((member,), tallies=self._tallies.get(cluster, {}))
 
     def start(self, now: datetime) -> None:
         """Start the triages that are due."""
@@ -94,7 +114,10 @@ class TriageSchedule:
                     repairs.append(task)
             except HastewardError as error:
                 self._announcer.writer.problem(error.message)  # the next triage decides
-        return [*repairs, *self.dead_runs.repairs(self.managed, queue, now)]
+        for task in self.dead_runs.repairs(self.managed, queue, now):
+            if task.cluster:
+                repairs.append(replace(task, memo=self._attempt(task.cluster, CLUSTER).memo))
+        return repairs
 
     def _handle_triage(
         self, managed: ManagedCluster, triage: FinishedTriage, now: datetime, queue: Queue
@@ -111,7 +134,10 @@ class TriageSchedule:
             self._announcer.health.recovery_checked(managed, triage.recovery)
         if triage.finished.error is not None or not triage.finished.data.healthy:
             self.dead_runs.read_soon(cluster)
-        if triage.finished.error is not None or policy.mode is not Mode.REPAIR:
+        if policy.mode is not Mode.REPAIR:
+            self._announcer.health.update_refusal(managed, None)
+            return None
+        if triage.finished.error is not None:
             return None
         return self._repair_if_due(managed, triage.finished.data, queue, now=now, scheduled=scheduled)
 
@@ -123,7 +149,6 @@ class TriageSchedule:
         `scheduled` is the next regular triage; an unhealthy cluster is triaged sooner.
         """
         cluster = managed.found.cluster
-        policy = managed.policy
         journal = journal_summary(self._api, cluster)
         # A journal means an unfinished repair. `dead_runs` resumes it, unless it has only postponed steps, or
         # is `held`: a fence must stay until a person decides.
@@ -141,14 +166,18 @@ class TriageSchedule:
         holder = lease_holder(self._api, cluster, now) if should_read_lease else ""
         observation = Observation.of(data, now, holder=holder, unfinished=unfinished)
         history = self._histories[cluster] = TriageHistory.after(self._histories.get(cluster), observation)
-        decision = decide_repair(history, self._repairs.get(cluster, ()), now=now, scheduled=scheduled)
+        tallies = self._tallies[cluster] = current_tallies(self._tallies.get(cluster, {}), history)
+        decision = decide_repair(history, tallies, now=now, scheduled=scheduled)
         self._timers.set(cluster, decision.next_triage)
-        task = repair_task(cluster, policy, now)
         # `history.since` is None while the cluster is healthy
         if history.since and is_repair_queued(cluster, queue):
             return None
-        if not decision.repair:
+        if decision.refusal or not decision.is_open:
+            self._announcer.health.update_refusal(managed, decision.refusal)
+        if decision.attempt is None:
             self._announcer.health.not_repairing(managed, decision.reason if history.since else "")
             return None
-        self._announcer.health.repairing(task, managed, decision.reason)
+        due = self.dead_runs.next_due(cluster, now)
+        task = replace(repair_task(cluster, managed.policy, due), memo=decision.attempt.memo)
+        self._announcer.health.repairing(task, managed, decision.reason, is_recheck=decision.is_recheck)
         return task

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from hasteward.app.output.promises import BrokenData, Promises
 from hasteward.app.output.results import ClusterData
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.reading import Forbidden, Known, Reading, Unread
+from hasteward.domain.reading import Absent, Forbidden, Known, Reading, Unread
 from hasteward.domain.suggestion import kubectl
 from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
@@ -28,6 +28,7 @@ from hasteward.scheduling.promise import (
     PromiseRecord,
     TaskKind,
 )
+from hasteward_operator.policies import refused_repairs
 from hasteward_operator.policies.effective_policy import policy_in_effect
 from hasteward_operator.policies.facts import (
     SHOW_PODS,
@@ -38,7 +39,8 @@ from hasteward_operator.policies.facts import (
     unlisted_engine_fact,
     unwritten_status_fact,
 )
-from hasteward_operator.policies.kinds import REPOSITORIES
+from hasteward_operator.policies.kinds import POLICIES, REPOSITORIES
+from hasteward_operator.policies.missing_clusters import MissingCluster, unaccepted
 from hasteward_operator.policies.records import (
     LAST_SUCCESS_ANNOTATIONS,
     awaits_first_backup,
@@ -80,6 +82,15 @@ def promises_of(run: Execution, access: Access, clusters: Sequence[FoundCluster]
 
     active = _active_clusters(run, clusters, policies)
     evidence = list(_gather_evidence(active, policies, statuses, now))
+    missing = policies.missing if policies else ()
+    if isinstance(policy_reading, Absent):
+        missing = _read_missing(run.kubernetes(access))
+    listed = {cluster.cluster for cluster in clusters}
+    evidence += [
+        Evidence(entry.cluster, (entry.fact,))
+        for entry in missing
+        if entry.unseen or entry.cluster not in listed
+    ]
     # It is normal that a tenant may not list the policies. The records on the clusters' objects then count.
     if why_unread and active and not isinstance(policy_reading, Forbidden):
         evidence.append(Evidence("", (_unread_policies(why_unread),)))
@@ -90,6 +101,17 @@ def promises_of(run: Execution, access: Access, clusters: Sequence[FoundCluster]
         evidence=tuple(evidence),
         if_published=tuple(_triage_schedules(active, now)),
     )
+
+
+def _read_missing(api: Kubernetes) -> tuple[MissingCluster, ...]:
+    """Read the missing clusters although no listed cluster names a policy: the last one may have gone.
+
+    Nothing suggests that there is an operator, so it is no problem if the BackupPolicies cannot be read.
+    """
+    try:
+        return tuple(unaccepted(api.list(POLICIES, ""))) if api.may("list", POLICIES, "") else ()
+    except HastewardError:
+        return ()
 
 
 def _active_clusters(
@@ -136,6 +158,9 @@ def _gather_evidence(
         for name in (*policy.repositories, *policy.copy_to):
             maintenance[name] = _pop_maintenance_records(records, name) | maintenance.get(name, {})
         facts += cluster_facts(cluster, policy, records)
+        facts += refused_repairs.refusal_facts(
+            cluster, policy, cluster.annotation(refused_repairs.ANNOTATION)
+        )
         if write_error := write_errors.get(str(cluster.cluster)):
             facts.append(unwritten_status_fact(write_error))
         yield Evidence(cluster.cluster, tuple(facts))

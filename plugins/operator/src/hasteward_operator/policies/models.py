@@ -320,6 +320,16 @@ class UnlistedEngine(Part):
     message: str
 
 
+class MissingDatabase(Part):
+    """A protected cluster that the operator no longer finds."""
+
+    name: str = Field(description="ENGINE/NAMESPACE/NAME.")
+    since: datetime = Field(description="When the operator noticed it.")
+    unseen: str | None = Field(None, description="Why it cannot be listed. Without this, it was deleted.")
+    last_backup: datetime | None = Field(None, description="The time of its last backup.")
+    repository: str | None = Field(None, description="The BackupRepository that has that backup.")
+
+
 class PromiseStatus(Part):
     """What is known of the prunes or the checks of a repository."""
 
@@ -346,6 +356,10 @@ class BackupPolicyStatus(Part):
         (), description="The clusters and repositories whose own status the operator cannot write, and why."
     )
     unlisted: tuple[UnlistedEngine, ...] = Field((), description="What the operator cannot list, and why.")
+    protected: tuple[str, ...] = Field(
+        (), description="The clusters whose disappearance is reported, as ENGINE/NAMESPACE/NAME."
+    )
+    missing: tuple[MissingDatabase, ...] = Field((), description="Those of them that have disappeared.")
     uncovered_told: datetime | None = Field(
         None, description="Clusters without a policy have been reported if they were created by this time."
     )

@@ -10,6 +10,7 @@ from hasteward.domain.errors import HastewardError
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiNotFound, Kubernetes
 from hasteward_operator.policies.kinds import POLICIES
+from hasteward_operator.policies.missing_clusters import MissingCluster, unaccepted
 from hasteward_operator.policies.objects import not_installed, policy_spec
 from hasteward_operator.policies.rules import ClusterPolicy, PolicySpec, cluster_policy
 
@@ -28,6 +29,8 @@ class Policies:
     created: Mapping[str, datetime] = field(default_factory=dict)
     #: why the operator cannot list clusters, by policy and engine
     unlisted: Mapping[tuple[str, str], str] = field(default_factory=dict)
+    #: the protected clusters that the operator no longer finds
+    missing: tuple[MissingCluster, ...] = ()
 
     def of(self, cluster: FoundCluster) -> ClusterPolicy | None:
         """Return the cluster's policy with its annotations applied, or None if it has no policy."""
@@ -58,4 +61,4 @@ def read_policies(kubernetes: Kubernetes) -> Policies:
             unwritten[row["name"]] = row["message"]
         for row in status.get("unlisted") or ():
             unlisted[name, row["engine"]] = row["message"]
-    return Policies(specs, tuple(broken), unwritten, created, unlisted)
+    return Policies(specs, tuple(broken), unwritten, created, unlisted, tuple(unaccepted(bodies)))

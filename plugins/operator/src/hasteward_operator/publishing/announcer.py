@@ -22,6 +22,7 @@ from hasteward.scheduling.attention import (
     HEALTH,
     INTERRUPTED,
     RECOVERY,
+    REFUSED,
     SPACE,
     Reason,
     breaks_promise,
@@ -54,6 +55,7 @@ from hasteward_operator.publishing.statuses import policy_status, write_status
 from hasteward_operator.publishing.tasks import TaskAnnouncer
 from hasteward_operator.publishing.uncovered_clusters import NOTIFIED_FIELD, UncoveredClusters
 from hasteward_operator.publishing.writer import Writer
+from hasteward_operator.roster import Roster
 from hasteward_operator.task_commands import TaskCommands
 
 #: Events expire after an hour, so the Events about lasting problems are repeated
@@ -65,9 +67,10 @@ _EVENTS_BY_TOPIC = {
     SPACE: "NearlyFull",
     RECOVERY: "RecoveryLost",
 }
-_DEAD_RUN_EVENTS = {
+_EVENTS_BY_CODE = {
     FAILOVER_OFF: "FailoverOff",
     INTERRUPTED: "RepairInterrupted",
+    REFUSED: "RepairNeedsDecision",
     ABANDONED: "ScratchClusterLeft",
 }
 
@@ -85,9 +88,12 @@ def _event_for_reason(reason: Reason) -> EventText:
     `reason.about` is the topic, such as free space or a kind of task; `reason.next` is the command to run.
     """
     suggested_command = f"   [{reason.next}]"
-    if reason.code in _DEAD_RUN_EVENTS:
-        # A killed run has left something behind, such as disabled failover.
-        return EventText(_DEAD_RUN_EVENTS[reason.code], reason.text + suggested_command, warning=True)
+    if reason.code in _EVENTS_BY_CODE:
+        return EventText(
+            _EVENTS_BY_CODE[reason.code],
+            with_hint(reason.text, reason.hint) + suggested_command,
+            warning=True,
+        )
     # A scheduled task that has not succeeded in time gets a name such as "BackupOverdue".
     name = _EVENTS_BY_TOPIC.get(reason.about, f"{camel_case(reason.about)}Overdue")
     message = with_hint(reason.text, reason.hint)
@@ -157,6 +163,7 @@ class Announcer:
         self._recorded: dict[ClusterRef, tuple[str, str]] = {}
         #: why each subject needs attention; the subject "" is the operator itself
         self._reasons: dict[Subject, dict[tuple[str, ...], _PublishedReason]] = {}
+        self._roster = Roster()
         self._uncovered = UncoveredClusters()
         #: each BackupPolicy by name, with the reason why it is invalid or ""
         self._policies: Mapping[str, tuple[Json, str]] = {}
@@ -235,16 +242,25 @@ class Announcer:
         policies: Mapping[str, tuple[Json, str]],
         managed: Mapping[ClusterRef, ManagedCluster],
         unlisted: Mapping[str, str],
+        roster: Roster,
     ) -> None:
         """Set the BackupPolicies, whose status is updated by the next `flush`.
 
         `policies` has each object by name, with the reason why it is invalid or "". `unlisted` says for each
-        failing engine why its clusters cannot be listed.
+        failing engine why its clusters cannot be listed. `roster` knows the clusters that are missing.
         """
         self._policies = policies
+        self._roster = roster
         self._managed = managed
         self._policies_changed = True
         self._unlisted = [{"engine": engine, "message": why} for engine, why in unlisted.items()]
+
+    def policy_object(self, name: str) -> ClusterObject | None:
+        """Return the object of a BackupPolicy, for Events."""
+        if name not in self._policies:
+            return None
+        body, _ = self._policies[name]
+        return ClusterObject(POLICIES, "", name, str(body["metadata"].get("uid") or ""))
 
     def update_uncovered(self, uncovered: Iterable[FoundCluster], now: datetime) -> None:
         """Notify once about each cluster that has no policy. Call this after `update_policies`."""
@@ -270,16 +286,18 @@ class Announcer:
             if self._reasons:
                 used = {cluster, *policy.repositories, *policy.copy_to}
                 subjects_with_reasons[policy.policy] |= self._reasons.keys() & used
-        # A cluster that the operator cannot see may have any policy. So its problems are shown on every
-        # policy, as are the operator's own (the subject "").
-        unmanaged = self._reasons.keys() - self._managed.keys()
-        unseen = {subject for subject in unmanaged if subject == "" or isinstance(subject, ClusterRef)}
+        # The problems of a missing cluster whose policy is not known are shown on every policy, as are the
+        # operator's own (the subject "").
+        for cluster, missing in self._roster.missing.items():
+            subjects_with_reasons[missing.policy] |= self._reasons.keys() & {cluster}
+        unseen = subjects_with_reasons[""] & self._roster.missing.keys() | self._reasons.keys() & {""}
         for name, (body, problem) in self._policies.items():
             reasons = []
             for subject in sorted(subjects_with_reasons[name] | unseen, key=str):
                 for published in self._reasons[subject].values():
                     reasons.append((str(subject), published.reason))
             status = policy_status(body, cluster_counts[name], problem, now, reasons)
+            status |= self._roster.status_of(name, body)
             if self._unlisted or "unlisted" in (body.get("status") or {}):
                 status["unlisted"] = self._unlisted
             if notified_until := self._uncovered.notified_until:
@@ -339,9 +357,9 @@ class Announcer:
             key: tuple[str, ...] = reason.about, reason.repository, reason.code, item
             # Events expire, so they are repeated at intervals. For a new reason, the Event is due at once.
             previous, last_event = before.get(key, _PublishedReason(reason, last_event=now - _EVENT_INTERVAL))
-            # Events are for scheduled work that was not done, low space, and what killed runs have left.
+            # Events are for scheduled work that was not done, low space, and repairs or what they have left.
             # `triaged` writes the Events about health.
-            has_event = breaks_promise(reason) or reason.about == SPACE or reason.code in _DEAD_RUN_EVENTS
+            has_event = breaks_promise(reason) or reason.about == SPACE or reason.code in _EVENTS_BY_CODE
             if abs(now - last_event) >= _EVENT_INTERVAL and has_event:
                 last_event = now
                 write_event = partial(self.writer.event, subject, about, _event_for_reason(reason))
@@ -393,6 +411,8 @@ class Announcer:
                     policies.append(managed.policy)
         elif subject in self._managed:
             policies.append(self._managed[subject].policy)
+        elif subject in self._roster.missing:
+            return {self._roster.missing[subject].policy}
         return {policy.policy for policy in policies if policy.active}
 
     def flush(self, now: datetime, proceed: Callable[[], bool]) -> list[Subject]:

@@ -8,7 +8,7 @@ from hasteward.domain.errors import HastewardError
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import EVENTS, ApiConflict, ApiNotFound, Json, Kubernetes, Resource
-from hasteward_operator.policies.kinds import OBJECTS, REPOSITORIES
+from hasteward_operator.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
 
 _COMPONENT = "hasteward"
 #: maximum lengths in characters, as the API server allows
@@ -28,7 +28,11 @@ class EventWriter:
         self._clock = clock
         self._instance = instance
         #: the kind of each resource; ours are preset, because the operator may not get such objects to ask
-        self._kinds: dict[Resource, str] = {REPOSITORIES: "BackupRepository", **OBJECTS}
+        self._kinds: dict[Resource, str] = {
+            POLICIES: "BackupPolicy",
+            REPOSITORIES: "BackupRepository",
+            **OBJECTS,
+        }
 
     def record(self, about: ClusterObject, reason: str, message: str, *, warning: bool = False) -> None:
         """Write an Event. If it exists, increase its count. Never raises, so that no run fails because of it.

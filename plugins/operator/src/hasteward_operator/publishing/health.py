@@ -18,10 +18,12 @@ from hasteward_commands.status.leftovers import DeadRuns
 from hasteward_commands.status.point_in_time import RecoveryCheck, recovery_of_listed, wanted_by
 from hasteward_commands.triage.state import TriageState, state_and_reason
 from hasteward_operator.clusters import ManagedCluster
+from hasteward_operator.health.refusals import Refusal
 from hasteward_operator.outcomes import (
     EventText,
     triage_report,
 )
+from hasteward_operator.policies import refused_repairs
 from hasteward_operator.publishing.writer import Writer
 from hasteward_operator.task_commands import TaskCommands
 
@@ -47,6 +49,8 @@ class HealthAnnouncer:
         self._health_changed: set[ClusterRef] = set()
         #: why unhealthy clusters are not repaired
         self._not_repaired: dict[ClusterRef, str] = {}
+        #: why each cluster's repair needs a person, as the value of its annotation, which may be older
+        self._refusals: dict[ClusterRef, str] = {}
         #: what dead runs have left on each cluster; its annotations may be older
         self._dead_runs: dict[ClusterRef, list[Fact]] = {}
         #: the last check of each cluster's point-in-time recovery; its annotations may be older
@@ -54,12 +58,24 @@ class HealthAnnouncer:
 
     def forget(self, cluster: ClusterRef) -> None:
         """Drop the state of a cluster that is no longer managed."""
-        for by_cluster in (self._triage_results, self._not_repaired, self._dead_runs, self._recovery):
+        for by_cluster in (
+            self._triage_results,
+            self._not_repaired,
+            self._refusals,
+            self._dead_runs,
+            self._recovery,
+        ):
             by_cluster.pop(cluster, None)
 
     def facts(self, managed: ManagedCluster) -> list[Fact]:
-        """Return what is known of a cluster's health, dead runs and point-in-time recovery."""
-        return [*self._triage_facts(managed), *self._dead_run_facts(managed), *self._recovery_facts(managed)]
+        """Return what is known of a cluster's health, repairs, dead runs and point-in-time recovery."""
+        refusals = refused_repairs.refusal_facts(managed.found, managed.policy, self._last_refusal(managed))
+        return [
+            *self._triage_facts(managed),
+            *refusals,
+            *self._dead_run_facts(managed),
+            *self._recovery_facts(managed),
+        ]
 
     def triaged(self, managed: ManagedCluster, finished: Finished, now: datetime) -> None:
         """Publish a triage's result as metrics and annotations, and as an Event if the state has changed."""
@@ -159,10 +175,33 @@ class HealthAnnouncer:
         written = discovered.annotation("last-triage-result"), discovered.annotation("last-triage-reason")
         return self._triage_results.get(discovered.cluster, written)
 
-    def repairing(self, task: Task, managed: ManagedCluster, reason: str) -> None:
-        """Write the Event that announces a repair, with its reason and its command line."""
-        self._not_repaired.pop(managed.found.cluster, None)
+    def update_refusal(self, managed: ManagedCluster, refusal: Refusal | None) -> None:
+        """Record why a cluster's repair needs a person, or with None that it does not."""
+        cluster = managed.found.cluster
+        annotation = refused_repairs.annotation_of(refusal.text, refusal.hint) if refusal else ""
+        has_changed = annotation != self._last_refusal(managed)
+        self._refusals[cluster] = annotation
+        if has_changed:
+            self._health_changed.add(cluster)
+        if has_changed or annotation != managed.found.annotation(refused_repairs.ANNOTATION):
+            self._writer.annotate(managed.found, {refused_repairs.ANNOTATION: annotation or None})
+
+    def _last_refusal(self, managed: ManagedCluster) -> str:
+        return self._refusals.get(managed.found.cluster, managed.found.annotation(refused_repairs.ANNOTATION))
+
+    def repairing(
+        self, task: Task, managed: ManagedCluster, reason: str, *, is_recheck: bool = False
+    ) -> None:
+        """Write the Event that announces a repair, with its reason and its command line.
+
+        With `is_recheck`, the repair was refused before, and will be again unless the evidence has changed.
+        """
         command = shlex.join(self._requests.command(task, managed.found, managed.policy))
+        if is_recheck:
+            text = f"{reason}; reading the evidence again, and repairing only if it no longer needs a person"
+            self._writer.cluster_event(managed, EventText("Rechecking", f"{text}   [{command}]"))
+            return
+        self._not_repaired.pop(managed.found.cluster, None)
         self._writer.cluster_event(managed, EventText("Repairing", f"{reason}   [{command}]"))
 
     def not_repairing(self, managed: ManagedCluster, reason: str) -> None:

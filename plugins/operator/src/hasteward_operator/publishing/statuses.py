@@ -96,15 +96,17 @@ def damage_status(damage: str, at: datetime) -> Json:
 
 
 def write_status(api: Kubernetes, resource: Resource, body: Json, status: Json) -> None:
-    """Patch the fields in `status` into the status of the object `body`, unless it has them already.
+    """Patch those fields in `status` into the status of the object `body` that it does not have yet.
 
     Raises the Api* errors.
     """
-    if status.items() <= (body.get("status") or {}).items():
+    current = (body.get("status") or {}).items()
+    changed = {name: value for name, value in status.items() if (name, value) not in current}
+    if not changed:
         return
     # the object was deleted, or an old definition without a status is installed
     with suppress(ApiNotFound):
-        api.patch(status_of(resource), "", str(body["metadata"]["name"]), {"status": status})
+        api.patch(status_of(resource), "", str(body["metadata"]["name"]), {"status": changed})
 
 
 def _ready_fields(body: Json, problem: str, now: datetime) -> Json:

@@ -16,6 +16,8 @@ from hasteward.scheduling.promise import PromiseRecord
 from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.tasks import Outcome, Purpose, Subject, Task, TaskKind
 from hasteward_operator.clusters import ManagedCluster
+from hasteward_operator.health.attempts import has_succeeded
+from hasteward_operator.health.refusals import has_given_way
 from hasteward_operator.outcomes import (
     DAYS,
     RECENT,
@@ -162,7 +164,7 @@ class TaskAnnouncer:
 
     def _update_task_metrics(self, task: Task, outcome: Outcome, managed: ManagedCluster | None) -> None:
         """Count an ended task, and update its cluster's metrics for that kind of task."""
-        succeeded = outcome.succeeded
+        succeeded = has_succeeded(task.memo, outcome)
         ended = outcome.ended
         cluster = managed.found.cluster if managed else None
         self._metrics.task_ended(task.kind, succeeded=succeeded)
@@ -184,7 +186,11 @@ class TaskAnnouncer:
             self._metrics.verify_ended(cluster, succeeded=succeeded, at=ended)
         elif task.kind is TaskKind.NATIVE_VERIFY:
             self._metrics.native_verify_ended(cluster, succeeded=succeeded, at=ended)
-        elif task.kind is TaskKind.REPAIR and task.purpose is not Purpose.UNPAUSE:
+        elif (
+            task.kind is TaskKind.REPAIR
+            and task.purpose is not Purpose.UNPAUSE
+            and not has_given_way(outcome)
+        ):
             self._metrics.repair_ended(cluster, succeeded=succeeded, at=ended)
 
     def update_queue(self, queue: Queue) -> None:

@@ -223,6 +223,7 @@ def _encode_task(task: Task) -> dict[str, str]:
         "target": task.target,
         "owner": task.owner,
         "purpose": str(task.purpose or ""),
+        "memo": task.memo,
         "due": task.due.isoformat(),
     }
     return {PREFIX + name: text for name, text in fields.items() if text}
@@ -243,6 +244,7 @@ def _decode_task(body: Json) -> Task | None:
             target=annotations.get(f"{PREFIX}target", ""),
             owner=annotations.get(f"{PREFIX}owner", ""),
             purpose=Purpose(purpose) if purpose else None,
+            memo=annotations.get(f"{PREFIX}memo", ""),
         )
         return task if task.name == meta["name"] else None
     except (KeyError, ValueError, TypeError):

@@ -27,9 +27,7 @@ from hasteward_commands.verify.archive_failures import verdict_on_object
 from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.outcomes import failure_of, hint_of
 from hasteward_operator.policies.facts import (
-    SHOW_RIGHTS,
     cluster_facts,
-    not_carried_out,
     open_gaps,
     policy_facts,
     repository_facts,
@@ -46,6 +44,7 @@ from hasteward_operator.policies.records import (
 )
 from hasteward_operator.policies.scheduled_tasks import promises
 from hasteward_operator.publishing.announcer import Announcer
+from hasteward_operator.roster import Roster
 from hasteward_operator.schedules.censuses import REPOSITORY_GONE_CODES, Censuses, census_of
 from hasteward_operator.schedules.repository_status import Repositories
 from hasteward_operator.schedules.timetable import Timetable
@@ -67,15 +66,21 @@ class Ledger:
     """
 
     def __init__(
-        self, timetable: Timetable, queue: Queue, repositories: Repositories, announcer: Announcer
+        self,
+        timetable: Timetable,
+        queue: Queue,
+        repositories: Repositories,
+        announcer: Announcer,
+        roster: Roster,
     ) -> None:
+        self._roster = roster
         self._timetable = timetable
         self._queue = queue
         self._repositories = repositories
         self._announcer = announcer
-        #: all managed clusters, and why others that had tasks cannot be seen; the controller updates both
+        #: all managed clusters, and others that had tasks but were never seen; the controller updates both
         self.managed: Mapping[ClusterRef, ManagedCluster] = {}
-        self.unseen: Mapping[ClusterRef, str] = {}
+        self.unseen: set[ClusterRef] = set()
         self._records: dict[Subject, dict[Promise, PromiseRecord]] = {}
         #: the repositories for which this leader has scheduled a prune or a check
         self._maintained: set[Subject] = set()
@@ -313,9 +318,15 @@ class Ledger:
                 continue
             for known in (self._records, self._held, self._last_due):
                 known.pop(subject, None)
-            why = self.unseen.get(subject)
-            unseen = [not_carried_out("cluster.unseen", why, SHOW_RIGHTS)] if why else []
-            self._announcer.judged(subject, None, attention_reasons(unseen, now), now)
+            self._review_missing(subject, now)
+
+    def _review_missing(self, cluster: ClusterRef, now: datetime) -> None:
+        """Publish that a cluster is missing, on the object of its policy; or that it needs no attention."""
+        missing = self._roster.missing.get(cluster)
+        about = self._announcer.policy_object(missing.policy) if missing else None
+        self._announcer.judged(cluster, about, attention_reasons([missing.fact] if missing else [], now), now)
+        if missing:
+            self._timers.set(cluster, now + _AGAIN)
 
     def _review_subject(self, subject: Subject, now: datetime) -> None:
         """Update and publish the records and problems of a cluster, or of a repository given by name.
@@ -365,6 +376,8 @@ class Ledger:
     ) -> Iterator[Fact]:
         """Yield the facts about a cluster's health, dead runs, policy, promises and failed restore test."""
         yield from self._announcer.health.facts(managed)
+        if missing := self._roster.missing.get(managed.found.cluster):
+            yield missing.fact
         yield from policy_facts(managed.policy, self._repositories.names, now)
         yield from cluster_facts(managed.found, managed.policy, records)
         yield from verdict_on_object(managed.found)

@@ -1,0 +1,148 @@
+"""A protected cluster that disappears is reported, until it is back or a person has accepted its loss."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable
+
+import pytest
+from fast_operator import FastOperator, Fate
+
+from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound, ApiUnavailable
+from hasteward.testing.toy.engine import BOXES
+from hasteward.testing.toy.world import CLUSTER
+from hasteward_operator.policies.kinds import POLICIES
+
+FLAGS = "-e toy -c box -n db --backups-path kubernetes:near"
+BACKUP = (
+    "its last backup is of 2026-03-01 12:02 UTC, in near; if it is lost, create it again, and then:"
+    f" hasteward restore {FLAGS} --original-is-gone"
+)
+
+
+def protected() -> FastOperator:
+    site = FastOperator(backupSchedule="0 2 * * *", fate=lambda _kind, _job: Fate(facts={"snapshot": "ab12"}))
+    site.wait(10)
+    return site
+
+
+def delete(site: FastOperator) -> None:
+    site.api.remove(BOXES, CLUSTER.namespace, CLUSTER.name)
+
+
+def delete_while_down(site: FastOperator) -> None:
+    site.kill()
+    delete(site)
+    site.restart()
+
+
+def fail_listing(site: FastOperator, error: HastewardError) -> None:
+    site.errors["list boxes"] = error
+    site.annotate(touched="true")
+
+
+def alarms(site: FastOperator) -> list[str]:
+    """The codes of the reasons for attention, on which the metrics and `get status` must agree."""
+    in_metrics = [
+        labels.partition('code="')[2].partition('"')[0] for labels in site.metric("needs_attention")
+    ]
+    assert sorted(reason.code for reason in site.status().reasons) == sorted(in_metrics)
+    return sorted(in_metrics)
+
+
+@pytest.mark.parametrize("loss", [delete, delete_while_down])
+def test_a_deleted_cluster_is_reported_once_until_the_printed_command_accepts_that(
+    loss: Callable[[FastOperator], None],
+) -> None:
+    site = protected()
+    loss(site)
+    site.wait(3)
+    site.restart()
+    site.wait(1)
+
+    status = site.status()
+    (reason,) = status.reasons
+    assert (status.status, alarms(site)) == (ExitCode.UNHEALTHY, ["cluster.gone"])
+    assert (BACKUP in reason.message, reason.next) == (True, f"hasteward get backups {FLAGS}")
+    assert site.events() == [f"ProtectionLost: {reason.message}"]
+    assert (site.condition("Kept")["status"], site.condition("NeedsAttention")["reason"]) == (
+        "False",
+        "ClusterGone",
+    )
+
+    name, _, value = shlex.split(reason.message.partition("on purpose: ")[2])[-1].partition("=")
+    site.api.patch(POLICIES, "", "default", {"metadata": {"annotations": {name: value}}})
+    site.wait(1)
+    assert alarms(site) == []
+    site.api.patch(POLICIES, "", "default", {"metadata": {"annotations": {name: None}}})
+    site.restart()
+    site.wait(5)
+    assert (alarms(site), site.condition("Kept")["status"]) == ([], "True")
+
+
+def test_the_report_ends_when_the_cluster_is_back() -> None:
+    site = protected()
+    delete(site)
+    site.wait(3)
+
+    site.cluster(CLUSTER.name, policy="default")
+    site.wait(5)
+
+    assert "cluster.gone" not in alarms(site)
+    assert site.api.get(POLICIES, "", "default")["status"]["missing"] == []
+
+
+@pytest.mark.parametrize("annotations", [{"exclude": "true"}, {"mode": "disabled"}])
+@pytest.mark.parametrize("loss", [delete, delete_while_down])
+def test_a_cluster_whose_protection_was_ended_on_purpose_may_go(
+    annotations: dict[str, str], loss: Callable[[FastOperator], None]
+) -> None:
+    site = protected()
+    site.annotate(**annotations)
+    site.wait(1)
+
+    loss(site)
+    site.wait(10)
+
+    assert (alarms(site), site.events()) == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("error", "minutes", "restarts"),
+    [
+        (ApiUnavailable("timeout"), 10, False),
+        (ApiUnavailable("timeout"), 0, True),
+        (ApiNotFound("no such kind"), 1, False),
+        (ApiForbidden("not allowed"), 1, False),
+    ],
+)
+def test_a_passing_failure_of_the_api_loses_no_cluster(
+    error: HastewardError, minutes: int, restarts: bool
+) -> None:
+    site = protected()
+    fail_listing(site, error)
+    if restarts:
+        site.restart()
+    site.wait(minutes)
+
+    site.errors.clear()
+    site.annotate(touched="again")
+    site.wait(5)
+
+    assert (alarms(site), site.events()) == ([], [])
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_cluster_that_the_operator_may_no_longer_list_is_reported_but_not_called_gone(
+    restarts: bool,
+) -> None:
+    site = protected()
+    fail_listing(site, ApiForbidden("not allowed"))
+    if restarts:
+        site.restart()
+
+    site.wait(4)
+
+    assert alarms(site) == ["cluster.unseen", "status.unlisted"]
+    assert [BACKUP in text for text in site.events("ProtectionLost")] == [True]
