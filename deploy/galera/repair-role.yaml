@@ -22,3 +22,7 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, patch]
+  # Takes a stopped member out of the secondary Service meanwhile. Without this, its share of the connections fails.
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [get, patch]

@@ -10,6 +10,7 @@ MARIADBS: Final = Resource("k8s.mariadb.com", "v1alpha1", "mariadbs")
 STATEFUL_SETS: Final = Resource("apps", "v1", "statefulsets")
 JOBS: Final = Resource("batch", "v1", "jobs")
 SERVICES: Final = Resource("", "v1", "services")
+ENDPOINT_SLICES: Final = Resource("discovery.k8s.io", "v1", "endpointslices")
 STORAGE_CLASSES: Final = Resource("storage.k8s.io", "v1", "storageclasses")
 
 #: the server's container; the status may list the container ``agent`` first

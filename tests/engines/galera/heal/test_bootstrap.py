@@ -71,12 +71,11 @@ def test_op1082_a_pod_without_a_node_keeps_nobody_down() -> None:
     assert "heal.not_joined" in world.reporter.warnings()
 
 
-def test_a_cluster_that_loses_its_first_member_at_once_can_be_repaired_again() -> None:
-    """If it exits before all have joined, it refuses to bootstrap a second time."""
+def test_a_cluster_that_goes_down_as_its_members_join_can_be_repaired_again() -> None:
     truth, world = galera_start.make("killed")
 
     def fail(_call: str) -> None:
-        if any(one.startswith("SETTLE") for one in truth.ran) and not truth.fell:
+        if len(truth.main) > 1 and not truth.fell:
             truth.fall()
 
     world.on_call = fail

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import copy
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
 
 import pytest
@@ -13,13 +12,12 @@ import sweeps
 from worst_moment import Point, play, points, sweep
 
 from hasteward import PODS, Depth, Held, Overtaken, PhaseStarted, Refused, RepairRequest, testing
-from hasteward.pipelines.repair import run as operation
 from hasteward.pipelines.undo.run import undo
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.gate import Gate, ungated
 
-from tests.engines.galera.support import galera_busy, galera_heal, galera_start
+from tests.engines.galera.support import galera_busy, galera_heal
 from tests.engines.galera.support.galera_busy import REPAIRS, SET, Busy
 from tests.engines.galera.support.galera_heal import SHOP, WithADump
 from tests.engines.galera.support.galera_kit import OTHER, found
@@ -95,26 +93,6 @@ def test_a_donor_stays_in_service_until_all_have_joined() -> None:
 
     assert seen == [True]
     assert "availableWhenDonor" not in truth.mariadb["spec"]["galera"]
-
-
-@pytest.mark.parametrize(("is_ready", "warnings"), [(False, 1), (True, 0)])
-def test_a_donor_that_neither_serves_nor_sends_is_named_with_its_restart(
-    is_ready: bool, warnings: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    truth, world = galera_start.make("waiting")
-    monkeypatch.setattr(truth, "_join", lambda _name: None)
-
-    def stick() -> None:
-        truth.servers["db-1"].state, truth.servers["db-1"].ready = "Donor/Desynced", is_ready
-        truth.among("db-1")
-
-    at(world, "wait until db-0 is Synced", stick)
-    context = world.context()
-    context = replace(context, tuning=replace(context.tuning, heal_seconds=40))
-    operation.repair(ENGINE, context, world.cluster, world.repository, RepairRequest())
-
-    said = [event.text for event in world.reporter.events if "nothing to db-0" in getattr(event, "text", "")]
-    assert [text.rpartition(": ")[2] for text in said] == ["kubectl delete pod db-1 -n db"] * warnings
 
 
 def test_the_fence_outlasts_a_resume_and_the_run_says_so() -> None:

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from hasteward import Refused, RepairRequest, testing
+from hasteward import PODS, Refused, RepairRequest, testing
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward_galera.resources import MARIADBS, POD_NAME_LABEL
 
@@ -105,8 +105,12 @@ def test_a_primary_that_may_not_fail_over_is_kept(settings: dict[str, Any]) -> N
 
 def test_a_primary_that_is_ready_already_is_kept() -> None:
     truth = SlowProbes(primary="db-0", ticks_to_probe=0)
+    world = outage(truth)
+    assert kill_when(world, lambda _call: bool(truth.main))
+    truth.api.remove(PODS, "db", "db-0")  # its replacement has no gate
+    truth.tick()
 
-    assert outage(truth).repair(ENGINE, RepairRequest()).well
+    assert world.repair(ENGINE, RepairRequest()).well
 
     assert truth.reached == ("db-0",)
 
@@ -166,6 +170,9 @@ def test_a_resumed_repair_sends_no_client_to_one_side_of_a_split() -> None:
     truth = SlowProbes(primary="db-0", ticks_to_probe=10_000)
     world = outage(truth)
     assert kill_when(world, lambda call: call == "get services")
+    for name in ("db-0", "db-2"):
+        truth.api.remove(PODS, "db", name)  # their replacements have no gate
+    truth.tick()
     truth.among("db-0", "db-2")
     truth.among("db-1")
 

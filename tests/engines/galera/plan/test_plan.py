@@ -85,14 +85,17 @@ def test_the_member_with_all_data_starts_and_everything_before_that_can_be_undon
         "remove bootstrap flags and the last view from db-2, so that it can only join",
         "write 1-bootstrap.cnf and safe_to_bootstrap: 1 on db-1",
         (
-            "remove the scheduling gate: db-1 starts the cluster, and the others join it;"
+            "remove the scheduling gate from db-1, which starts the cluster;"
             " GaleraReady is False meanwhile, so that no probe ends a long transfer"
         ),
         "wait until db-1 accepts writes in a Primary component",
         "if the primary is not ready, point Service db-primary at db-1 without waiting for its probes",
         "remove 1-bootstrap.cnf from db-1, so that it only joins after its next restart",
         "keep members in service while they send their data (availableWhenDonor)",
-        "wait until db-0 is Synced in the same component as db-1",
+        (
+            "start the other members once they can resolve db-1, and wait until db-0 is Synced in the same"
+            " component as db-1"
+        ),
         "wait until db-2 is Synced in the same component as db-1",
         "set availableWhenDonor back",
         "remove the copies of the files that were changed",

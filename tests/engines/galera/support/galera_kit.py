@@ -23,7 +23,7 @@ from hasteward.testing.clock import VirtualClock
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward.testing.repository import FakeRepository
-from hasteward_galera.facts import shell
+from hasteward_galera.facts import shell, starting
 from hasteward_galera.facts.events import EVENTS_QUERY
 from hasteward_galera.facts.last_stop import WAITING_FILES
 from hasteward_galera.plugin import plugin
@@ -120,6 +120,10 @@ class Server:
     #: space used by others on the same file system
     foreign: int = 0
     stale: bool = False
+    #: the script of a state transfer runs in its container
+    sending: bool = False
+    #: what DNS answers for its name, if not its address; "" for nothing
+    cached_address: str | None = None
     restarts: int = 0
     reason: str = "CrashLoopBackOff"
     pod: bool = True
@@ -208,6 +212,12 @@ class World:
             answer = self.database(pod, argv, stdin) if self.database is not None else None
             return answer if answer is not None else Result()
         text, words = argv[4], list(argv[6:])
+        if text == starting.RESOLVE:
+            server = self.servers[pod.name]
+            address = f"10.0.0.{server.number}" if server.cached_address is None else server.cached_address
+            return Result(f"{address}\n".encode(), exit_status=0 if address else 1)
+        if text == starting.SENDING:
+            return Result(b"" if self.servers[pod.name].sending else b"idle\n")
         if text == WAITING_FILES:
             server = self.servers[pod.name]
             page = base64.encodebytes(members_page(server.uuid, server.view, server.view_names)).decode()
@@ -361,7 +371,7 @@ class World:
         spec: Json = {"replicas": self.replicas, "persistentVolumeClaimRetentionPolicy": policy}
         size = {"resources": {"requests": {"storage": self.new_claims}}}
         spec["volumeClaimTemplates"] = [{"metadata": {"name": "storage"}, "spec": size}]
-        spec["template"] = {"spec": {}}
+        spec |= {"template": {"spec": {}}, "podManagementPolicy": "Parallel"}
         return _named("db", "sts") | {"spec": spec, "status": {"readyReplicas": 3}}
 
     @staticmethod
@@ -390,6 +400,7 @@ class World:
             spec["nodeName"] = f"node-{server.number}"
         phase = "Running" if server.scheduled else "Pending"
         status = {"phase": phase, "containerStatuses": rows, "conditions": [scheduled]}
+        status["podIP"] = f"10.0.0.{server.number}"
         return body | {"spec": spec, "status": status}
 
 

@@ -6,6 +6,7 @@ A choice requires that every member was read, and uses only authoritative positi
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from hasteward import Absent, Authority, Known, Reading, Remediation, Target, Unread
@@ -230,3 +231,37 @@ def joining_positions(verdict: AuthorityDecision, start: BootstrapChoice) -> dic
         if position is not None and name not in start.captures:
             by_member[name] = position
     return by_member
+
+
+def restart_positions(
+    verdict: AuthorityDecision,
+    first: str,
+    *,
+    started: Mapping[str, Position],
+    captured: Mapping[str, Position | None],
+) -> dict[str, Position] | NoChoice:
+    """Return the positions for a second bootstrap from `first`, or NoChoice if that could lose data.
+
+    `started` are the `joining_positions` of the first bootstrap, and `captured` the members that it has
+    captured. A member that is unchanged since then has nothing new, although no view shows that any more:
+    `first` has replaced its own. A member without a position in the result receives all data.
+    """
+    now = {name: data.value.position for name, data in verdict.holdings.items() if isinstance(data, Known)}
+    position, before = now.get(first), started.get(first)
+    if position is None:
+        return NoChoice(f"the position of {first} is unknown")
+    if before is not None and (position.uuid != before.uuid or position.seqno < before.seqno):
+        return NoChoice(f"{first} is at {position}, but was started at {before}")
+    positions = {first: position}
+    for name, standing in compare_all(verdict.holdings, _NO_DATA, {first: Standing.IN}).items():
+        if name == first:
+            continue
+        current = now.get(name)
+        was_read = name in now or name in verdict.illegible
+        if standing is Standing.UNFINISHED or (was_read and name in captured and current == captured[name]):
+            continue
+        if not standing.holds_nothing_else and (current is None or current != started.get(name)):
+            return NoChoice(f"{name} may have data that {first} lacks")
+        if current is not None:
+            positions[name] = current
+    return positions

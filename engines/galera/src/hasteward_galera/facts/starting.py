@@ -61,6 +61,26 @@ SETTLE: Final = rf"""
 set -eu
 {_REMOVE_RUN_FILES}
 """
+#: $1 a host name. Prints its address for many questions, because each DNS server has a cache of its own.
+RESOLVE: Final = r"""
+n=0
+while [ "$n" -lt 20 ]; do
+  found=$(getent ahosts "$1") || exit 1
+  echo "${found%% *}"; n=$((n + 1))
+done
+"""
+#: Prints "idle" if no script of a state transfer runs in the container. The pattern does not match itself.
+SENDING: Final = r"""
+for f in /proc/[0-9]*/cmdline; do
+  if grep -q 'wsrep_ss[t]_' "$f" 2>/dev/null; then exit 0; fi
+done
+echo idle
+"""
+
+
+def resolve_argv(host: str) -> list[str]:
+    """Return the command that prints what `host` resolves to, and fails if one answer has no address."""
+    return script(RESOLVE, host)
 
 
 def old_file_suffix(run: str) -> str:

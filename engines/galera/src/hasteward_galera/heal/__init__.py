@@ -21,7 +21,8 @@ from hasteward import (
 )
 from hasteward_galera.heal.bootstrap import start_handlers
 from hasteward_galera.heal.client import ClusterClient
-from hasteward_galera.heal.failover import PrimaryWatch, warn_if_suspended
+from hasteward_galera.heal.failover import PrimaryWatch, WatchedStep, warn_if_suspended
+from hasteward_galera.heal.first_joiners import JoinFirst
 from hasteward_galera.heal.isolation import Orphan, Stop, Suspend, SwitchPrimary, Unlatch
 from hasteward_galera.heal.joining import Rejoin, Restart, Tidy
 from hasteward_galera.heal.rollback import GuardedStep, Rollback
@@ -36,6 +37,15 @@ from hasteward_galera.heal.volume_steps import (
     SavePosition,
 )
 from hasteward_galera.plan.kinds import StepKind
+
+#: the steps between the stop of one member and its start, apart from the capture
+_VOLUME_STEPS = (
+    StepKind.RECOVER,
+    StepKind.HELPER,
+    StepKind.CLEAR,
+    StepKind.SAVE_POSITION,
+    StepKind.JOIN_ONLY,
+)
 
 
 def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
@@ -52,10 +62,13 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
     )
     cleanup = contextlib.ExitStack()
     if is_cluster_wide:
-        by_kind = start_handlers(client, order.captures, cleanup)
+        by_kind = start_handlers(client, order.captures, cleanup) | {
+            StepKind.REJOIN: JoinFirst(client, cleanup)
+        }
     else:
         watch = PrimaryWatch(context, client, record)
         by_kind = handlers(client, watched_captures(order.captures, watch.poll))
+        by_kind |= {kind: WatchedStep(by_kind[kind], watch) for kind in _VOLUME_STEPS}
     if order.only_pause and not is_cluster_wide and can_unpause(context, client, record):
         unpause(context, record, by_kind)
         return

@@ -36,7 +36,7 @@ from hasteward_galera.analyse import (
 from hasteward_galera.analyse.components import is_serving
 from hasteward_galera.capture import StoppedMember, save_datadir
 from hasteward_galera.collect.triage import collect
-from hasteward_galera.evidence import Evidence
+from hasteward_galera.evidence import Evidence, Position
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import parse_pod
 from hasteward_galera.facts.starting import prepare_argv, restore_argv, settle_argv
@@ -52,7 +52,6 @@ from hasteward_galera.heal.fence import (
 )
 from hasteward_galera.heal.gate import Gate
 from hasteward_galera.heal.isolation import ClusterStep
-from hasteward_galera.heal.joining import Rejoin
 from hasteward_galera.heal.members import read_now, recorded_position, why_not_started
 from hasteward_galera.heal.operator_pass import let_pass_end
 from hasteward_galera.heal.polling import POLL_SECONDS, poll_until_done
@@ -69,13 +68,13 @@ _READ_ATTEMPTS = 3
 #: how long to retry what may resolve by itself
 _PATIENCE_SECONDS = 60.0
 #: prefix of a member's name among the recorded positions: the member must not join with this position
-_CAPTURED_PREFIX = "captured:"
+CAPTURED_PREFIX = "captured:"
 
 
 def start_handlers(
     client: ClusterClient, captures: Captures, cleanup: contextlib.ExitStack
 ) -> dict[StepKind, StepHandler]:
-    """Return the handler for each kind of step in the bootstrap of a whole cluster.
+    """Return the handler for each kind of step in the bootstrap of a whole cluster, except the joining.
 
     Close `cleanup` when the steps have ended, to delete the helper pods that none has used.
     """
@@ -96,7 +95,6 @@ def start_handlers(
         StepKind.DONORS: KeepDonors(client),
         StepKind.LEAD: AwaitBootstrap(client),
         StepKind.ROUTE: RouteClients(client),
-        StepKind.REJOIN: JoinFirst(client),
         StepKind.SETTLE: RemoveBootstrapFiles(client),
         StepKind.TIDY: TidyAll(client, cleanup),
         StepKind.UNLATCH: UnlatchStarted(client),
@@ -174,7 +172,7 @@ def _positions_memo(decision: AuthorityDecision, start: BootstrapChoice) -> Memo
     for name in start.captures:
         data = decision.holdings[name]
         if isinstance(data, Known) and data.value.position is not None:
-            by_member[_CAPTURED_PREFIX + name] = data.value.position
+            by_member[CAPTURED_PREFIX + name] = data.value.position
     return {name: f"{position.uuid}:{position.seqno}" for name, position in by_member.items()}
 
 
@@ -197,7 +195,7 @@ class CaptureStopped(OfflineStep):
         # The position only labels the capture. It has a prefix in the journal if the member must not join
         # with it.
         position = recorded_position(record, act.member) or recorded_position(
-            record, _CAPTURED_PREFIX + act.member
+            record, CAPTURED_PREFIX + act.member
         )
         evidence = read_now(context, self.client.cluster)
         with self.open(context, act.member, write=False) as (pod, data, _):
@@ -228,10 +226,13 @@ class PrepareFiles(OfflineStep):
         Copies of the old files are kept for the undo.
         """
         del memo
+        self.write(context, act, record, recorded_position(record, act.member))
+
+    def write(self, context: EngineContext, act: Act, record: Record, position: Position | None) -> None:
+        """Perform the step for a member that is at `position`."""
         Fence(self.client).secure(context, record)
         with self.open(context, act.member, write=True) as (pod, data, config):
             context.check_lease()
-            position = recorded_position(record, act.member)
             is_first = act.kind == StepKind.FIRST
             argv = prepare_argv(data, config, record.run, position, first=is_first)
             run_script(context, pod, argv, what=f"preparing {act.member}")
@@ -273,7 +274,7 @@ class ClearStopped(OfflineStep):
 
 
 class Start(ClusterStep):
-    """Lets the StatefulSet create all pods."""
+    """Starts the bootstrap member. The others stay behind the gate."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Verify the fence: no server may have run since the positions were read."""
@@ -282,24 +283,27 @@ class Start(ClusterStep):
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Remove the scheduling gate and scale up, so that all pods start.
+        """Scale up, and let the bootstrap member pass the scheduling gate.
 
         GaleraReady is set to False first, so that no probe kills a member during its state transfer. Raise
         Overtaken if a cluster already runs without the bootstrap member.
         """
         del memo
-        if not self.client.server_uid(context, act.member) and not _why_down(context, self.client):
+        if not self.client.server_uid(context, act.member) and not why_down(context, self.client):
             raise Overtaken(
                 f"somebody has started the cluster without {act.member}, which would start a second one",
                 hint=Suggestion("repair", self.client.cluster.flags),
                 code="heal.running",
             )
         self.client.latch(context, record.run)
-        Gate(self.client).lift(context)
+        gate = Gate(self.client)
+        if not self.client.server_uid(context, act.member):
+            gate.set(context)  # before the scale-up, because a resumed operator may have removed it
         self.client.scale(context, int(act.args["replicas"]))
+        gate.admit_first(context, act.member)
 
 
-def _why_down(context: EngineContext, client: ClusterClient) -> str:
+def why_down(context: EngineContext, client: ClusterClient) -> str:
     """Return a message if the cluster has no Primary component now, or "" if it has one."""
     analysis = analyse(read_now(context, client.cluster))
     return "" if analysis.verdict.components else "no server is Primary any more"
@@ -328,34 +332,6 @@ class AwaitBootstrap(ClusterStep):
             logs = kubectl(f"logs {act.member} -n {self.client.cluster.namespace} -c mariadb --tail=200")
             raise RunFailed(text, hint=logs, code="heal.not_leading")
         context.reporter.emit(Warned("heal.not_leading", f"{text}; this bootstrap is abandoned"))
-
-
-class JoinFirst(Rejoin):
-    """Waits until another member is Synced with the bootstrap member."""
-
-    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Wait until the member has joined the bootstrapped cluster.
-
-        Only warn if the cluster is down again or the pod cannot be scheduled: a cluster serves without it.
-        """
-        why = poll_until_done(
-            context,
-            lambda: self._why_unscheduled(context, act.member) or _why_down(context, self.client),
-            _PATIENCE_SECONDS,
-            what=f"{act.member} to be able to join",
-            pod=pod_of(self.client.cluster, act.member),
-        )
-        if why:
-            context.reporter.emit(Warned("heal.not_joined", f"{act.member} has not joined: {why}"))
-            return
-        super().do(context, act, record, memo)
-
-    def _why_unscheduled(self, context: EngineContext, member: str) -> str:
-        """Return why the member has no pod on a node, or "" if it has one."""
-        body = self.client.pod(context, member)
-        if body is None:
-            return f"pod {member} has not been created yet"
-        return "" if parse_pod(body).scheduled else "its pod cannot be scheduled"
 
 
 class RemoveBootstrapFiles(ClusterStep):
@@ -428,7 +404,7 @@ class UnlatchStarted(ClusterStep):
             return
         why = poll_until_done(
             context,
-            lambda: _why_down(context, self.client),
+            lambda: why_down(context, self.client),
             _PATIENCE_SECONDS,
             what="GaleraReady to become True",
         )

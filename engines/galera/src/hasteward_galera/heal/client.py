@@ -27,6 +27,7 @@ from hasteward import (
     Suggestion,
     Wait,
     Warned,
+    delete_pod,
     end_helper,
     is_helper,
     kubectl,
@@ -403,6 +404,11 @@ class ClusterClient:
         with contextlib.suppress(ApiNotFound):
             context.kubernetes.delete(PODS, self.cluster.namespace, name)
         self._await_deletion(context, lambda: self.uid(context, name) == uid, f"pod {name}")
+
+    def restart(self, context: EngineContext, name: str, uid: str) -> None:
+        """Like `delete`, for a pod that has to come back. Raise Refused if nothing would recreate it."""
+        delete_pod(context, self.cluster, name, uid)
+        self._await_deletion(context, lambda: bool(uid) and self.uid(context, name) == uid, f"pod {name}")
 
     def _await_deletion(self, context: EngineContext, exists: Callable[[], bool], what: str) -> None:
         """Wait until `exists` returns False, or raise RunFailed. `what` is a kind and a name: "pod db-0"."""

@@ -5,7 +5,19 @@ from __future__ import annotations
 import contextlib
 from dataclasses import dataclass
 
-from hasteward import ApiForbidden, EngineContext, HastewardError, Hint, Record, Suggestion, Unread, Warned
+from hasteward import (
+    Act,
+    ApiForbidden,
+    EngineContext,
+    HastewardError,
+    Hint,
+    Memo,
+    Record,
+    StepHandler,
+    Suggestion,
+    Unread,
+    Warned,
+)
 from hasteward_galera.analyse import server_of
 from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.diagnose.commands import redirect_primary
@@ -14,10 +26,11 @@ from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.fence import begun_entries
 from hasteward_galera.heal.members import others_of, read_now
 from hasteward_galera.heal.primary_service import is_ready, may_switch, patch_service
+from hasteward_galera.heal.secondary_service import update_secondaries
 from hasteward_galera.plan.kinds import StepKind
 from hasteward_galera.resources import POD_NAME_LABEL
 
-#: seconds between two checks during a capture
+#: seconds between two checks
 _CHECK_SECONDS = 10.0
 
 
@@ -36,15 +49,30 @@ class PrimaryWatch:
     has_warned: bool = False
 
     def poll(self) -> None:
-        """Read the cluster and `check` it. It may be called often; few calls reach the cluster."""
+        """`look` if that is due. It may be called often; few calls reach the cluster."""
         clock = self.context.clock
         if clock.monotonic() < self.next_check:
             return
-        with contextlib.suppress(HastewardError):  # one failed request must not end the work of hours
-            self.check(read_now(self.context, self.client.cluster))
+        self.look()
         self.next_check = clock.monotonic() + _CHECK_SECONDS
 
+    def look(self) -> None:
+        """Read the cluster and `check` it now."""
+        with contextlib.suppress(HastewardError):  # one failed request must not end the work of hours
+            self.check(read_now(self.context, self.client.cluster))
+
     def check(self, evidence: Evidence) -> None:
+        """Keep the primary and the secondary Service on members that serve."""
+        self._fail_over(evidence)
+        if self._is_of_one_member:
+            update_secondaries(self.context, self.client, evidence)
+
+    @property
+    def _is_of_one_member(self) -> bool:
+        """The repair of a whole cluster, which has no latch step, chooses the primary by itself."""
+        return any(entry.act.kind == StepKind.LATCH for entry in self.record.entries)
+
+    def _fail_over(self, evidence: Evidence) -> None:
         """If the primary is down, send its clients to a ready member, or warn once that this is forbidden."""
         successor = "" if self.has_warned else self._successor(evidence)
         if not successor:
@@ -71,9 +99,7 @@ class PrimaryWatch:
         primary = evidence.member(facts.primary)
         if primary is None or isinstance(primary.pod, Unread) or is_ready(evidence, primary.name):
             return ""
-        # The repair of a whole cluster, which has no latch step, chooses the primary by itself.
-        is_of_one_member = any(entry.act.kind == StepKind.LATCH for entry in self.record.entries)
-        if not (is_of_one_member and facts.suspended and facts.held):
+        if not (self._is_of_one_member and facts.suspended and facts.held):
             return ""
         if not may_switch(self.context, self.client):
             return ""
@@ -84,6 +110,27 @@ class PrimaryWatch:
             if has_the_data and is_ready(evidence, name):
                 return name
         return ""
+
+
+@dataclass(frozen=True, slots=True)
+class WatchedStep:
+    """A step before which the `watch` looks at the members that serve."""
+
+    step: StepHandler
+    watch: PrimaryWatch
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Prepare the wrapped step."""
+        return self.step.prepare(context, act, record)
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
+        """Fail over if that is due, and perform the wrapped step."""
+        self.watch.look()
+        return self.step.do(context, act, record, memo)
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Undo the wrapped step."""
+        self.step.undo(context, act, record, memo)
 
 
 def warn_if_suspended(context: EngineContext, client: ClusterClient, record: Record) -> None:

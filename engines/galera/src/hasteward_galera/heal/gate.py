@@ -44,6 +44,8 @@ from hasteward_galera.resources import FORMER_STRATEGY, GATE, claim_of
 _JOB_SECONDS = 60.0
 #: a StatefulSet replaces a pod within this time, unless something prevents it
 _REPLACEMENT_SECONDS = 3.0
+#: the same for a busy controller, where a pod that comes later would start out of turn
+_CREATION_SECONDS = 15.0
 #: With 0, the pod would disappear before its server has ended.
 _SHORT_GRACE_SECONDS = 1
 
@@ -68,20 +70,36 @@ class Gate:
         self._delete_all(context, self.waiting, "pods still have the scheduling gate")
         self.client.change_set(context, _restore_strategy_patch)
 
+    def admit_first(self, context: EngineContext, member: str) -> None:
+        """Let only this member start. The others keep their gated pods until `lift`.
+
+        Its pod is recreated from the template without the gate. If the gate were only removed from the pod,
+        the operator would take that for outdated, and restart it.
+        """
+        if self.is_set(context):
+            self._await_replacements(context, _CREATION_SECONDS)
+        self.client.change_set(context, lambda body: _template_patch(body, wanted=False))
+
+        def its_gated_pod(context: EngineContext) -> list[Json]:
+            return [pod for pod in self.waiting(context) if name_of(pod) == member]
+
+        self._delete_all(context, its_gated_pod, "a pod still has the scheduling gate")
+
     def stop_servers(self, context: EngineContext) -> None:
         """Delete the pods that can run a server, all at once, and wait until they are gone."""
         self.set(context)
         self._delete_all(context, self.passed, "not all servers are stopped", self._waiting_servers(context))
-        self._await_replacements(context)
+        # A volume that is read before its pod exists is read twice.
+        self._await_replacements(context, _REPLACEMENT_SECONDS)
 
-    def _await_replacements(self, context: EngineContext) -> None:
-        """Wait a moment for the gated pods: a volume that is read before its pod exists is read twice."""
+    def _await_replacements(self, context: EngineContext, seconds: float) -> None:
+        """Wait at most `seconds` until every member has a pod."""
 
         def missing() -> str:
             spec = mapping((self.client.stateful_set(context) or {}).get("spec"))
-            return "" if len(self.waiting(context)) >= spec.get("replicas", 0) else "not all are created"
+            return "" if len(self._member_pods(context)) >= spec.get("replicas", 0) else "not all are created"
 
-        poll_until_done(context, missing, _REPLACEMENT_SECONDS, what="the pods to be replaced")
+        poll_until_done(context, missing, seconds, what="the pods to be replaced")
 
     def _waiting_servers(self, context: EngineContext) -> frozenset[str]:
         """Return the pods, by UID, whose servers only wait for a Primary component or have not started.

@@ -15,6 +15,7 @@ from hasteward import (
     StepHandler,
     Suggestion,
     Warned,
+    require_recreation,
 )
 from hasteward_galera.analyse import server_of
 from hasteward_galera.analyse.fence_release import is_down
@@ -24,6 +25,7 @@ from hasteward_galera.heal.client import ClusterClient, manifest_of
 from hasteward_galera.heal.gate import ungated
 from hasteward_galera.heal.members import donors_are_gone, others_of, read_now, serving_donors, why_not_joined
 from hasteward_galera.heal.polling import poll_until_done
+from hasteward_galera.heal.secondary_service import update_secondaries
 from hasteward_galera.resources import pod_of
 
 #: a StatefulSet recreates a pod within seconds, unless something prevents it
@@ -113,6 +115,7 @@ class Orphan(ClusterStep):
         stateful_set = self.client.stateful_set(context)
         if stateful_set is None:
             raise self.client.refused("no_set", f"there is no StatefulSet that would recreate {act.member}")
+        require_recreation(context, self.client.cluster, act.member)
         return {"set": manifest_of(ungated(stateful_set))}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -161,6 +164,9 @@ class Stop(ClusterStep):
             # A resumed run checks the donors again, because they may have failed since the interruption.
             elif record.run != context.run.id:
                 self.check_others(context, record)
+            update_secondaries(
+                context, self.client, read_now(context, self.client.cluster), leaving=act.member
+            )
         self.client.keep_suspended(context, record.run)
         self.client.orphan(context)
         self.client.delete(context, act.member, self.client.uid(context, act.member))

@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
-import math
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from hasteward import Act, ActState, EngineContext, Hint, Known, Memo, Record, Suggestion, Warned, kubectl
+from hasteward import (
+    Act,
+    ActState,
+    EngineContext,
+    Hint,
+    Known,
+    Memo,
+    Record,
+    Suggestion,
+    Warned,
+    require_recreation,
+)
 from hasteward_galera.analyse import Standing, analyse, has_no_socket, is_full, server_of
-from hasteward_galera.analyse.components import possible_writers, primary_servers
 from hasteward_galera.analyse.fence_release import is_down
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.triage import read_cluster
@@ -20,6 +29,8 @@ from hasteward_galera.heal.fence import begun_entries
 from hasteward_galera.heal.isolation import ClusterStep
 from hasteward_galera.heal.members import others_of, read_now, why_not_joined
 from hasteward_galera.heal.polling import poll_until_done
+from hasteward_galera.heal.secondary_service import update_secondaries
+from hasteward_galera.heal.stuck_donor import DonorWatch
 from hasteward_galera.heal.volume_steps import run_script
 from hasteward_galera.plan.kinds import StepKind
 from hasteward_galera.resources import CONFIG, DATA, pod_of
@@ -27,8 +38,6 @@ from hasteward_sql.mysql import option_file
 
 #: how long to retry what may resolve by itself
 _PATIENCE_SECONDS = 15.0
-#: mariabackup pauses for ten seconds before it sends anything
-_STANDSTILL_SECONDS = 30.0
 
 
 class Restart(ClusterStep):
@@ -41,12 +50,17 @@ class Restart(ClusterStep):
             raise self.client.refused("pod_changed", f"pod {act.member} was replaced since the plan was made")
         if self.has_joined(context, act, record):
             raise self.client.refused("member_well", f"{act.member} is Synced again: it needs no restart")
+        require_recreation(context, self.client.cluster, act.member)
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Delete the member's pod, but only if it is still the pod that the plan was made for."""
         del memo
-        self.client.delete(context, act.member, record.preconditions["pod"])
+        if self.client.uid(context, act.member) == record.preconditions["pod"]:
+            update_secondaries(
+                context, self.client, read_now(context, self.client.cluster), leaving=act.member
+            )
+        self.client.restart(context, act.member, record.preconditions["pod"])
 
 
 class Rejoin(ClusterStep):
@@ -64,6 +78,7 @@ class Rejoin(ClusterStep):
             act.member,
             record,
             PrimaryWatch(context, self.client, record),
+            DonorWatch(context, self.client, record, act.member),
             last_served=context.clock.monotonic(),
         )
         previous: _TransferProgress | None = None
@@ -98,13 +113,12 @@ class _JoinWatcher:
     member: str
     record: Record
     primary_watch: PrimaryWatch
+    donor_watch: DonorWatch
     #: the monotonic time of the last poll that did not find the cluster down
     last_served: float
     #: from the last successful poll
     evidence: Evidence | None = None
     has_restarted: bool = False
-    #: the progress of the transfer while no server accepts queries, and the monotonic time of its last change
-    standstill: tuple[_TransferProgress | None, float] | None = None
 
     def poll(self) -> str:
         """Return why the member has not joined yet, or "" if the wait is over.
@@ -123,7 +137,7 @@ class _JoinWatcher:
             context.reporter.emit(Warned("heal.not_synced", text))
             return ""
         self._restart_after_failed_transfer(evidence)
-        self._warn_of_stuck_donor(evidence)
+        self.donor_watch.check(evidence)
         self.primary_watch.check(evidence)
         why = why_not_joined(evidence, self.member, others_of(self.record))
         if why and _ran_out_of_space(evidence, self.member):
@@ -133,35 +147,6 @@ class _JoinWatcher:
             return ""
         return why
 
-    def _warn_of_stuck_donor(self, evidence: Evidence) -> None:
-        """Say once how to end an outage in which the only Primary server neither serves nor sends its data.
-
-        A donor stays so for good if it was not Primary at the moment when its transfer ended. It is left to a
-        person, because a donor with `wsrep_sst_donor_rejects_queries` looks the same in a slow transfer.
-        """
-        servers = primary_servers(evidence)
-        if (
-            possible_writers(evidence)
-            or len(servers) != 1
-            or any(server.ready for server in servers.values())
-        ):
-            self.standstill = None
-            return
-        now = self.context.clock.monotonic()
-        progress = _transfer_progress(evidence, self.member)
-        if self.standstill is None or self.standstill[0] != progress:
-            self.standstill = (progress, now)
-        elif now - self.standstill[1] > _STANDSTILL_SECONDS:
-            self.standstill = (progress, math.inf)
-            (donor,) = servers
-            cluster = self.client.cluster
-            text = Hint(
-                f"the cluster is down: {donor} accepts no queries, and sends nothing to {self.member}; to"
-                " start it anew, run this, and then repair again: ",
-                kubectl(f"delete pod {donor} -n {cluster.namespace}"),
-            )
-            self.context.reporter.emit(Warned("heal.donor_stuck", text))
-
     def _restart_after_failed_transfer(self, evidence: Evidence) -> None:
         """Delete the member's pod, at most once, if its server has given up joining."""
         if self.has_restarted:
@@ -170,7 +155,7 @@ class _JoinWatcher:
         if uid:
             text = f"{self.member} has left the cluster after a failed transfer, and is restarted once"
             self.context.reporter.emit(Warned("heal.joiner_restarted", text))
-            self.client.delete(self.context, self.member, uid)
+            self.client.restart(self.context, self.member, uid)
             self.has_restarted = True
 
 

@@ -41,6 +41,7 @@ from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.fence import begun_entries
 from hasteward_galera.heal.gate import Gate, gated
 from hasteward_galera.heal.members import read_now
+from hasteward_galera.heal.start_order import release_in_order
 from hasteward_galera.plan.kinds import AGAINST_OPERATOR, StepKind
 from hasteward_galera.resources import claim_of, config_claim_of
 
@@ -75,7 +76,7 @@ class Rollback:
         if act.kind in _FENCING_STEPS and _has_fenced(record) and not self.decided:
             if not self.order.force:
                 self._require_safe_release(context, record)
-            Gate(self.client).lift(context)
+            release_in_order(context, self.client)
             self.decided = True
         if act.kind == StepKind.SUSPEND and would_stop_all(self._read(context)):
             self.client.unlatch(context)

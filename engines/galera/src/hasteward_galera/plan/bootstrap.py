@@ -287,7 +287,7 @@ class _StartPlan:
         acts += self._prepare()
         acts += self._clear()
         text = (
-            f"remove the scheduling gate: {name} starts the cluster, and the others join it;"
+            f"remove the scheduling gate from {name}, which starts the cluster;"
             " GaleraReady is False meanwhile, so that no probe ends a long transfer"
         )
         acts.append(
@@ -319,6 +319,9 @@ class _StartPlan:
         """
         name = self.target.member
         waits = [_rejoin(other.name, name) for other in self._others]
+        if waits:
+            start = f"start the other members once they can resolve {name}, and "
+            waits[0] = replace(waits[0], text=start + waits[0].text, reversal=_FORWARD_ONLY)
         # Any transfer can turn out to be a full one, if the donor's cache lacks a write-set.
         if self.evidence.cluster.sst != "mariabackup":  # with rsync, a donor is blocked anyway
             return waits

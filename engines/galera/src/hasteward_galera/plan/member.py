@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from hasteward import (
     MANIFEST,
+    RECREATED,
     Absent,
     Act,
     Authority,
@@ -138,7 +139,7 @@ class _MemberPlan:
         switchover = self._switch_primary()
         if not self.target.remediation.overwrites and not self.member.stale_bootstrap:
             text = f"delete pod {name}; its StatefulSet recreates it on the same volume"
-            restart = self._act(StepKind.RESTART, text, _FORWARD_ONLY)
+            restart = self._act(StepKind.RESTART, text, _FORWARD_ONLY, **{RECREATED: name})
             server = server_of(self.member)
             if server is not None and server.stalled:  # it will have to be killed, and then needs an SST
                 return (*switchover, *self._suspend(), *self._rejoin_undisturbed(restart))
@@ -195,7 +196,7 @@ class _MemberPlan:
         name = self.member.name
         acts = self._suspend()
         text = "delete the StatefulSet and keep all pods running (--cascade=orphan)"
-        acts.append(self._act(StepKind.ORPHAN, text, _REVERSIBLE))
+        acts.append(self._act(StepKind.ORPHAN, text, _REVERSIBLE, **{RECREATED: name}))
         if self.target.capture:
             text = f"delete pod {name}; it stays down until its data is captured, or a restart could lose it"
             acts.append(self._act(StepKind.HOLD, text, _FORWARD_ONLY))

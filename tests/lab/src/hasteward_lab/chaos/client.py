@@ -39,6 +39,10 @@ class Chaos:
         """Delay a pod's packets each way by `latency` seconds, lose the fraction `loss`; undo: `heal`."""
         self._post("degrade", pod=pod, latency=latency, loss=loss)
 
+    def slow_dns(self, seconds: float) -> None:
+        """Let pods get the former answer for a name, or none, for `seconds` after a change; undo: 0."""
+        self._post("slow-dns", seconds=seconds)
+
     def heal(self, *names: str) -> None:
         """Remove network faults: all of them, those of one pod, or those between two pods."""
         self._post("heal", names=names)

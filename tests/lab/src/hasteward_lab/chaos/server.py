@@ -53,6 +53,7 @@ class ChaosServer:
             "partition": self._partition,
             "isolate": self._isolate,
             "degrade": self._degrade,
+            "slow-dns": self._slow_dns,
             "heal": self._heal,
             "network": self._network,
             "corrupt": self._corrupt,
@@ -74,6 +75,11 @@ class ChaosServer:
 
     def _thaw(self, namespace: str, pod: str) -> Json:
         return {"processes": processes.thaw(self._running(namespace, pod).pid)}
+
+    def _slow_dns(self, namespace: str, seconds: float) -> Json:
+        del namespace
+        self._kubelet.dns_lag = seconds
+        return {}
 
     def _partition(self, namespace: str, source: str, target: str, *, one_way: bool = False) -> Json:
         self.links.cut(source, target, one_way=one_way)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import socket
 import subprocess
 import threading
@@ -60,6 +61,10 @@ class Kubelet:
         self._hosts: dict[str, str] = {}
         self._services: dict[str, str] = {}
         self._host_overrides: dict[str, str] = {}
+        #: for how many seconds pods get the former answer for a name, as from the cache of a cluster's DNS
+        self.dns_lag = 0.0
+        self._dns_changes = itertools.count(1)
+        self._published_change = 0
         # Pods that are assigned to this kubelet and not yet removed.
         self._assigned: set[Key] = set()
         store.on_change(self._on_change)
@@ -87,9 +92,19 @@ class Kubelet:
         self._publish_hosts()
 
     def set_services(self, hosts: Mapping[str, str]) -> None:
-        """Set what the names of Services resolve to, in all pods."""
-        self._services = dict(hosts)
-        self._publish_hosts()
+        """Set what the names of Services resolve to, in all pods, after `dns_lag`."""
+        change = next(self._dns_changes)
+
+        def publish() -> None:
+            if change > self._published_change:  # the lag may have been shortened since
+                self._published_change = change
+                self._services = dict(hosts)
+                self._publish_hosts()
+
+        if self.dns_lag:
+            asyncio.get_running_loop().call_later(self.dns_lag, publish)
+        else:
+            publish()
 
     def _publish_hosts(self) -> None:
         """Write the Service names and the host overrides to `/etc/hosts` of every pod."""

@@ -138,6 +138,8 @@ class PodWorker:
     def set_hosts(self, hosts: Mapping[str, str]) -> None:
         """Rewrite /etc/hosts in place, because it is bind-mounted into the running container."""
         lines = ["127.0.0.1 localhost", f"{self.address} {self.name}"]
+        if subdomain := self._spec.get("subdomain"):  # a pod knows its own full name without DNS
+            lines.append(f"{self.address} {self.name}.{subdomain}.{self.namespace}.svc.cluster.local")
         lines += [f"{address} {name}" for name, address in sorted(hosts.items())]
         path = self.folder / "etc/hosts"
         text = "\n".join(lines) + "\n"
