@@ -65,3 +65,23 @@ def test_a_repair_names_the_events_that_its_transfer_has_stopped(site: Site) -> 
     assert sorted(int(site.sql(member, enabled)) for member in MEMBERS) == [0, 0, 3]
     assert "galera-events-idle" not in str(site.hasteward("triage"))
     site.sql("db-0", "DROP DATABASE jobs; DROP ROLE janitor; SET GLOBAL event_scheduler = OFF")
+
+
+@pytest.mark.long
+def test_the_secondary_service_never_leads_to_the_member_that_is_rebuilt(site: Site) -> None:
+    lab = site.lab
+    assert site.tool is not None
+
+    def reached() -> set[str]:
+        body = lab.client.call("GET", "/apis/discovery.k8s.io/v1/namespaces/db/endpointslices/db-secondary")
+        return {row["targetRef"]["name"] for row in body["endpoints"] if row["conditions"]["ready"]}
+
+    site.lead("db-0")
+    lab.wait(lambda: reached() == {"db-1", "db-2"}, 60)
+    repair = site.tool.start("repair", "-i", "2", "--force", "--no-escrow", *site.where)
+    lab.wait(lambda: "db-2" not in site.pods(), 120)
+    while_stopped = reached()
+    output, progress = repair.communicate()
+
+    assert (repair.returncode, while_stopped) == (0, {"db-1"}), progress + output
+    lab.wait(lambda: reached() == {"db-1", "db-2"}, 60)
