@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import hashlib
 import json
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from hasteward_lab.api import admission
@@ -13,6 +14,8 @@ from hasteward_lab.controllers.base import Controller, owned_by, reference
 from hasteward_lab.kubelet.status import is_ready
 
 Object = dict[str, Any]
+
+_ENDED = {"Succeeded", "Failed"}
 
 
 class StatefulSets(Controller):
@@ -41,7 +44,6 @@ class StatefulSets(Controller):
         revision = _revision(stateful_set)
         parallel = spec.get("podManagementPolicy") == "Parallel"
         settled = self._create_missing_pods(stateful_set, ordinals, pods, revision, parallel=parallel)
-        settled &= self._restart_failed(pods)
         surplus = sorted((number for number in pods if number not in ordinals), reverse=True)
         if surplus and (parallel or settled):
             to_delete = surplus if parallel else surplus[:1]
@@ -92,27 +94,23 @@ class StatefulSets(Controller):
     ) -> bool:
         """Create missing pods, and return whether all pods were already in place.
 
-        Unless `parallel`, this stops and returns False at the first pod that is missing, not ready or
-        terminating, so that pods start one after another.
+        Unless `parallel`, this stops and returns False at the first pod that is not available. The pods after
+        it are then neither created nor replaced, and get no missing PVC.
         """
         for number in ordinals:
             pod = pods.get(number)
             if pod is None:
                 self._create_replica(stateful_set, number, revision)
-                if not parallel:
-                    return False
-            elif not parallel and (not is_ready(pod) or "deletionTimestamp" in pod["metadata"]):
+            elif _phase(pod) in _ENDED:
+                self._delete_pod(pod)
+            elif _phase(pod) == "Pending" and "deletionTimestamp" not in pod["metadata"]:
+                for template in stateful_set["spec"].get("volumeClaimTemplates") or []:
+                    claim = f"{template['metadata']['name']}-{pod['metadata']['name']}"
+                    self._ensure_pvc(stateful_set, template, claim)
+            if not parallel and (pod is None or not _is_available(stateful_set, pod)):
                 return False
-        return all(number in pods for number in ordinals)
-
-    def _restart_failed(self, pods: dict[int, Object]) -> bool:
-        """Delete terminated pods so that they are recreated; return True if there were none."""
-        terminated = [
-            pod for pod in pods.values() if pod.get("status", {}).get("phase") in {"Succeeded", "Failed"}
-        ]
-        for pod in terminated:
-            self._delete_pod(pod)
-        return not terminated
+        has_ended_pod = any(_phase(pod) in _ENDED for pod in pods.values())
+        return all(number in pods for number in ordinals) and not has_ended_pod
 
     def _roll_one_pod(
         self, stateful_set: Object, ordinals: list[int], pods: dict[int, Object], revision: str
@@ -206,6 +204,23 @@ class StatefulSets(Controller):
             status["currentReplicas"] = labels.count(current)
 
         self.store.modify(STATEFUL_SETS, meta["namespace"], meta["name"], change)
+
+
+def _phase(pod: Object) -> str:
+    return str(pod.get("status", {}).get("phase", "Pending"))
+
+
+def _is_available(stateful_set: Object, pod: Object) -> bool:
+    """Return whether a pod runs, is not being deleted, and has been ready for `minReadySeconds`."""
+    if _phase(pod) != "Running" or not is_ready(pod) or "deletionTimestamp" in pod["metadata"]:
+        return False
+    seconds = stateful_set["spec"].get("minReadySeconds") or 0
+    if not seconds:
+        return True
+    ready = next(condition for condition in pod["status"]["conditions"] if condition["type"] == "Ready")
+    return datetime.now(UTC) - datetime.fromisoformat(ready["lastTransitionTime"]) >= timedelta(
+        seconds=seconds
+    )
 
 
 def _add_owner(pod: Object, owner: Object) -> None:

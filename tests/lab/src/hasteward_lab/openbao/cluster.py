@@ -40,7 +40,11 @@ _POLL_SECONDS = 0.1
 
 
 class OpenBaoCluster:
-    """One Helm release. The lab unseals restarted members until `operator-down`."""
+    """One Helm release. The lab unseals restarted members until `operator-down`.
+
+    With ``chartDefaults`` in the lab's spec, there is no `retry_join` and node ids are random, as in the
+    chart's default values. The lab then also joins empty members to the first.
+    """
 
     def __init__(self, lab: LabConfig, store: Store, kubelet: Kubelet, _volumes: Volumes) -> None:
         self._lab = lab
@@ -51,6 +55,7 @@ class OpenBaoCluster:
         self._ca = authority.pair.certificate
         self._servers = Servers(self._ca)
         self._unseals = True
+        self._has_chart_defaults = bool(lab.spec.get("chartDefaults"))
         self._unseal_key = ""
         self._root_token = ""
         self._last_error = ""
@@ -84,14 +89,22 @@ class OpenBaoCluster:
         """Create the cluster; returns when every member is unsealed."""
         lab, store = self._lab, self._store
         add_nodes(store, lab.members)
-        store.create(CONFIG_MAPS, objects.config_map(lab.cluster, lab.namespace, lab.members))
+        joined = 0 if self._has_chart_defaults else lab.members
+        store.create(CONFIG_MAPS, objects.config_map(lab.cluster, lab.namespace, joined))
         tls_files = {"tls.crt": self._tls.certificate, "tls.key": self._tls.key, "ca.crt": self._ca}
         store.create(SECRETS, objects.secret(f"{lab.cluster}-tls", lab.namespace, tls_files))
         for service in objects.services(lab.cluster, lab.namespace):
             store.create(SERVICES, service)
         store.create(
             STATEFUL_SETS,
-            objects.stateful_set(lab.cluster, lab.namespace, lab.members, _IMAGE, lab.volume_size),
+            objects.stateful_set(
+                lab.cluster,
+                lab.namespace,
+                lab.members,
+                _IMAGE,
+                lab.volume_size,
+                sets_node_id=not self._has_chart_defaults,
+            ),
         )
         first = f"{lab.cluster}-0"
         say(f"initialising {first}")
@@ -155,11 +168,18 @@ class OpenBaoCluster:
         try:
             health = await self._servers.call(address, "GET", "sys/health")
             if health["sealed"] and self._unseals and self._unseal_key:
+                if self._has_chart_defaults and not health["initialized"]:
+                    await self._join_first(address)
                 await self._servers.call(address, "PUT", "sys/unseal", {"key": self._unseal_key})
         except (RefusedError, aiohttp.ClientError, OSError, TimeoutError, KeyError):
             return
         active = not health["sealed"] and not health["standby"]
         self._label(pod, active=active, sealed=bool(health["sealed"]))
+
+    async def _join_first(self, address: str) -> None:
+        first = objects.host(self._lab.cluster, self._lab.namespace, 0)
+        request = {"leader_api_addr": f"https://{first}:{objects.PORT}", "leader_ca_cert": self._ca.decode()}
+        await self._servers.call(address, "POST", "sys/storage/raft/join", request)
 
     def _label(self, pod: str, *, active: bool, sealed: bool) -> None:
         """Set a pod's active and sealed labels, unless they are already correct."""

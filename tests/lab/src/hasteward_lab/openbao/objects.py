@@ -23,15 +23,15 @@ def labels(cluster: str) -> dict[str, str]:
     }
 
 
-def configuration(cluster: str, namespace: str, members: int) -> str:
-    """Return the server's HCL configuration: TLS, Raft storage, and a `retry_join` for every member."""
+def configuration(cluster: str, namespace: str, joined: int) -> str:
+    """Return the server's HCL configuration: TLS, Raft storage, and a `retry_join` for `joined` members."""
     joins = "".join(
         f"""
   retry_join {{
     leader_api_addr = "https://{host(cluster, namespace, number)}:{PORT}"
     leader_ca_cert_file = "{_TLS}/ca.crt"
   }}"""
-        for number in range(members)
+        for number in range(joined)
     )
     return f"""disable_mlock = true
 ui = false
@@ -59,9 +59,9 @@ def names(cluster: str, namespace: str) -> tuple[str, ...]:
     return ("127.0.0.1", "localhost", cluster, f"{cluster}.{namespace}.svc", inner, f"*.{inner}")
 
 
-def config_map(cluster: str, namespace: str, members: int) -> Object:
+def config_map(cluster: str, namespace: str, joined: int) -> Object:
     """Return the ConfigMap that holds the server's configuration."""
-    text = configuration(cluster, namespace, members)
+    text = configuration(cluster, namespace, joined)
     meta = {"name": f"{cluster}-config", "namespace": namespace, "labels": labels(cluster)}
     return {"metadata": meta, "data": {"extraconfig-from-values.hcl": text}}
 
@@ -94,13 +94,14 @@ def services(cluster: str, namespace: str) -> list[Object]:
     return [headless, active]
 
 
-def _container(cluster: str, namespace: str, image: str) -> Object:
+def _container(cluster: str, namespace: str, image: str, *, sets_node_id: bool) -> Object:
     """Return the spec of the server's container."""
     start = (
         f"export BAO_API_ADDR=https://$POD_IP:{PORT}"
         f" BAO_CLUSTER_ADDR=https://$HOSTNAME.{cluster}-internal.{namespace}.svc:{PORT + 1};"
         f" exec bao server -config={_CONFIG}/extraconfig-from-values.hcl"
     )
+    node_id = {"name": "BAO_RAFT_NODE_ID", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}
     return {
         "name": "openbao",
         "image": image,
@@ -108,7 +109,7 @@ def _container(cluster: str, namespace: str, image: str) -> Object:
         "args": [start],
         "env": [
             {"name": "POD_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
-            {"name": "BAO_RAFT_NODE_ID", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
+            *([node_id] if sets_node_id else []),
             {"name": "BAO_ADDR", "value": f"https://127.0.0.1:{PORT}"},
             {"name": "BAO_CACERT", "value": f"{_TLS}/ca.crt"},
             {"name": "HOME", "value": "/home/openbao"},
@@ -131,14 +132,16 @@ def _container(cluster: str, namespace: str, image: str) -> Object:
     }
 
 
-def stateful_set(cluster: str, namespace: str, members: int, image: str, size: str) -> Object:
+def stateful_set(
+    cluster: str, namespace: str, members: int, image: str, size: str, *, sets_node_id: bool
+) -> Object:
     """Return the StatefulSet of the servers, with a PVC of `size` for each."""
     template = {
         "metadata": {"labels": labels(cluster)},
         "spec": {
             "terminationGracePeriodSeconds": 10,
             "securityContext": {"runAsNonRoot": True, "runAsUser": 100},
-            "containers": [_container(cluster, namespace, image)],
+            "containers": [_container(cluster, namespace, image, sets_node_id=sets_node_id)],
             "volumes": [
                 {"name": "config", "configMap": {"name": f"{cluster}-config"}},
                 {"name": "userconfig-tls", "secret": {"secretName": f"{cluster}-tls"}},
@@ -153,7 +156,7 @@ def stateful_set(cluster: str, namespace: str, members: int, image: str, size: s
         "metadata": {"name": cluster, "namespace": namespace, "labels": labels(cluster)},
         "spec": {
             "serviceName": f"{cluster}-internal",
-            "podManagementPolicy": "Parallel",
+            "podManagementPolicy": "OrderedReady",
             "replicas": members,
             "updateStrategy": {"type": "OnDelete"},
             "selector": {"matchLabels": labels(cluster)},
