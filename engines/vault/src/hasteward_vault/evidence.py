@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from hasteward import Absent, Forbidden, Known, Reading, Unread
+from hasteward import Absent, Forbidden, Known, NotRecreated, Reading, Unread
 
 _NOT_READ = Unread("it was not read")
 #: a server that has restarted this often is not expected to recover
@@ -17,7 +17,8 @@ class SetFacts:
     """The StatefulSet.
 
     `selector` selects its pods, `container` is the server's container, `data` its data folder, `claim` the
-    name of the volume claim template for the data; empty when there is none.
+    name of the volume claim template for the data; empty when there is none. `first` is its lowest ordinal.
+    Its pods are made with all `claim_templates`, the headless `service`, and the label of its `revision`.
     """
 
     name: str
@@ -26,6 +27,10 @@ class SetFacts:
     container: str
     data: str
     claim: str = ""
+    first: int = 0
+    claim_templates: tuple[str, ...] = ()
+    service: str = ""
+    revision: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +67,8 @@ class Status:
 
     `active` is the server's own claim to lead; a leader that lost its majority still makes it for a while.
     `active_since` changes with every new leadership. `committed` and `applied` are Raft indexes, None for a
-    sealed server.
+    sealed server. `leader_address` is the leader's API. `removed`: Vault has noticed that this server was
+    removed from the cluster, and refuses to unseal or join it with this data. OpenBao never says so.
     """
 
     initialized: bool
@@ -78,6 +84,8 @@ class Status:
     leader_cluster_address: str
     committed: int | None
     applied: int | None
+    leader_address: str = ""
+    removed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,7 +212,8 @@ class MemberEvidence:
     this one does not run. Without a PVC there is no data. `kept` are the files in which restores kept
     replaced data. `deleted` are the Raft files that its server has open, but that are gone from the volume.
     `has_peers_file` says that ``raft/peers.json`` was seen when `log` was read, and `ports` are the
-    TCP ports on which its pod listened then.
+    TCP ports on which its pod listened then. `not_recreated` says why its pod would not come back if it
+    were deleted, or does not if it is missing.
     """
 
     name: str
@@ -219,6 +228,7 @@ class MemberEvidence:
     deleted: tuple[str, ...] = ()
     has_peers_file: bool = False
     ports: frozenset[int] = frozenset()
+    not_recreated: NotRecreated | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from hasteward import (
+    RECREATED,
     Absent,
     Act,
     ClusterRef,
@@ -169,9 +170,9 @@ def _plan_bootstrap(cluster: ClusterRef, evidence: Evidence, analysis: Analysis,
     ]
     acts += [_capture_step(other, "its files give no position", folder) for other in remaining.illegible]
     peers_json = json.dumps([{"id": survivor.peer.id, "address": survivor.peer.address, "non_voter": False}])
-    write = f"write raft/peers.json on {name}, which makes it the only peer when it starts"
+    write = f"write raft/peers.json on {name}, which makes it the only peer when it is next unsealed"
     restart = (
-        f"delete pod {name}; its StatefulSet recreates it, and it bootstraps the cluster from its own data"
+        f"restart the server of {name} in its pod unless it is sealed, so that it bootstraps the cluster"
     )
     acts += [
         Act("alone", StepKind.ALONE, name, write, Reversal.REVERSIBLE, {"data": folder, "peers": peers_json}),
@@ -209,6 +210,7 @@ def _plan_member_repair(
                 name,
                 f"delete pod {name}; its StatefulSet recreates it",
                 _FORWARD,
+                {RECREATED: name},
             ),
             _rejoin_step(name),
         ]
@@ -230,7 +232,10 @@ def _plan_member_repair(
         )
     claim = f"{evidence.stateful_set.claim}-{name}"
     text = f"delete claim {claim} and pod {name}; its StatefulSet recreates both, empty"
-    acts += [Act("wipe", StepKind.WIPE, name, text, _FORWARD, {"claim": claim}), _rejoin_step(name)]
+    acts += [
+        Act("wipe", StepKind.WIPE, name, text, _FORWARD, {"claim": claim, RECREATED: name}),
+        _rejoin_step(name),
+    ]
     return Treatment(target, tuple(acts), preconditions)
 
 
@@ -249,7 +254,7 @@ def _remove_peer_step(peer: str, member: str) -> Act:
 
 
 def _rejoin_step(name: str) -> Act:
-    text = f"wait until {name} has joined (retry_join) and follows; it has to be unsealed"
+    text = f"wait until {name} has joined and follows; it has to be unsealed"
     return Act("rejoin", StepKind.REJOIN, name, text, Reversal.READ_ONLY)
 
 

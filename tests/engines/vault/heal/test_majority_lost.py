@@ -9,13 +9,14 @@ from typing import Any
 import pytest
 import sweeps
 
-from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, Refused
+from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.plan import Reversal, Step
 from hasteward.domain.report import Authority, Remediation, TriageReport
 from hasteward.pipelines.repair.rollback import undo
 from hasteward.pipelines.snapshots.catalog import find_snapshot
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, dump_filter
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PERSISTENT_VOLUME_CLAIMS, PODS
+from hasteward.testing.kubernetes import Result
 from hasteward.testing.repository import FakeRepository
 from hasteward_vault.plugin import plugin
 
@@ -117,11 +118,11 @@ def test_the_plan_says_what_it_gives_up_and_where_the_way_back_ends() -> None:
     assert plan.steps == (
         Step("capture the Raft data of bao-0 (its log ends at entry 50) and verify it"),
         Step(
-            "write raft/peers.json on bao-0, which makes it the only peer when it starts",
+            "write raft/peers.json on bao-0, which makes it the only peer when it is next unsealed",
             Reversal.REVERSIBLE,
         ),
         Step(
-            "delete pod bao-0; its StatefulSet recreates it, and it bootstraps the cluster from its own data",
+            "restart the server of bao-0 in its pod unless it is sealed, so that it bootstraps the cluster",
             Reversal.FORWARD_ONLY,
         ),
         Step("wait until bao-0 leads; it has to be unsealed"),
@@ -138,7 +139,7 @@ def test_the_survivor_goes_on_and_the_empty_ones_join_it() -> None:
 
     result = run(stage, store, instance=0, force=True)
 
-    assert touched(stage) == ["delete pods bao-0"]
+    assert (touched(stage), stage.world.stopped) == ([], ["bao-0"])
     kept = [s for s in store.listed if s.path == "vault/bao/0-raft-data.tar"]
     assert [store.files[s.id][:17] for s in kept] == [b"vault.db of bao-0"]
     calls = stage.world.calls
@@ -341,14 +342,10 @@ def test_undo_takes_the_file_back_or_says_that_it_only_goes_forward(step: int) -
     assert ends == {"undo.forward_only", "back"}
 
 
-def test_a_majority_that_returns_after_a_kill_is_not_split() -> None:
-    def die_at_the_restart(call: str) -> None:
-        if call.startswith("delete pods"):
-            raise KeyboardInterrupt
-
+def test_a_majority_that_returns_before_the_restart_is_not_split() -> None:
     stage, store = lost(), FakeRepository()
-    stage.api.on_call = die_at_the_restart
-    with pytest.raises(KeyboardInterrupt):
+    stage.world.unstoppable = Result(exit_status=1)
+    with pytest.raises(RunFailed, match="was not restarted"):
         run(stage, store, instance=0, force=True)
     assert list(stage.world.told) == ["bao-0"]
     for name, server in World().servers.items():

@@ -107,6 +107,8 @@ class Server:
     joins: bool = False
     #: during how many more captures it writes to its files
     writes: int = 0
+    #: like Vault, it has noticed its removal from the cluster
+    removed: bool = False
 
 
 @dataclass
@@ -138,8 +140,15 @@ class World:
     after_save: Any = None
     comes_back_sealed: bool = False
     joins_with_vote: bool = True
-    #: raft/peers.json of a server, which it reads when it starts
+    #: raft/peers.json of a server, which it reads when it is unsealed
     told: dict[str, str] = field(default_factory=dict)
+    policy: str = "OrderedReady"
+    #: the deleted pods that the StatefulSet has not created again
+    held_back: set[str] = field(default_factory=set)
+    #: the servers whose containers were restarted in their pods
+    stopped: list[str] = field(default_factory=list)
+    #: the answer of a container in which the server cannot be stopped
+    unstoppable: Result | None = None
 
     def __call__(self, pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
         """What a container answers to one exec."""
@@ -164,6 +173,7 @@ class World:
             shell.LIST_FILES: self._list_files,
             shell.WRITE_PEERS_JSON: self._alone,
             shell.REMOVE_PEERS_JSON: self._not_alone,
+            shell.STOP_SERVER: self._stop_server,
         }
         self.calls.append(next(method.__name__ for script, method in names.items() if script == text))
         return names[text](server, words, stdin)
@@ -178,6 +188,8 @@ class World:
             "version": server.version,
             "storage_type": server.storage,
         }
+        if server.removed:
+            body["removed_from_cluster"] = True
         if not server.sealed and server.initialized:
             body |= {
                 "cluster_id": server.cluster_id,
@@ -325,6 +337,19 @@ class World:
         del self.told[server.name]
         return Result(b"removed\n")
 
+    def _stop_server(self, server: Server, _words: list[str], _stdin: bytes) -> Result:
+        if self.unstoppable is not None or server.name not in self.told:
+            return self.unstoppable or Result()
+        self.stopped.append(server.name)
+        self.restart(server)
+        return Result(exit_status=137)
+
+    def restart(self, server: Server) -> None:
+        """Start a server's container again in its pod."""
+        server.sealed = self.comes_back_sealed
+        if not server.sealed:
+            self._starts_alone(server.name)
+
     def lose(self, *names: str) -> None:
         """Wipe these servers, which leaves the cluster without a leader."""
         for name in names:
@@ -343,15 +368,35 @@ class World:
                 server.committed = server.applied = self.servers[name].index
 
     def deleted(self, api: FakeKubernetes, what: str, name: str) -> None:
-        """Recreate a deleted pod as the StatefulSet would, on its old claim or a new one."""
-        if what != "pods" or name not in self.servers:
-            return
+        """Notice a deletion, as the StatefulSet would."""
+        if what == "pods" and name in self.servers:
+            self.held_back.add(name)
+            self.reconcile(api)
+
+    def reconcile(self, api: FakeKubernetes) -> None:
+        """Recreate the deleted pods as far as the StatefulSet's policy allows."""
+        may_create = True
+        for name in self.servers:
+            if name in self.held_back and may_create:
+                self.create_pod(api, name)
+            has_pod = (PODS.title, "vault", name) in api.objects
+            may_create &= (has_pod and self.is_ready(name)) or self.policy == "Parallel"
+
+    def is_ready(self, pod: str) -> bool:
+        """The charts' readiness probe."""
+        server = self.servers.get(pod)
+        return server is not None and server.running and not server.sealed
+
+    def create_pod(self, api: FakeKubernetes, name: str) -> None:
+        """Create a member's pod, on its old claim or a new one."""
+        self.held_back.discard(name)
         server = self.servers[name]
         claim = (PERSISTENT_VOLUME_CLAIMS.title, "vault", f"data-{name}")
         if claim not in api.objects:
             api.add(PERSISTENT_VOLUME_CLAIMS, _claim(name, f"claim-{name}-new"))
             (self.voters if self.joins_with_vote else self.others).append(name)
             server.cluster_id, server.committed, server.applied = "c-1", 50, 50
+            server.removed = False
         server.sealed, server.active, server.initialized = self.comes_back_sealed, False, True
         if name in self.told:
             self._starts_alone(name)
@@ -401,6 +446,8 @@ class World:
         containers = [{"name": "mesh"}, {"name": "openbao", "volumeMounts": mounts}]
         spec = {
             "replicas": self.replicas,
+            "podManagementPolicy": self.policy,
+            "serviceName": "bao-internal",
             "selector": {"matchLabels": dict(_LABELS)},
             "template": {"spec": {"containers": containers}},
             "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
@@ -435,6 +482,15 @@ class _Cluster(FakeKubernetes):
     """An API server with a StatefulSet controller behind it."""
 
     world: Any = None
+
+    def list(self, resource: Resource, namespace: str, *, labels: str = "") -> Any:
+        self.world.reconcile(self)
+        bodies = FakeKubernetes.list(self, resource, namespace, labels=labels)
+        for pod in bodies if resource == PODS else ():
+            ready = {"type": "Ready", "status": str(self.world.is_ready(pod["metadata"]["name"]))}
+            status = pod.setdefault("status", {})
+            status["conditions"] = [*status.get("conditions", ()), ready]
+        return bodies
 
     def delete(self, resource: Resource, namespace: str, name: str, *, grace: int | None = None) -> None:
         FakeKubernetes.delete(self, resource, namespace, name, grace=grace)

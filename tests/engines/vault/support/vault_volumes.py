@@ -39,6 +39,7 @@ class DamagedWorld(World):
     """A cluster that elects its leader itself. `wiped` are the members whose PVC was deleted."""
 
     wiped: list[str] = field(default_factory=list)
+    has_retry_join: bool = True
 
     def __post_init__(self) -> None:
         self.api = self.kubernetes()
@@ -78,18 +79,23 @@ class DamagedWorld(World):
         for name, server in self.servers.items():
             server.active, server.marks = name == leader, leader
             server.follows = leader if name in working else ""
-            server.initialized |= bool(leader)  # it has asked to join
+            server.initialized |= bool(leader) and self.has_retry_join  # it has asked to join
+            if name in self.held_back:
+                continue
             uid = self.api.objects[PODS.title, "vault", name]["metadata"]["uid"]
             self.api.add(PODS, self._pod(server, uid))
 
-    def deleted(self, api: FakeKubernetes, what: str, name: str) -> None:
-        if what != "pods" or name not in self.servers:
-            return
+    def restart(self, server: Server) -> None:
+        self._start(server)
+        self._settle()
+
+    def create_pod(self, api: FakeKubernetes, name: str) -> None:
+        self.held_back.discard(name)
         server = self.servers[name]
         if (PERSISTENT_VOLUME_CLAIMS.title, "vault", f"data-{name}") not in api.objects:
             api.add(PERSISTENT_VOLUME_CLAIMS, _claim(name, f"claim-{api.version}"))
             self.wiped.append(name)
-            server.files, server.free = {}, 900
+            server.files, server.free, server.removed = {}, 900, False
         server.restarts = 0
         self._start(server)
         api.add(PODS, self._pod(server, f"pod-{api.version}"))
@@ -98,6 +104,9 @@ class DamagedWorld(World):
     def _unseal(self, command: str) -> None:
         server = self.servers[shlex.split(command)[3]]
         assert server.running
+        assert server.initialized
+        assert not server.removed
+        assert server.name not in self.held_back
         if server.name in self.told:
             self.voters = [row["id"] for row in json.loads(self.told.pop(server.name))]
         if self.has_data(server):
@@ -109,6 +118,25 @@ class DamagedWorld(World):
             server.files, server.sealed = None, False
             self.voters = list(dict.fromkeys([*self.voters, server.name]))
         self._settle()
+
+    def evict(self, *names: str) -> None:
+        """Delete these pods at the same time."""
+        for name in names:
+            self.api.remove(PODS, "vault", name)
+            self.held_back.add(name)
+            self.servers[name].sealed = True
+        self._settle()
+        self.reconcile(self.api)
+
+    def _join(self, command: str) -> None:
+        leader = next(server.name for server in self.servers.values() if server.active)
+        assert command.endswith(f" join https://{leader}:8200")
+        self.servers[shlex.split(command)[3]].initialized = True
+
+    def _create_out_of_turn(self, command: str) -> None:
+        words = shlex.split(command)
+        patch = json.loads(words[words.index("-p") + 1])
+        self.create_pod(self.api, patch["spec"]["template"]["metadata"]["name"])
 
     def _enlarge(self, command: str) -> None:
         server = self.servers[shlex.split(command)[3].removeprefix("data-")]
@@ -136,6 +164,9 @@ class DamagedWorld(World):
             captured=lambda _ordinal: set(),
             by_hand={
                 "operator unseal$": self._unseal,
+                "operator raft join ": self._join,
+                "^kubectl patch statefulset .* --dry-run=client .* kubectl create ": self._create_out_of_turn,
+                "kill -QUIT": lambda command: self.restart(self.servers[command.split()[2]]),
                 "operator step-down$": self._step_down,
                 "^kubectl patch pvc": self._enlarge,
                 "^kubectl delete pod": lambda command: self.api.delete(PODS, "vault", command.split()[3]),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward import Forbidden, Known, Unread, counted
+from hasteward import Absent, Forbidden, Known, Unread, counted
 from hasteward_vault.evidence import (
     AutopilotPeer,
     EmptyStore,
@@ -94,6 +94,27 @@ def raft_of(member: MemberEvidence | None) -> Raft | None:
 def crash_loops(member: MemberEvidence) -> bool:
     """Whether the member's server has crashed so often that another start is unlikely to help."""
     return isinstance(member.pod, Known) and member.pod.value.crash_loops
+
+
+def is_removed(member: MemberEvidence | None) -> bool:
+    """Whether the server says that it was removed from the cluster. It cannot be unsealed any more."""
+    status = status_of(member)
+    return status is not None and status.removed
+
+
+def awaited_pod(member: MemberEvidence) -> str:
+    """Return the pod that must be ready before the StatefulSet creates this member's; "" if there is none."""
+    return member.not_recreated.awaited if member.not_recreated else ""
+
+
+def is_held_back(member: MemberEvidence) -> bool:
+    """Whether the member has no pod, and gets none until a pod before it is ready."""
+    return isinstance(member.pod, Absent) and bool(awaited_pod(member))
+
+
+def is_stranded(member: MemberEvidence) -> bool:
+    """Whether the member is held back although it still has its volume. Known only while nobody leads."""
+    return is_held_back(member) and isinstance(member.claim, Known)
 
 
 def is_joining(member: MemberEvidence, leader: MemberEvidence | None) -> bool:

@@ -101,6 +101,8 @@ def _role(member: MemberEvidence, peer_match: PeerMatch | None, leader: MemberEv
     status = status_of(member)
     if status is None:
         return "unknown"
+    if status.removed:
+        return "removed"
     if status.sealed and not status.initialized:
         return "not initialized"
     if status.sealed:
@@ -182,6 +184,8 @@ def _server_health(
     match member.status:
         case Absent(reason) | Unread(reason):
             return Judgement(Health.UNDETERMINABLE, missing=(reason,))
+        case Known(status) if status.removed:
+            return Judgement(Health.DOWN, ("it says that it was removed from the cluster",))
         case Known(status) if not status.initialized:
             return Judgement(
                 Health.DOWN, ("it is not initialized: it has no data and has joined no cluster",)

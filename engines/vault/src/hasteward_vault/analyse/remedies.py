@@ -7,10 +7,10 @@ it is overwritten.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from hasteward import Absent, Branch, Health, Known, Remediation, Unread
-from hasteward_vault.analyse.leadership import PeerMatch, crash_loops, is_joining, status_of
+from hasteward_vault.analyse.leadership import PeerMatch, crash_loops, is_joining, is_removed, status_of
 from hasteward_vault.evidence import Illegible, MemberEvidence, Status
 
 
@@ -47,14 +47,24 @@ def remedy(
         return _needs_person("its server keeps crashing")
     match member.pod:
         case Absent():
-            return _wait("its StatefulSet recreates its pod")
+            obstacle = member.not_recreated
+            return _wait(obstacle.reason if obstacle else "its StatefulSet recreates its pod")
         case Unread():
             return _wait("its pod could not be read, so it is left alone")
         case Known(pod) if not pod.alive:
             cause = f" ({pod.reason})" if pod.reason else ""
             return _wait(f"the kubelet restarts its container{cause}")
         case Known():
-            return _running_remedy(member, peer_match, health)
+            return _if_recreated(member, _running_remedy(member, peer_match, health))
+
+
+def _if_recreated(member: MemberEvidence, proposal: Remedy) -> Remedy:
+    """Put off a remedy that deletes the member's pod for as long as the pod would not come back."""
+    obstacle = member.not_recreated
+    if obstacle is None or proposal.remediation is Remediation.WAIT:
+        return proposal
+    reason = f"{proposal.reason}, but its pod would not be recreated: {obstacle.reason}"
+    return replace(proposal, remediation=Remediation.WAIT, reason=reason)
 
 
 def _wait(reason: str) -> Remedy:
@@ -75,13 +85,16 @@ def _illegible_remedy(member: MemberEvidence, leader: MemberEvidence) -> Remedy:
 def _running_remedy(member: MemberEvidence, peer_match: PeerMatch | None, health: Health) -> Remedy:
     """Return the remedy for an unhealthy member whose container runs.
 
-    Only an unsealed server is repaired. For an unreadable, empty or sealed server, the remedy is to wait.
+    For an unreadable, empty or sealed server, the remedy is to wait, unless it can never be unsealed.
     """
     status = status_of(member)
     if status is None:
         return _wait("its server could not be read, so it is left alone")
+    if is_removed(member):
+        why = "it was removed from the cluster, and cannot be unsealed or rejoin with its data"
+        return Remedy(Remediation.RESEED, why, Branch("its data from the time it was a peer", None))
     if not status.initialized:
-        return Remedy(Remediation.WAIT, "it is empty and joins when it reaches the leader (retry_join)")
+        return Remedy(Remediation.WAIT, "it is empty and has to join the leader")
     if status.sealed:
         return _wait("it has to be unsealed")
     return _unsealed_remedy(status, peer_match, health)

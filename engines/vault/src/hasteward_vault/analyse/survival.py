@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from hasteward import Absent, Known, Unread, counted, why_not
-from hasteward_vault.analyse.leadership import Question, Uncertainty, is_peer, status_of
+from hasteward_vault.analyse.leadership import Question, Uncertainty, is_peer, is_removed, status_of
 from hasteward_vault.evidence import Evidence, Illegible, MemberEvidence, Peer, RaftLog
 
 _WITHOUT_LEADER = {Uncertainty.NO_LEADER, Uncertainty.STALE_LEADER}
@@ -161,7 +161,12 @@ def _is_prepared(member: MemberEvidence) -> bool:
 
 
 def _peer_of(log: RaftLog, member: MemberEvidence) -> Peer | None:
-    """Return the member's entry in the Raft configuration of `log`, or None if it is not a peer."""
+    """Return the member's entry in the Raft configuration of `log`, or None if it is not a peer.
+
+    A log may still list a server that knows of its removal, and so can neither vote nor bootstrap.
+    """
+    if is_removed(member):
+        return None
     return next((peer for peer in log.peers if is_peer(peer, member)), None)
 
 

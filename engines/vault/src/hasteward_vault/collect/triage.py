@@ -23,6 +23,7 @@ from hasteward import (
     Wait,
     attempt,
     kubectl,
+    why_not_recreated,
 )
 from hasteward_vault.analyse.leadership import claims_to_lead, leads
 from hasteward_vault.collect.files import with_files
@@ -86,13 +87,21 @@ def collect(context: EngineContext, cluster: ClusterRef, *, deep: bool = False) 
 
 
 def _read_servers(context: EngineContext, cluster: ClusterRef) -> Evidence:
-    stateful_set = read_set(context, cluster)
+    body = _find_set(context, cluster)
+    stateful_set = _parse_set(cluster, body)
     pods = attempt("the list of pods", lambda: list_pods(context, cluster, stateful_set))
-    names = [f"{stateful_set.name}-{number}" for number in range(stateful_set.replicas)]
+    ordinals = range(stateful_set.first, stateful_set.first + stateful_set.replicas)
+    names = [f"{stateful_set.name}-{ordinal}" for ordinal in ordinals]
     if isinstance(pods, Known):
         names += sorted(set(pods.value) - set(names), key=ordinal_of)
     members = tuple(_read_member(context, cluster, stateful_set, name, pods) for name in names)
     _require_shell(cluster, stateful_set, members)
+    if isinstance(pods, Known):
+        now = context.clock.now()
+        members = tuple(
+            replace(member, not_recreated=why_not_recreated(body, pods.value, member.name, now))
+            for member in members
+        )
     inventory = Known(len(pods.value), pods.source) if isinstance(pods, Known) else pods
     return Evidence(stateful_set, inventory, members)
 
@@ -130,6 +139,10 @@ def _may_lead(member: MemberEvidence) -> bool:
 
 def read_set(context: EngineContext, cluster: ClusterRef) -> SetFacts:
     """Read the StatefulSet. Raises InvalidInput if there is none, and names those that exist."""
+    return _parse_set(cluster, _find_set(context, cluster))
+
+
+def _find_set(context: EngineContext, cluster: ClusterRef) -> Mapping[str, Any]:
     sets = context.kubernetes.list(STATEFUL_SETS, cluster.namespace)
     body = choose_set(sets, cluster.name)
     if body is None:
@@ -142,6 +155,10 @@ def read_set(context: EngineContext, cluster: ClusterRef) -> SetFacts:
             else kubectl(f"get sts -n {cluster.namespace}"),
             code="cluster.not_found",
         )
+    return body
+
+
+def _parse_set(cluster: ClusterRef, body: Mapping[str, Any]) -> SetFacts:
     try:
         return parse_set(body)
     except (KeyError, ValueError, IndexError) as error:

@@ -28,22 +28,33 @@ from hasteward_vault.analyse import (
     raft_of,
     status_of,
 )
-from hasteward_vault.analyse.leadership import claims_to_lead, crash_loops, is_joining
+from hasteward_vault.analyse.leadership import (
+    claims_to_lead,
+    crash_loops,
+    is_held_back,
+    is_joining,
+    is_stranded,
+)
 from hasteward_vault.analyse.survival import Survival
 from hasteward_vault.diagnose.advice import (
     START_ANEW,
+    any_pod,
     cli_command,
+    describe_command,
     enlarge,
     is_full,
     logs_command,
     plain_repair,
+    restart_command,
 )
+from hasteward_vault.diagnose.starts import missing_pod_remedy, start_remedy
 from hasteward_vault.diagnose.volumes import (
     about_disk_space,
     about_files,
     about_lost_data,
     crash_remedy,
     is_stuck,
+    removed_remedy,
     return_remedy,
 )
 from hasteward_vault.evidence import Evidence, Illegible, MemberEvidence
@@ -75,6 +86,7 @@ def report(cluster: ClusterRef, evidence: Evidence, *, lag_entries: int = LAG_EN
     primaries = [
         member.name for member in evidence.members if member.name == analysis.leader or claims_to_lead(member)
     ]
+    stranded = list(filter(is_stranded, evidence.members))
     return TriageReport(
         cluster=cluster,
         authority=analysis.authority,
@@ -88,6 +100,7 @@ def report(cluster: ClusterRef, evidence: Evidence, *, lag_entries: int = LAG_EN
             assessment.member for assessment in analysis.assessments if assessment.health is Health.HEALTHY
         ),
         evidence=evidence,
+        hard_stop_remedy=missing_pod_remedy(cluster, evidence, analysis, stranded[0]) if stranded else "",
     )
 
 
@@ -124,25 +137,28 @@ def _about_leader(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
         finding = _leader_finding(cluster, evidence, question)
         if finding is not None:
             name, severity, summary, remedy = finding
-            if question.kind is Uncertainty.NO_LEADER and _is_explained(evidence, analysis):
+            if _is_explained(evidence, analysis, question):
                 remedy = ""  # An outage shows one remedy, and that must be the one for the cause.
             diagnoses.append(Diagnosis(name, severity, summary, (question.text,), remedy, question.member))
     return diagnoses
 
 
-def _is_explained(evidence: Evidence, analysis: Analysis) -> bool:
+def _is_explained(evidence: Evidence, analysis: Analysis, question: Question) -> bool:
     """Whether the finding about some member says what to do about the missing leader."""
-    return analysis.has(Uncertainty.MAY_RETURN) or any(map(is_stuck, evidence.members))
+    has_stranded_data = any(map(is_stranded, evidence.members))
+    if question.kind is Uncertainty.NOT_INITIALIZED:
+        return has_stranded_data
+    has_cause = (
+        has_stranded_data or analysis.has(Uncertainty.MAY_RETURN) or any(map(is_stuck, evidence.members))
+    )
+    return question.kind is Uncertainty.NO_LEADER and has_cause
 
 
 def _leader_finding(cluster: ClusterRef, evidence: Evidence, question: Question) -> _Finding | None:
     """Return the finding for an open question about the leader, or None if it is reported elsewhere."""
     # Another triage would say the same. The cause is in the server's log, so that is the usual remedy.
-    logs = (
-        logs_command(cluster, evidence, question.member or evidence.members[0].name)
-        if evidence.members
-        else ""
-    )
+    pod = question.member or any_pod(evidence)
+    logs = logs_command(cluster, evidence, pod)
     match question.kind:
         case Uncertainty.LEADER_UNREAD if lacks_token(evidence):
             return _refused_token_finding(evidence)
@@ -160,7 +176,6 @@ def _leader_finding(cluster: ClusterRef, evidence: Evidence, question: Question)
         case Uncertainty.NO_LEADER:
             return _Finding("vault-no-leader", Severity.CRITICAL, question.text, logs)
         case Uncertainty.NOT_INITIALIZED | Uncertainty.OTHER_STORAGE:
-            pod = evidence.members[0].name if evidence.members else "POD"
             remedy = cli_command(cluster, evidence, pod, "status")
             if question.kind is Uncertainty.NOT_INITIALIZED:
                 remedy = Hint(
@@ -183,7 +198,7 @@ def _about_possible_returns(cluster: ClusterRef, evidence: Evidence, analysis: A
     for question in analysis.questions:
         if question.kind is not Uncertainty.MAY_RETURN:
             continue
-        remedy = return_remedy(cluster, evidence, question)
+        remedy = return_remedy(cluster, evidence, analysis, question)
         diagnoses.append(
             Diagnosis(
                 "vault-may-return", Severity.CRITICAL, summary, (question.text,), remedy, question.member
@@ -212,8 +227,7 @@ def _about_quorum(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
         assessment.member for assessment in analysis.assessments if assessment.health is not Health.HEALTHY
     ]
     suspects = unhealthy or [match.member for match in analysis.peers if match.member]
-    pod = suspects[0] if suspects else "POD"
-    describe = kubectl(f"describe pod {pod} -n {cluster.namespace}")
+    describe = describe_command(cluster, evidence, suspects[0] if suspects else "")
     if quorum.spare < 0:
         return [
             Diagnosis(
@@ -322,12 +336,15 @@ def _seal_finding(
     status = status_of(member)
     if status is None or (status.initialized and not status.sealed):
         return None
+    if status.removed:
+        summary = f"{member.name} was removed from the cluster, and cannot be unsealed"
+        remedy = removed_remedy(cluster, evidence, member, analysis)
+        return _Finding("vault-member-removed", Severity.CRITICAL, summary, remedy)
     if is_full(member):
         remedy = enlarge(cluster, evidence, member)  # It would stop again at its first write.
     elif not status.initialized:
-        remedy = logs_command(cluster, evidence, member.name)
-        if analysis.leader:
-            remedy += "\nif its configuration has no retry_join, run operator raft join in its pod"
+        remedy = start_remedy(cluster, evidence, analysis, member.name)
+        remedy = remedy or logs_command(cluster, evidence, member.name)
     elif isinstance(member.log, Absent) and not analysis.leader:
         remedy = ""  # An empty server is unsealed by joining a leader.
     else:
@@ -354,27 +371,34 @@ def _health_finding(
     is_repairable = assessment.remediation in {Remediation.RESTART, Remediation.RESEED}
     match assessment.health:
         case Health.DOWN:
-            describe = kubectl(f"describe pod {member.name} -n {cluster.namespace}")
-            remedy = crash_remedy(cluster, evidence, member, analysis) if crash_loops(member) else describe
+            remedy = _down_remedy(cluster, evidence, member, analysis)
             return _Finding("vault-member-down", Severity.CRITICAL, f"{member.name} is down", remedy)
         case Health.LAGGING:
             return _Finding("vault-lagging", Severity.WARNING, f"{member.name} lags behind the leader", logs)
         case Health.NOT_STREAMING if claims_to_lead(member):
             # A server that was frozen during an election may never step down.
             summary = f"{member.name} still claims to lead, but {analysis.leader} leads"
-            remedy = Hint(
-                "if that persists, restart it: ", kubectl(f"delete pod {member.name} -n {cluster.namespace}")
-            )
+            remedy = Hint("if that persists, restart it: ", restart_command(cluster, evidence, member))
             return _Finding("vault-not-following", Severity.CRITICAL, summary, remedy)
         case Health.NOT_STREAMING:
             summary = f"{member.name} runs, but does not follow the leader"
             remedy = plain_repair(cluster, evidence, analysis) if is_repairable else logs
+            if member.not_recreated is not None:
+                remedy = f"{member.name} cannot be repaired yet: {member.not_recreated.reason}"
             return _Finding("vault-not-following", Severity.CRITICAL, summary, remedy)
         case Health.UNDETERMINABLE if analysis.leader or status_of(member) is None:
             summary = f"the state of {member.name} is unknown"
             return _Finding("vault-member-unread", Severity.WARNING, summary, logs)
         case Health.UNDETERMINABLE | Health.HEALTHY:
             return None
+
+
+def _down_remedy(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence, analysis: Analysis) -> str:
+    if crash_loops(member):
+        return crash_remedy(cluster, evidence, member, analysis)
+    if is_held_back(member):
+        return missing_pod_remedy(cluster, evidence, analysis, member)
+    return describe_command(cluster, evidence, member.name)
 
 
 def _about_kept_data(cluster: ClusterRef, member: MemberEvidence) -> list[Diagnosis]:

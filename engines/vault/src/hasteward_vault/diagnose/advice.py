@@ -6,7 +6,7 @@ import json
 import math
 import shlex
 
-from hasteward import ClusterRef, Hint, Known, Remediation, Suggestion, kubectl, with_flags
+from hasteward import Absent, ClusterRef, Hint, Known, Remediation, Suggestion, kubectl, with_flags
 from hasteward_vault.analyse import Analysis, status_of
 from hasteward_vault.analyse.leadership import claims_to_lead, is_capturable
 from hasteward_vault.evidence import Evidence, MemberEvidence
@@ -53,9 +53,40 @@ def way_back_command(cluster: ClusterRef, evidence: Evidence, member: str, path:
     return kubectl(f"exec -it {member} -n {cluster.namespace} -c {container} -- sh -c {shlex.quote(script)}")
 
 
+def _has_pod(evidence: Evidence, name: str) -> bool:
+    member = evidence.member(name)
+    return member is not None and not isinstance(member.pod, Absent)
+
+
+def any_pod(evidence: Evidence) -> str:
+    """Return the first member that has a pod; "" if none has."""
+    return next((member.name for member in evidence.members if _has_pod(evidence, member.name)), "")
+
+
+def describe_command(cluster: ClusterRef, evidence: Evidence, member: str) -> str:
+    """Return the command that describes a member's pod, or the StatefulSet if there is no such pod."""
+    subject = f"pod {member}" if _has_pod(evidence, member) else f"statefulset {evidence.stateful_set.name}"
+    return kubectl(f"describe {subject} -n {cluster.namespace}")
+
+
 def logs_command(cluster: ClusterRef, evidence: Evidence, member: str) -> str:
-    """Return the command that shows the end of a server's log."""
+    """Return the command that shows the end of a server's log, or else why it has no pod."""
+    if not _has_pod(evidence, member):
+        return describe_command(cluster, evidence, member)
     return kubectl(f"logs {member} -n {cluster.namespace} -c {evidence.stateful_set.container} --tail=200")
+
+
+def restart_command(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> str:
+    """Return the command that restarts a running server. It keeps a pod that would not be recreated.
+
+    Unlike KILL, the signal QUIT also ends a server that is process 1, and unlike TERM, one that hangs.
+    """
+    if member.not_recreated is None:
+        return kubectl(f"delete pod {member.name} -n {cluster.namespace}")
+    # shellcheck disable=SC2046  # one word for each process
+    script = shlex.quote(f"kill -QUIT $(pidof {cli_name(evidence)})")
+    container = evidence.stateful_set.container
+    return kubectl(f"exec {member.name} -n {cluster.namespace} -c {container} -- sh -c {script}")
 
 
 def is_almost_full(member: MemberEvidence) -> bool:
@@ -91,7 +122,7 @@ def enlarge(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> 
 def _without_claim(member: str) -> str:
     return (
         f"the StatefulSet would not recreate the volume of {member}, so repair cannot rebuild it; copy its"
-        " data folder, empty it and delete the pod, which gives up whatever only it has"
+        " data folder, empty it and restart its server, which gives up whatever only it has"
     )
 
 
@@ -112,8 +143,10 @@ def rebuild(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member:
     if not evidence.stateful_set.claim:
         return _without_claim(name)
     if claims_to_lead(member):
-        restart = kubectl(f"delete pod {name} -n {cluster.namespace}")
+        restart = restart_command(cluster, evidence, member)
         return Hint("it claims to lead, so restart it, which gives up what it holds in memory: ", restart)
+    if member.not_recreated is not None:
+        return f"{name} cannot be rebuilt yet: {member.not_recreated.reason}"
     remaining = analysis.quorum_without(name)
     if remaining is not None and remaining.spare < 0:
         return f"the majority needs {name}, so repair the other members first"

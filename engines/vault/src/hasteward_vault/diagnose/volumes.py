@@ -11,25 +11,29 @@ from hasteward import (
     Health,
     Hint,
     Known,
+    Remediation,
     Severity,
     Suggestion,
     Unread,
-    kubectl,
     size,
     with_flags,
 )
 from hasteward_vault.analyse import Analysis, Question, status_of
-from hasteward_vault.analyse.leadership import crash_loops
+from hasteward_vault.analyse.leadership import crash_loops, is_held_back
 from hasteward_vault.analyse.survival import total_loss
 from hasteward_vault.diagnose.advice import (
     START_ANEW,
     cli_command,
+    describe_command,
     enlarge,
     is_almost_full,
     is_full,
     logs_command,
+    plain_repair,
     rebuild,
+    restart_command,
 )
+from hasteward_vault.diagnose.starts import missing_pod_remedy
 from hasteward_vault.evidence import Evidence, Illegible, MemberEvidence, NeedsHelper
 
 #: No repair gives up data that may be the latest without a capture, so these say how a person can.
@@ -64,7 +68,9 @@ def about_files(
     if isinstance(member.log, Illegible):
         facts = (f"its files give no position ({member.log.reason})",)
         remedy = (
-            rebuild(cluster, evidence, analysis, member) if analysis.leader else _if_hanging(cluster, member)
+            rebuild(cluster, evidence, analysis, member)
+            if analysis.leader
+            else _if_hanging(cluster, evidence, member)
         )
         summary = f"the Raft files of {name} are damaged"
         return [Diagnosis("vault-files-damaged", Severity.CRITICAL, summary, facts, remedy, name)]
@@ -82,12 +88,12 @@ def about_files(
     return []
 
 
-def _if_hanging(cluster: ClusterRef, member: MemberEvidence) -> str:
+def _if_hanging(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> str:
     """Advise to restart a server that hangs on damaged or empty files; "" for any other."""
     is_running = isinstance(member.pod, Known) and member.pod.value.alive
     if not is_running or status_of(member) is not None or not isinstance(member.log, Illegible | Absent):
         return ""
-    restart = kubectl(f"delete pod {member.name} -n {cluster.namespace}")
+    restart = restart_command(cluster, evidence, member)
     return Hint("its server does not answer, so restart it and leave it sealed: ", restart)
 
 
@@ -113,6 +119,18 @@ def _deleted_remedy(
         )
     step_down = cli_command(cluster, evidence, member.name, "operator step-down")
     return Hint("let another member lead, so that this one can be rebuilt (log in first): ", step_down)
+
+
+def removed_remedy(
+    cluster: ClusterRef, evidence: Evidence, member: MemberEvidence, analysis: Analysis
+) -> str:
+    """Advise what to do about a server that was removed from the cluster, and refuses to be unsealed."""
+    assessment = analysis.assessment(member.name)
+    if assessment is not None and assessment.remediation is Remediation.RESEED:
+        return plain_repair(cluster, evidence, analysis)
+    if analysis.leader:
+        return rebuild(cluster, evidence, analysis, member)
+    return ""  # It is rebuilt from a leader, so the other members come first.
 
 
 def crash_remedy(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence, analysis: Analysis) -> str:
@@ -156,7 +174,7 @@ def _failed_read(member: MemberEvidence) -> list[str]:
     return [member.log.reason] if has_crashed and isinstance(member.log, Unread) else []
 
 
-def return_remedy(cluster: ClusterRef, evidence: Evidence, question: Question) -> str:
+def return_remedy(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, question: Question) -> str:
     """Advise what to do about a member or peer that may still have the latest data, while nobody leads."""
     member = evidence.member(question.member)
     if member is None:
@@ -167,8 +185,12 @@ def return_remedy(cluster: ClusterRef, evidence: Evidence, question: Question) -
         return _COPY_BACK
     if is_full(member):
         return enlarge(cluster, evidence, member)
-    describe = kubectl(f"describe pod {member.name} -n {cluster.namespace}")
-    return _if_hanging(cluster, member) or Hint.of_lines([describe, *_failed_read(member), _way_out(member)])
+    if is_held_back(member):
+        return missing_pod_remedy(cluster, evidence, analysis, member)
+    describe = describe_command(cluster, evidence, member.name)
+    return _if_hanging(cluster, evidence, member) or Hint.of_lines(
+        [describe, *_failed_read(member), _way_out(member)]
+    )
 
 
 def about_lost_data(evidence: Evidence) -> list[Diagnosis]:

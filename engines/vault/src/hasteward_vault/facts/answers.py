@@ -57,6 +57,8 @@ def parse_status(body: Mapping[str, Any]) -> Status:
         leader_cluster_address=str(body.get("leader_cluster_address") or ""),
         committed=_index(body, "raft_committed_index"),
         applied=_index(body, "raft_applied_index"),
+        leader_address=str(body.get("leader_address") or ""),
+        removed=body.get("removed_from_cluster") is True,
     )
 
 

@@ -61,6 +61,10 @@ def parse_set(body: Mapping[str, Any]) -> SetFacts:
         container=str(server["name"]),
         data=mounts.get(DATA_VOLUME) or default_path,
         claim=DATA_VOLUME if DATA_VOLUME in pvc_templates else "",
+        first=int((spec.get("ordinals") or {}).get("start", 0)),
+        claim_templates=tuple(pvc_templates),
+        service=str(spec.get("serviceName") or ""),
+        revision=str((body.get("status") or {}).get("updateRevision") or ""),
     )
 
 

@@ -222,7 +222,7 @@ exec dd if="$1" bs=4096 skip="$2" count="$3"
 """
 
 #: $1 the data folder, $2 a Raft configuration with this server as the only peer, applied when the server
-#: starts. Fails if another peers.json exists.
+#: is next unsealed. Fails if another peers.json exists.
 WRITE_PEERS_JSON = r"""
 cd "$1/raft" || exit 1
 umask 077
@@ -239,6 +239,28 @@ rm -f peers.json.hasteward
 if ! [ -e peers.json ]; then echo gone; exit 0; fi
 if [ "$(cat peers.json)" = "$2" ]; then rm peers.json && echo removed; exit; fi
 echo 'raft/peers.json was not written by this repair' >&2; exit 73
+"""
+
+#: $1 the data folder. Ends the server unless it has applied ``raft/peers.json``. The script ends with the
+#: container, which the kubelet restarts. A process with other mounts belongs to another container.
+#: A server without a majority may hang at TERM, and process 1 ignores KILL, but not QUIT.
+STOP_SERVER = r"""
+if ! [ -e "$1/raft/peers.json" ]; then exit 0; fi
+tab=$(printf '\t')
+root=$(head -n 1 /proc/self/mountinfo)
+set --
+for p in /proc/[0-9]*; do
+  if [ "$(head -n 1 "$p/mountinfo" 2>/dev/null)" != "$root" ]; then continue; fi
+  case /$(tr '\0' '\t' <"$p/cmdline") in
+    *[/"$tab"]bao"$tab"server"$tab"* | *[/"$tab"]vault"$tab"server"$tab"*) set -- "$@" "${p#/proc/}" ;;
+  esac
+done 2>/dev/null
+if [ $# = 0 ]; then echo 'no process in its container is a server' >&2; exit 1; fi
+kill -TERM "$@" || exit
+sleep 5
+kill -KILL "$@" 2>/dev/null
+kill -QUIT "$@" 2>/dev/null
+exit 0
 """
 
 #: $1 the peer

@@ -26,7 +26,9 @@ from hasteward import (
     Suggestion,
     Wait,
     capture,
+    delete_pod,
     kubectl,
+    require_recreation,
     walk,
 )
 from hasteward_vault.analyse import Analysis
@@ -38,8 +40,9 @@ from hasteward_vault.facts.shell import REMOVE_PEER
 from hasteward_vault.heal.base import (
     POLL_SECONDS,
     AwaitMember,
+    ClusterState,
     ClusterStep,
-    delete,
+    delete_claim,
     describe_member,
     leads_or_follows,
     uid_of,
@@ -112,8 +115,12 @@ class _RemovePeer(ClusterStep):
     """Removes a peer from the Raft configuration, through the leader."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Raise Refused if the peer to remove has no pod, but is no longer proven to be dead."""
-        del record
+        """Raise Refused if the peer to remove has no pod, but is no longer proven to be dead.
+
+        The same holds if the member is to be wiped, and its pod would not be recreated.
+        """
+        if _wipes(record):
+            require_recreation(context, self.cluster, act.member)
         _, analysis = self.read_with_leader(context)
         if self._may_be_alive(analysis, act.args["peer"]):
             text = (
@@ -160,6 +167,10 @@ class _RemovePeer(ClusterStep):
             )
 
 
+def _wipes(record: Record) -> bool:
+    return any(entry.act.kind == StepKind.WIPE for entry in record.entries)
+
+
 class _Restart(ClusterStep):
     """Deletes a pod; its StatefulSet recreates it on the same volume."""
 
@@ -169,7 +180,7 @@ class _Restart(ClusterStep):
         _, analysis = self.read_with_leader(context)
         if uid_of(context, PODS, self.cluster, act.member) == record.preconditions["pod"]:
             self.require_not_recovered(analysis, act.member)
-        delete(context, PODS, self.cluster, act.member, record.preconditions["pod"])
+        delete_pod(context, self.cluster, act.member, record.preconditions["pod"])
 
 
 class _Wipe(ClusterStep):
@@ -210,8 +221,10 @@ class _Wipe(ClusterStep):
         replaced = uid_of(context, PODS, self.cluster, act.member) not in {"", memo["pod"]}
         if replaced and uid_of(context, PERSISTENT_VOLUME_CLAIMS, self.cluster, claim) == memo["claim"]:
             raise self._pod_replaced_error(act.member)  # the new pod would keep the PVC from being deleted
-        delete(context, PERSISTENT_VOLUME_CLAIMS, self.cluster, claim, memo["claim"])
-        delete(context, PODS, self.cluster, act.member, memo["pod"])
+        if not replaced:
+            require_recreation(context, self.cluster, act.member)
+        delete_claim(context, self.cluster, claim, memo["claim"])
+        delete_pod(context, self.cluster, act.member, memo["pod"])
         self._wait_until_deleted(context, claim, memo["claim"])
 
     def _wait_until_deleted(self, context: EngineContext, claim: str, uid: str) -> None:
@@ -238,7 +251,7 @@ class _Rejoin(AwaitMember):
         A member that gets no vote is not a failure, because it may be meant to be a non-voter.
         """
         super().do(context, act, record, memo)
-        if any(entry.act.kind == StepKind.WIPE for entry in record.entries):
+        if _wipes(record):
             self.wait(
                 context,
                 lambda analysis: act.member in analysis.reached,
@@ -252,11 +265,11 @@ class _Rejoin(AwaitMember):
         del status
         return bool(analysis.leader)
 
-    def failure(self, analysis: Analysis, member: str) -> RunFailed:
+    def failure(self, state: ClusterState, member: str) -> RunFailed:
         """Return the error for a member that has not joined in time. Raises Refused if nobody leads."""
-        self.require_leader(analysis)
+        self.require_leader(state.analysis)
         return RunFailed(
-            f"{member} has not joined: {describe_member(analysis, member)}",
+            f"{member} has not joined: {describe_member(state.analysis, member)}",
             hint=Suggestion("triage", self.cluster.flags),
             code="heal.not_joined",
         )

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import ClassVar, NamedTuple
 
 from hasteward import (
+    PERSISTENT_VOLUME_CLAIMS,
     Act,
     ApiNotFound,
     ClusterRef,
@@ -25,13 +26,16 @@ from hasteward import (
     Warned,
 )
 from hasteward_vault.analyse import Analysis, analyse, status_of
-from hasteward_vault.analyse.leadership import is_joining
+from hasteward_vault.analyse.leadership import is_held_back, is_joining, is_removed
 from hasteward_vault.collect.triage import collect
-from hasteward_vault.diagnose.advice import cli_command, needs_keys
+from hasteward_vault.diagnose.advice import cli_command
+from hasteward_vault.diagnose.starts import start_remedy
 from hasteward_vault.evidence import Evidence, Status
 from hasteward_vault.resources import pod_of
 
 POLL_SECONDS = 1.0
+#: an empty server with ``retry_join`` has asked to join by then
+_RETRY_JOIN_SECONDS = 5.0
 
 
 class ClusterState(NamedTuple):
@@ -82,11 +86,14 @@ class ClusterStep(StepHandler):
                 return None
             if hopeless(analysis) or wait.is_over:
                 return state
-            if needs_keys(evidence.member(member)) and not state.is_joining(member):
-                unseal = cli_command(self.cluster, evidence, member, "operator unseal")
-                wait.sleep(
-                    POLL_SECONDS, "it is sealed", remedy=Hint("run once for each unseal key: ", unseal)
-                )
+            remedy = (
+                "" if state.is_joining(member) else start_remedy(self.cluster, evidence, analysis, member)
+            )
+            status = status_of(evidence.member(member))
+            if status is not None and not status.initialized and wait.waited < _RETRY_JOIN_SECONDS:
+                remedy = ""
+            if remedy:
+                wait.sleep(POLL_SECONDS, _why_not_started(status), remedy=remedy)
             else:
                 pod = pod_of(self.cluster, member, evidence.stateful_set.container)
                 wait.sleep(POLL_SECONDS, describe_member(analysis, member), pod=pod)
@@ -118,8 +125,8 @@ class AwaitMember(ClusterStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Wait until the member leads or follows.
 
-        A timeout raises the error from `failure`, but only warns if the member just needs to be unsealed, or
-        still copies its data.
+        A timeout raises the error from `failure`, but only warns if the member still copies its data, or
+        needs a person's command, which triage would not show while the journal stays.
         """
         del record, memo
         failed_state = self.wait(
@@ -131,13 +138,20 @@ class AwaitMember(ClusterStep):
         if failed_state is None:
             return
         evidence, analysis = failed_state
-        if evidence.member(act.member) is None:
+        member = evidence.member(act.member)
+        if member is None or is_removed(member):
             raise Overtaken(
                 f"{act.member} is no longer a member", hint=Suggestion("triage", self.cluster.flags)
             )
-        status = status_of(evidence.member(act.member))
-        if status is None or not status.sealed or not self.only_needs_unsealing(status, analysis):
-            raise self.failure(analysis, act.member)
+        status = status_of(member)
+        is_sealed = status is not None and status.sealed and self.only_needs_unsealing(status, analysis)
+        if not is_sealed and not is_held_back(member):
+            raise self.failure(failed_state, act.member)
+        if status is None or not status.initialized:
+            remedy = start_remedy(self.cluster, evidence, analysis, act.member)
+            why = f"{act.member} does not serve yet: {_why_not_started(status)}; "
+            context.reporter.emit(Warned("heal.not_joined", Hint(why, remedy)))
+            return
         if failed_state.is_joining(act.member):
             text = f"{act.member} stays sealed until it has copied the leader's data, so do not restart it"
             context.reporter.emit(Warned("heal.sealed", text))
@@ -151,9 +165,15 @@ class AwaitMember(ClusterStep):
         """Whether a sealed member only needs to be unsealed."""
         raise NotImplementedError
 
-    def failure(self, analysis: Analysis, member: str) -> RunFailed:
+    def failure(self, state: ClusterState, member: str) -> RunFailed:
         """Return the error to raise if the member neither leads nor follows in time."""
         raise NotImplementedError
+
+
+def _why_not_started(status: Status | None) -> str:
+    if status is None:
+        return "it has no pod"
+    return "it is sealed" if status.initialized else "it is empty"
 
 
 def leads_or_follows(analysis: Analysis, member: str) -> bool:
@@ -177,10 +197,10 @@ def uid_of(context: EngineContext, resource: Resource, cluster: ClusterRef, name
         return ""
 
 
-def delete(context: EngineContext, resource: Resource, cluster: ClusterRef, name: str, uid: str) -> None:
-    """Delete a Kubernetes object if it still has this `uid`, so that a replacement is never deleted."""
-    if not uid or uid_of(context, resource, cluster, name) != uid:
+def delete_claim(context: EngineContext, cluster: ClusterRef, name: str, uid: str) -> None:
+    """Delete a PVC if it still has this `uid`, so that a replacement is never deleted."""
+    if not uid or uid_of(context, PERSISTENT_VOLUME_CLAIMS, cluster, name) != uid:
         return
     context.check_lease()
     with contextlib.suppress(ApiNotFound):
-        context.kubernetes.delete(resource, cluster.namespace, name)
+        context.kubernetes.delete(PERSISTENT_VOLUME_CLAIMS, cluster.namespace, name)
