@@ -19,7 +19,8 @@ from hasteward.cli.render.hints import hint_lines
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Reversal
 from hasteward.domain.reading import Absent, Known, Reading, Unread
-from hasteward.domain.repair import RepairPlan, RepairRequest, Treatment
+from hasteward.domain.recreation import NotRecreated
+from hasteward.domain.repair import RECREATED, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Remediation
 from hasteward.pipelines.repair.decision import RepairDecision
 from hasteward.pipelines.repair.gates import decide
@@ -82,6 +83,10 @@ class Truth:
     autopilot: bool
     #: whether the StatefulSet has a volumeClaimTemplate
     claims: bool = True
+    #: whether the StatefulSet creates its pods in order
+    ordered: bool = False
+    #: whether a sealed server that is no voter says that it was removed, as Vault does
+    reports_removal: bool = False
 
     @property
     def voters(self) -> list[str]:
@@ -89,6 +94,11 @@ class Truth:
 
     def works(self, node: Node) -> bool:
         return node.voter and node.alive and not node.sealed and node.data
+
+    def awaited(self, node: Node) -> str:
+        """The first pod that is not ready and keeps this one from being recreated."""
+        before = self.nodes[: self.nodes.index(node)] if self.ordered else ()
+        return next((other.name for other in before if not other.alive or other.sealed or not other.data), "")
 
     def side(self, side: int) -> list[Node]:
         return [node for node in self.nodes if self.works(node) and node.side == side]
@@ -142,7 +152,15 @@ def truth_of(number: int) -> Truth:
     outside = ("elsewhere",) if dice.below(5) == 1 else ()
     autopilot = dice.below(5) != 1
     nodes = tuple(_harmed(node, dice.below(16)) for node in nodes)
-    return Truth(nodes, dead, outside, autopilot, claims=dice.below(10) != 1)
+    return Truth(
+        nodes,
+        dead,
+        outside,
+        autopilot,
+        claims=dice.below(10) != 1,
+        ordered=dice.below(3) == 1,
+        reports_removal=dice.below(2) == 1,
+    )
 
 
 def _harmed(node: Node, roll: int) -> Node:
@@ -179,6 +197,7 @@ def status(truth: Truth, node: Node) -> Status:
         leader_cluster_address=follows,
         committed=None if node.sealed or not node.data else node.applied,
         applied=None if node.sealed or not node.data else node.applied,
+        removed=truth.reports_removal and node.data and node.sealed and not node.voter,
     )
 
 
@@ -223,6 +242,8 @@ def evidence(truth: Truth, *, deep: bool = True) -> Evidence:
         member = MemberEvidence(
             node.name, number, Known(pod, "api"), unread, unread, Absent("it does not claim to lead")
         )
+        if awaited := truth.awaited(node):
+            member = replace(member, not_recreated=NotRecreated(f"{awaited} is not ready", awaited))
         if node.readable and (node.alive or deep):
             member = replace(member, volume=Known(Volume(100, 0 if node.harm == "full" else 90), "df"))
         if node.alive and node.readable:
@@ -305,6 +326,8 @@ def check(truth: Truth, request: RepairRequest) -> RepairPlan:
                 assert removed not in truth.outside, "who is heard of is never taken out as dead"
                 voters.discard(removed)
                 working.discard(removed)
+        deletions = [act for act in treatment.acts if act.kind in {StepKind.RESTART, StepKind.WIPE}]
+        assert all(act.args[RECREATED] == name for act in deletions), "core checks that the pod comes back"
         if StepKind.RESTART in kinds:
             assert name not in working, "who follows is not stopped"
         if StepKind.WIPE in kinds:
@@ -339,6 +362,7 @@ def check_survivor(truth: Truth, request: RepairRequest, treatment: Treatment) -
     assert captured == set(holders), "whoever holds anything is captured before the way back ends"
     usable = [node for node in truth.nodes if node.data and node.harm != "illegible"]
     assert survivor in usable
+    assert not status(truth, survivor).removed, "it could never be unsealed"
     assert all(node.harm not in {"unreadable", "deleted"} for node in usable), "a failed read is a hard stop"
     assert holders[survivor.name] == max(holders[node.name] for node in usable), "nobody usable holds more"
     assert kinds.count(StepKind.ALONE) == 1
@@ -412,6 +436,8 @@ def advised_repairs(truth: Truth, *, deep: bool) -> list[RepairRequest]:
                 treatments = planned(evidence(truth), request).treatments
                 assert treatments, f"it is refused, or does nothing: {text}"
                 assert "gives up" in hint or not any(one.target.gives_up for one in treatments), text
+                deleted = {act.args.get(RECREATED) for treatment in treatments for act in treatment.acts}
+                assert not any(truth.awaited(node) for node in truth.nodes if node.name in deleted), text
                 requests.append(request)
     return requests
 

@@ -6,8 +6,19 @@ from dataclasses import replace
 
 import pytest
 
-from hasteward import Forbidden, Known
-from hasteward_vault.analyse.leadership import Quorum, is_capturable, is_joining, is_peer, lacks_token, leads
+from hasteward import Absent, Forbidden, Known, NotRecreated
+from hasteward_vault.analyse.leadership import (
+    Quorum,
+    awaited_pod,
+    is_capturable,
+    is_held_back,
+    is_joining,
+    is_peer,
+    is_removed,
+    is_stranded,
+    lacks_token,
+    leads,
+)
 from hasteward_vault.evidence import EmptyStore, Illegible, MemberEvidence, RaftLog
 
 from tests.engines.vault.support.vault_evidence import FAILED, claimant, member, peer, pod, seen, server
@@ -87,3 +98,25 @@ def test_joining_is_told_from_a_lost_store_by_the_port_of_raft() -> None:
 def test_only_a_denial_is_blamed_on_the_token() -> None:
     assert lacks_token(seen(member(0, raft=Forbidden("permission denied")), member(1)))
     assert not lacks_token(seen(member(0, raft=FAILED)))
+
+
+def test_only_the_server_itself_says_that_it_was_removed() -> None:
+    members = (server(0, removed=True), server(0), member(0), None)
+
+    assert list(map(is_removed, members)) == [True, False, False, False]
+
+
+def test_a_member_is_stranded_if_it_has_a_volume_and_its_pod_waits_for_another() -> None:
+    waiting = NotRecreated("in order", "bao-0")
+    stranded = member(1, pod=Absent("no pod"), claim=Known("pv", "api"), not_recreated=waiting)
+    members = (
+        stranded,
+        replace(stranded, claim=Absent("no PVC")),
+        replace(stranded, pod=pod()),
+        replace(stranded, not_recreated=NotRecreated("scaled down")),
+        replace(stranded, not_recreated=None),
+    )
+
+    assert list(map(awaited_pod, members)) == ["bao-0", "bao-0", "bao-0", "", ""]
+    assert list(map(is_held_back, members)) == [True, True, False, False, False]
+    assert list(map(is_stranded, members)) == [True, False, False, False, False]

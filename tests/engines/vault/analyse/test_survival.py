@@ -147,3 +147,11 @@ def test_nobody_is_chosen_without_a_log_or_if_the_latest_is_of_a_removed_server(
 @pytest.mark.parametrize("questions", [(), (NO_LEADER, Question(Uncertainty.OTHER_CLUSTER, ""))])
 def test_logs_are_compared_only_if_a_leader_is_all_that_is_missing(questions: tuple[Question, ...]) -> None:
     assert survival(seen(survivor(0), empty(1), empty(2)), questions) is None
+
+
+def test_a_server_that_knows_of_its_removal_has_no_vote_although_the_log_lists_it() -> None:
+    removed = replace(survivor(1), status=server(1, sealed=True, removed=True).status)
+
+    found = left(survivor(0), removed, empty(2))
+
+    assert (found.lost, [candidate.name for candidate in found.fit]) == (True, ["bao-0"])
