@@ -72,12 +72,36 @@ def test_every_command_of_a_job_tells_what_it_did(cli: Any, there: tuple[str, ..
         "snapshots": 0,
         "settled": "",
         "healthy": True,
+        "unhealthy": [],
     }
     cli("backup", *there)
     cli("restore", *there, "--yes")
     assert read(file).facts["restored"] == ["box"]
     cli("prune", *store, "--dry-run")
     assert read(file).facts["kept"] >= 1
+
+
+def test_a_repair_tells_which_member_it_has_left_unhealthy(
+    cli: Any, there: tuple[str, ...], file: Path
+) -> None:
+    cli.machine.harm("stopped", "box-2")
+    cli.machine.harm("stopped", "box-3")
+
+    done = cli("repair", *there, "--leave=box-2")
+
+    facts = read(file).facts
+    assert (done.code, facts["treated"], facts["unhealthy"]) == (20, {"box-3": "restart"}, ["box-2"])
+
+
+def test_a_refusal_tells_that_it_needs_a_person_and_keeps_its_hint(
+    cli: Any, there: tuple[str, ...], file: Path
+) -> None:
+    cli.toy.trouble = Refused("it cannot tell", hint="choose", code="gate.undeterminable")
+    cli.toy.trouble.needs_person = True
+
+    cli("backup", *there)
+
+    assert (read(file).facts, read(file).hint) == ({"needsPerson": True}, "choose")
 
 
 @pytest.mark.no_cover  # a signal handler that raises inside the tracer leaves its lock held

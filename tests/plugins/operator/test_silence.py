@@ -228,6 +228,12 @@ def exclude_and_clean_up(site: FastOperator) -> None:
     site.annotate(exclude=None, policy=None)
 
 
+def exclude_and_delete(site: FastOperator) -> None:
+    site.annotate(exclude="true")
+    site.wait(1)
+    site.api.remove(BOXES, CLUSTER.namespace, CLUSTER.name)
+
+
 ALL = {**POLICY[TaskKind.COPY], **POLICY[TaskKind.VERIFY], **POLICY[TaskKind.PRUNE], **POLICY[TaskKind.CHECK]}
 ON_PURPOSE: dict[str, Callable[[FastOperator], object]] = {
     "exclude": lambda site: site.annotate(exclude="true", policy=None),
@@ -236,7 +242,7 @@ ON_PURPOSE: dict[str, Callable[[FastOperator], object]] = {
     "suspend-the-policy": lambda site: site.policy(**ALL, suspend=True),
     "disable": lambda site: site.annotate(mode="disabled"),
     "hibernate": hibernate,
-    "delete": lambda site: site.api.remove(BOXES, CLUSTER.namespace, CLUSTER.name),
+    "exclude-and-delete": exclude_and_delete,
 }
 
 

@@ -18,9 +18,9 @@ from hasteward.domain.units import counted, size
 from hasteward.scheduling.attention import DAMAGED
 from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 from hasteward_commands.triage.request import TriageData
-from hasteward_operator.health.attempts import has_succeeded
 from hasteward_operator.policies.records import LAST_SUCCESS_ANNOTATIONS
 from hasteward_operator.policies.rules import PREFIX, ClusterPolicy
+from hasteward_operator.repairs.attempts import has_succeeded
 
 #: the annotation with the last backups of a cluster
 RECENT = "recent-backups"

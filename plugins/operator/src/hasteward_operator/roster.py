@@ -151,7 +151,8 @@ class Roster:
 
         Operators for different namespaces may share a policy, so each keeps the entries of the others.
         """
-        protected = [cluster for cluster in protected_by(policy) if not self._is_ours(cluster)]
+        listed = protected_by(policy) if self._namespace else ()
+        protected = [cluster for cluster in listed if not self._is_ours(cluster)]
         protected += [cluster for cluster, policy_name in self._policy_names.items() if policy_name == name]
         missing = [entry for entry in missing_of(policy) if not self._is_ours(entry.cluster)]
         missing += [entry for entry in self.missing.values() if entry.policy == name]

@@ -12,10 +12,10 @@ from hasteward.plugins import Plugins
 from hasteward.ports.discovery import FoundCluster
 from hasteward.scheduling.tasks import Purpose, Task, TaskKind
 from hasteward_commands.restore.command import AT, BEFORE
-from hasteward_operator.health.attempts import Attempt
 from hasteward_operator.policies.kinds import location_of
 from hasteward_operator.policies.records import cluster_records
 from hasteward_operator.policies.rules import ClusterPolicy
+from hasteward_operator.repairs.attempts import Attempt
 
 #: the command of each native task, and the name of its setting --method
 _NATIVE = {TaskKind.NATIVE: ("backup", "method"), TaskKind.NATIVE_VERIFY: ("verify", "verify_method")}

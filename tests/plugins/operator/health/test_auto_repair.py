@@ -15,10 +15,10 @@ from hasteward.domain.errors import ExitCode
 from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
 from hasteward.scheduling.tasks import Outcome
 from hasteward_commands.triage.request import TriageData, triage_data
-from hasteward_operator.health.attempts import CLUSTER, UNNAMED, Attempt, Tallies, tallies_after
 from hasteward_operator.health.auto_repair import AutoRepairDecision, current_tallies, decide_repair
-from hasteward_operator.health.refusals import Refusal
 from hasteward_operator.health.triage_history import Observation, TriageHistory
+from hasteward_operator.repairs.attempts import CLUSTER, UNNAMED, Attempt, Tallies, tallies_after
+from hasteward_operator.repairs.refusals import Refusal
 
 NOW = datetime(2026, 3, 1, 2, tzinfo=UTC)
 MINUTE = timedelta(minutes=1)

@@ -22,9 +22,9 @@ from datetime import datetime, timedelta
 from hasteward.domain.report import Authority, Health, Remediation
 from hasteward.pipelines.repair.decision import GateRefusal, GateRule
 from hasteward.scheduling.promise import utc_minute
-from hasteward_operator.health.attempts import CLUSTER, UNNAMED, Attempt, Tallies, Tally
-from hasteward_operator.health.refusals import CHOICES, Refusal
 from hasteward_operator.health.triage_history import PRELIMINARY, Observation, TriageHistory
+from hasteward_operator.repairs.attempts import CLUSTER, UNNAMED, Attempt, Tallies, Tally
+from hasteward_operator.repairs.refusals import CHOICES, Refusal
 
 #: a member must be unhealthy in this many consecutive triages, and for this time
 _MIN_TRIAGES = 3

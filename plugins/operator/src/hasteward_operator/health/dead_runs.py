@@ -25,9 +25,9 @@ from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 from hasteward.scheduling.timers import Timers
 from hasteward_commands.status.leftovers import DeadRuns, has_traces
 from hasteward_operator.clusters import ManagedCluster
-from hasteward_operator.health.refusals import has_given_way
 from hasteward_operator.policies.rules import PREFIX, Mode
 from hasteward_operator.publishing.announcer import Announcer
+from hasteward_operator.repairs.refusals import has_given_way
 from hasteward_operator.schedules.timetable import repair_task
 
 _POLL_INTERVAL = timedelta(seconds=5)

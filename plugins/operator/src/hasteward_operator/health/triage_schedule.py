@@ -18,7 +18,14 @@ from hasteward.scheduling.timers import Timers
 from hasteward_commands.status.point_in_time import wanted_by
 from hasteward_commands.triage.request import TriageData
 from hasteward_operator.clusters import ManagedCluster
-from hasteward_operator.health.attempts import (
+from hasteward_operator.health.auto_repair import current_tallies, decide_repair
+from hasteward_operator.health.dead_runs import DeadRunWatch, is_repair_queued
+from hasteward_operator.health.triage_history import Observation, TriageHistory
+from hasteward_operator.health.triage_pool import FinishedTriage, TriagePool
+from hasteward_operator.policies.records import triage_due
+from hasteward_operator.policies.rules import ClusterPolicy, Mode
+from hasteward_operator.publishing.announcer import Announcer
+from hasteward_operator.repairs.attempts import (
     CLUSTER,
     UNNAMED,
     Attempt,
@@ -26,14 +33,7 @@ from hasteward_operator.health.attempts import (
     healed_members,
     tallies_after,
 )
-from hasteward_operator.health.auto_repair import current_tallies, decide_repair
-from hasteward_operator.health.dead_runs import DeadRunWatch, is_repair_queued
-from hasteward_operator.health.refusals import has_given_way
-from hasteward_operator.health.triage_history import Observation, TriageHistory
-from hasteward_operator.health.triage_pool import FinishedTriage, TriagePool
-from hasteward_operator.policies.records import triage_due
-from hasteward_operator.policies.rules import ClusterPolicy, Mode
-from hasteward_operator.publishing.announcer import Announcer
+from hasteward_operator.repairs.refusals import has_given_way
 from hasteward_operator.schedules.timetable import repair_task
 
 

@@ -18,13 +18,13 @@ from hasteward_commands.status.leftovers import DeadRuns
 from hasteward_commands.status.point_in_time import RecoveryCheck, recovery_of_listed, wanted_by
 from hasteward_commands.triage.state import TriageState, state_and_reason
 from hasteward_operator.clusters import ManagedCluster
-from hasteward_operator.health.refusals import Refusal
 from hasteward_operator.outcomes import (
     EventText,
     triage_report,
 )
 from hasteward_operator.policies import refused_repairs
 from hasteward_operator.publishing.writer import Writer
+from hasteward_operator.repairs.refusals import Refusal
 from hasteward_operator.task_commands import TaskCommands
 
 _TRIAGE_EVENTS = {

@@ -16,8 +16,6 @@ from hasteward.scheduling.promise import PromiseRecord
 from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.tasks import Outcome, Purpose, Subject, Task, TaskKind
 from hasteward_operator.clusters import ManagedCluster
-from hasteward_operator.health.attempts import has_succeeded
-from hasteward_operator.health.refusals import has_given_way
 from hasteward_operator.outcomes import (
     DAYS,
     RECENT,
@@ -36,6 +34,8 @@ from hasteward_operator.policies.records import (
 )
 from hasteward_operator.publishing.messenger import Messenger
 from hasteward_operator.publishing.writer import Writer
+from hasteward_operator.repairs.attempts import has_succeeded
+from hasteward_operator.repairs.refusals import has_given_way
 from hasteward_operator.task_commands import TaskCommands
 
 

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 
 from hasteward.scheduling.backoff import backoff
 from hasteward.scheduling.tasks import Outcome
-from hasteward_operator.health.refusals import Refusal, concerns_cluster, has_given_way, refusal_of
+from hasteward_operator.repairs.refusals import Refusal, concerns_cluster, has_given_way, refusal_of
 
 #: stands for a member in the repairs that have none: of an outage, or to finish another repair
 CLUSTER = ""

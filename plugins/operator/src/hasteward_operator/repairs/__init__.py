@@ -1,0 +1,1 @@
+"""What repairs have achieved, and why they were refused. Pure."""
