@@ -9,8 +9,10 @@ from typing import Any
 
 import pytest
 
-from hasteward import PODS, Refused, RepairRequest, testing
+from hasteward import Refused, RepairRequest, testing
 from hasteward.testing.conformance.heal import HealConformance
+from hasteward_galera.heal.client import ClusterClient
+from hasteward_galera.heal.gate import Gate
 from hasteward_galera.resources import MARIADBS, POD_NAME_LABEL
 
 from tests.engines.galera.support.galera_heal import SERVICE, Ticking, WithADump
@@ -107,8 +109,7 @@ def test_a_primary_that_is_ready_already_is_kept() -> None:
     truth = SlowProbes(primary="db-0", ticks_to_probe=0)
     world = outage(truth)
     assert kill_when(world, lambda _call: bool(truth.main))
-    truth.api.remove(PODS, "db", "db-0")  # its replacement has no gate
-    truth.tick()
+    Gate(ClusterClient(CLUSTER)).lift(world.context())  # somebody starts the others by hand
 
     assert world.repair(ENGINE, RepairRequest()).well
 
@@ -170,9 +171,7 @@ def test_a_resumed_repair_sends_no_client_to_one_side_of_a_split() -> None:
     truth = SlowProbes(primary="db-0", ticks_to_probe=10_000)
     world = outage(truth)
     assert kill_when(world, lambda call: call == "get services")
-    for name in ("db-0", "db-2"):
-        truth.api.remove(PODS, "db", name)  # their replacements have no gate
-    truth.tick()
+    Gate(ClusterClient(CLUSTER)).lift(world.context())
     truth.among("db-0", "db-2")
     truth.among("db-1")
 

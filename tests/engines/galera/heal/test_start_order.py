@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
-from hasteward import Overtaken, RepairRequest, testing
+from hasteward import PODS, Overtaken, RepairRequest, testing
 from hasteward.pipelines.repair import run as operation
 from hasteward_galera.facts.volumes import BOOTSTRAP_FILE
 from hasteward_galera.resources import MARIADBS
@@ -72,6 +72,24 @@ def test_the_others_start_only_when_dns_knows_the_first_member_which_serves_mean
 
     assert world.repair(ENGINE, RepairRequest()).well
     assert (truth.too_early, reached, world.reporter.warnings()) == ([], ["db-1"], [])
+
+
+@pytest.mark.parametrize("deleted", ["db-0", "db-1"])
+def test_a_pod_that_is_deleted_while_the_first_member_starts_keeps_its_turn(deleted: str) -> None:
+    truth = Watched(damaged={"db-1"})
+    world = outage(truth)
+
+    def delete() -> None:
+        truth.api.remove(PODS, "db", deleted)
+        truth.tick()
+        truth.damaged = set()
+        if deleted != "db-1":
+            truth._start("db-1")
+
+    at(world, "accepts writes in a Primary component", delete)
+
+    assert world.repair(ENGINE, RepairRequest()).well
+    assert truth.too_early == []
 
 
 def test_a_resumed_repair_keeps_the_order() -> None:

@@ -34,6 +34,7 @@ from hasteward_galera.analyse import (
     joining_positions,
 )
 from hasteward_galera.analyse.components import is_serving
+from hasteward_galera.analyse.fence_release import is_down
 from hasteward_galera.capture import StoppedMember, save_datadir
 from hasteward_galera.collect.triage import collect
 from hasteward_galera.evidence import Evidence, Position
@@ -52,8 +53,9 @@ from hasteward_galera.heal.fence import (
 )
 from hasteward_galera.heal.gate import Gate
 from hasteward_galera.heal.isolation import ClusterStep
+from hasteward_galera.heal.joining import Rejoin
 from hasteward_galera.heal.members import read_now, recorded_position, why_not_started
-from hasteward_galera.heal.operator_pass import let_pass_end
+from hasteward_galera.heal.operator_pass import HarmlessPass, let_pass_end, running_pass
 from hasteward_galera.heal.polling import POLL_SECONDS, poll_until_done
 from hasteward_galera.heal.primary_service import RouteClients
 from hasteward_galera.heal.query_rejection import Reject
@@ -309,6 +311,22 @@ def why_down(context: EngineContext, client: ClusterClient) -> str:
     return "" if analysis.verdict.components else "no server is Primary any more"
 
 
+def await_first(context: EngineContext, client: ClusterClient, name: str) -> str:
+    """Wait until the bootstrap member serves. Return why it does not after the timeout, or ""."""
+
+    def why_waiting() -> str:
+        evidence = read_now(context, client.cluster)
+        member = evidence.member(name)
+        if member is not None and member.gated and is_down(evidence):  # somebody has deleted its pod
+            Gate(client).admit_first(context, name)
+        return why_not_started(evidence, name)
+
+    pod = pod_of(client.cluster, name)
+    return poll_until_done(
+        context, why_waiting, context.tuning.heal_seconds, what=f"{name} to serve", pod=pod
+    )
+
+
 class AwaitBootstrap(ClusterStep):
     """Waits until the bootstrap member serves."""
 
@@ -318,13 +336,7 @@ class AwaitBootstrap(ClusterStep):
         On a timeout the original run fails. A resumed run only warns, so that a new start can be planned.
         """
         del memo
-        why = poll_until_done(
-            context,
-            lambda: why_not_started(read_now(context, self.client.cluster), act.member),
-            context.tuning.heal_seconds,
-            what=f"{act.member} to serve",
-            pod=pod_of(self.client.cluster, act.member),
-        )
+        why = await_first(context, self.client, act.member)
         if not why:
             return
         text = f"{act.member} has not started the cluster after {context.tuning.heal_seconds:.0f} s: {why}"
@@ -378,6 +390,11 @@ class TidyAll(OfflineStep):
         No server reads the saved copies, so they can be removed even if the pod starts meanwhile.
         """
         let_pass_end(context, self.client, record)
+        if running_pass(record) is HarmlessPass.AGREES:  # it restarts members that take over 10 s to join
+            for entry in begun_entries(record, StepKind.REJOIN):
+                body = self.client.pod(context, entry.act.member)
+                if body is None or parse_pod(body).scheduled:
+                    Rejoin(self.client).do(context, entry.act, record, entry.memo)
         RemoveBootstrapFiles(self.client).do(context, act, record, memo)
         for member in read_now(context, self.client.cluster).members:
             if not isinstance(member.pod, Known) or member.pod.value.scheduled:

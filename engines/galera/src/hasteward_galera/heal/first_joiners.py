@@ -17,12 +17,13 @@ from hasteward_galera.heal.bootstrap import (
     PrepareFiles,
     RemoveBootstrapFiles,
     Start,
+    await_first,
     why_down,
 )
 from hasteward_galera.heal.fence import Fence, begun_entries
 from hasteward_galera.heal.gate import Gate
 from hasteward_galera.heal.joining import Rejoin
-from hasteward_galera.heal.members import read_now, recorded_position, why_not_started
+from hasteward_galera.heal.members import read_now, recorded_position
 from hasteward_galera.heal.polling import poll_until_done
 from hasteward_galera.heal.primary_service import RouteClients
 from hasteward_galera.heal.start_order import admit_joiners
@@ -97,14 +98,7 @@ class JoinFirst(OfflineStep):
             PrepareFiles(client, self.cleanup).write(context, step, record, positions.get(step.member))
         (start,) = begun_entries(record, StepKind.START)
         Start(client).do(context, start.act, record, Start(client).prepare(context, start.act, record))
-        why = poll_until_done(
-            context,
-            lambda: why_not_started(read_now(context, client.cluster), first),
-            context.tuning.heal_seconds,
-            what=f"{first} to serve",
-            pod=pod_of(client.cluster, first),
-        )
-        if why:
+        if why := await_first(context, client, first):
             raise self._given_up(record, why)
         for route in begun_entries(record, StepKind.ROUTE):
             RouteClients(client).do(context, route.act, record, route.memo)

@@ -74,16 +74,20 @@ class Gate:
         """Let only this member start. The others keep their gated pods until `lift`.
 
         Its pod is recreated from the template without the gate. If the gate were only removed from the pod,
-        the operator would take that for outdated, and restart it.
+        the operator would take that for outdated, and restart it. The template then gets the gate back,
+        because a running recovery of the operator deletes pods that do not start.
         """
-        if self.is_set(context):
-            self._await_replacements(context, _CREATION_SECONDS)
+        if self.client.server_uid(context, member):
+            return
+        self._await_replacements(context, _CREATION_SECONDS)
         self.client.change_set(context, lambda body: _template_patch(body, wanted=False))
 
         def its_gated_pod(context: EngineContext) -> list[Json]:
             return [pod for pod in self.waiting(context) if name_of(pod) == member]
 
         self._delete_all(context, its_gated_pod, "a pod still has the scheduling gate")
+        self._await_replacements(context, _CREATION_SECONDS)
+        self.set(context)
 
     def stop_servers(self, context: EngineContext) -> None:
         """Delete the pods that can run a server, all at once, and wait until they are gone."""
