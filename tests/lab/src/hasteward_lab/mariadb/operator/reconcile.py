@@ -16,7 +16,6 @@ from hasteward_lab.api.resources import (
     PODS,
     SECRETS,
     SERVICES,
-    SLICES,
     STATEFUL_SETS,
 )
 from hasteward_lab.kubelet.status import is_ready
@@ -121,25 +120,6 @@ class Pass:
             desk.ensure(SERVICES, body)
             if body["metadata"]["name"] == f"{name}-primary":
                 self._set_service_selector(f"{name}-primary", body["spec"]["selector"])
-        self._list_secondaries(primary)
-
-    def _list_secondaries(self, primary: int) -> None:
-        """Write the EndpointSlice of the secondary Service. It has no selector, so nobody else does that."""
-        desk, names = self._desk, self._desk.names
-        name = f"{names.cluster}-secondary"
-        members = set(names.pods(int((desk.mariadb() or {})["spec"]["replicas"]))) - {names.pod(primary)}
-        endpoints = [
-            {
-                "addresses": [pod["status"]["podIP"]],
-                "conditions": {"ready": is_ready(pod)},
-                "targetRef": {"kind": "Pod", "name": pod["metadata"]["name"], "uid": pod["metadata"]["uid"]},
-            }
-            for pod in desk.store.listing(PODS, names.namespace)
-            if pod["metadata"]["name"] in members and pod.get("status", {}).get("podIP")
-        ]
-        meta = {"name": name, "namespace": names.namespace, "labels": {"kubernetes.io/service-name": name}}
-        desk.ensure(SLICES, {"metadata": meta, "addressType": "IPv4", "endpoints": endpoints})
-        desk.store.modify(SLICES, names.namespace, name, lambda item: item.update(endpoints=endpoints))
 
     def _set_config(self, config_map: str, files: Object) -> None:
         def change(item: Object) -> None:

@@ -74,7 +74,11 @@ class Status:
         except ValueError:
             return
         endpoints = [
-            {"addresses": [pod["status"]["podIP"]], "conditions": {"ready": is_ready(pod)}}
+            {
+                "addresses": [pod["status"]["podIP"]],
+                "conditions": {"ready": is_ready(pod)},
+                "targetRef": {"kind": "Pod", "name": pod["metadata"]["name"], "uid": pod["metadata"]["uid"]},
+            }
             for pod in pods
             if ordinal(pod["metadata"]["name"]) != primary and pod.get("status", {}).get("podIP")
         ]
