@@ -263,4 +263,4 @@ def test_an_empty_member_joins_the_leader_by_its_name(
     evidence = seen(leader, server(1, initialized=False))
     analysis = replace(analyse(evidence), leader="bao-0")
 
-    assert start_remedy(CLUSTER, evidence, analysis, "bao-1").endswith(f"bao operator raft join {address}")
+    assert start_remedy(CLUSTER, evidence, analysis, "bao-1").endswith(f" {address}")

@@ -130,8 +130,8 @@ class DamagedWorld(World):
 
     def _join(self, command: str) -> None:
         leader = next(server.name for server in self.servers.values() if server.active)
-        assert command.endswith(f" join https://{leader}:8200")
-        self.servers[shlex.split(command)[3]].initialized = True
+        assert command.endswith(f" https://{leader}:8200")
+        self.servers[shlex.split(command)[2]].initialized = True
 
     def _create_out_of_turn(self, command: str) -> None:
         words = shlex.split(command)

@@ -8,7 +8,7 @@ import shlex
 from hasteward import Absent, ClusterRef, Hint, Known, kubectl
 from hasteward_vault.analyse import Analysis
 from hasteward_vault.analyse.leadership import awaited_pod, is_held_back, is_removed, is_stranded, status_of
-from hasteward_vault.diagnose.advice import cli_command, is_full, needs_keys
+from hasteward_vault.diagnose.advice import cli_command, cli_name, is_full, needs_keys
 from hasteward_vault.evidence import Evidence, MemberEvidence, Status
 from hasteward_vault.facts.answers import host_of
 
@@ -38,7 +38,14 @@ def join_command(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, na
     leader = status_of(evidence.member(analysis.leader))
     if leader is None or not leader.leader_address:
         return ""
-    return cli_command(cluster, evidence, name, f"operator raft join {shlex.quote(_join_address(leader))}")
+    address = _join_address(leader)
+    if not address.startswith("https:"):
+        return cli_command(cluster, evidence, name, f"operator raft join {shlex.quote(address)}")
+    # The server checks the leader's certificate without regard to the CA that its environment names.
+    join = f"{cli_name(evidence)} operator raft join"
+    script = f'ca=${{BAO_CACERT:-$VAULT_CACERT}}; {join} "-leader-ca-cert=${{ca:+@$ca}}" "$0"'
+    where = f"-n {cluster.namespace} -c {evidence.stateful_set.container}"
+    return kubectl(f"exec {name} {where} -- sh -c {shlex.quote(script)} {shlex.quote(address)}")
 
 
 def _join_address(leader: Status) -> str:
