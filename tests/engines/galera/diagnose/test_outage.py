@@ -344,4 +344,4 @@ def test_nobody_is_told_to_resume_an_operator_that_would_overwrite_a_branch(stag
     report = stage.triage(deep=True)
 
     assert found(report, "galera-suspended").remedy == REPAIR
-    assert {one.remedy for one in report.diagnoses} == {REPAIR}
+    assert {one.remedy for one in report.diagnoses} == {REPAIR, "kubectl describe statefulset db -n db"}

@@ -213,7 +213,8 @@ def test_the_error_of_a_replica_that_its_probe_has_killed_comes_from_the_operato
 
     member = report.assessments[2]
     assert (report.authority, member.health, member.details["errors"]) == ("undeterminable", health, errors)
-    assert ("db-2 may have transactions" in report.diagnoses[0].remedy) is bool(errors)
+    has_pod = changes.get("pod", True)  # otherwise the finding is about the missing pod
+    assert ("db-2 may have transactions" in report.diagnoses[0].remedy) is bool(errors and has_pod)
     assert "alice" not in repr(report)
 
 
