@@ -48,7 +48,7 @@ def test_a_refusal_that_needs_a_person_shows_everywhere_until_the_member_is_heal
     assert site.started(TaskKind.REPAIR) == ["12:06"]
     assert not [text for text in site.events("NotRepairedYet") if "next one" in text]
     assert site.events("RepairNeedsDecision") == [
-        f"RepairNeedsDecision: the automatic repair is refused: it is full; hint: enlarge it [{DRY_RUN}]"
+        f"RepairNeedsDecision: the automatic repair is refused: it is full [{DRY_RUN}]"
     ]
     first = site.status().reasons[0]
     assert (first.code, first.hint, first.next) == ("repair.refused", "enlarge it", DRY_RUN)

@@ -91,7 +91,7 @@ def _event_for_reason(reason: Reason) -> EventText:
     if reason.code in _EVENTS_BY_CODE:
         return EventText(
             _EVENTS_BY_CODE[reason.code],
-            with_hint(reason.text, reason.hint) + suggested_command,
+            reason.text + suggested_command,
             warning=True,
         )
     # A scheduled task that has not succeeded in time gets a name such as "BackupOverdue".

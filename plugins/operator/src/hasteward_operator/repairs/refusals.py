@@ -41,8 +41,10 @@ _PASSING_CODES = _GAVE_WAY | {
     "plan.unknown_member",
     "plan.volume_in_use",
 }
-#: An annotation, and each later task, holds the refusal.
-_MAX_TEXT = 1000
+#: An Event has 1024 characters, and must have room for its command.
+_MAX_TEXT = 750
+#: An annotation, and each later task, holds the hint.
+_MAX_HINT = 1500
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +63,7 @@ def refusal_of(outcome: Outcome) -> Refusal | None:
     if may_pass and not outcome.facts.get("needsPerson"):
         return None
     # A command that is cut off could be another command.
-    hint = outcome.hint if len(outcome.hint) <= _MAX_TEXT and not outcome.hint.endswith("…") else ""
+    hint = outcome.hint if len(outcome.hint) <= _MAX_HINT and not outcome.hint.endswith("…") else ""
     return Refusal(outcome.message[:_MAX_TEXT] or outcome.error, hint)
 
 
