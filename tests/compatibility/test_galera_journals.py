@@ -35,7 +35,7 @@ class _Addressed(EngineConformance):
 
 @pytest.mark.parametrize("undo_first", [False, True])
 @pytest.mark.parametrize(
-    "release", [pytest.param("4866807c", marks=pytest.mark.long), "985aa077", "a798272d"]
+    "release", [pytest.param("4866807c", marks=pytest.mark.long), "985aa077", "a798272d", "4a3ececa"]
 )
 def test_it_is_finished_or_undone_and_no_row_is_lost(release: str, undo_first: bool) -> None:
     packed = (Path(__file__).parent / release / "galera-journals.jsonl.xz").read_bytes()

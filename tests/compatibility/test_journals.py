@@ -41,6 +41,8 @@ FILES = [
     ("vault", "985aa077/vault-journals"),
     ("cnpg", "a798272d/cnpg-journals"),
     ("vault", "a798272d/vault-journals"),
+    ("cnpg", "4a3ececa/cnpg-journals"),
+    ("vault", "4a3ececa/vault-journals"),
 ]
 
 
