@@ -69,7 +69,7 @@ WRITTEN = {
     "last-triage-result": "`healthy`, `changing`, `unhealthy`, `split-brain` or `unknown`.",
     "last-triage-reason": "Why the cluster is not healthy.",
     "interrupted-repair": "The run ID of an interrupted repair, and why its fence must stay.",
-    "repair-refused": "Why an automatic repair needs a person, and on further lines what to do.",
+    "refused-repair": "Why an automatic repair needs a person, and on further lines what to do.",
     "abandoned-scratch": "The scratch clusters that killed runs have left.",
     "last-triage-report": "JSON: the last triage report, if the cluster is unhealthy. At most 32 KiB.",
     "last-repair": "The last repair.",

@@ -7,7 +7,7 @@ from hasteward.scheduling.evidence import Fact, RefusedRepair
 from hasteward_operator.policies.rules import ClusterPolicy, Mode
 
 #: Its first line is the refusal, and the others are the hint.
-ANNOTATION = "repair-refused"
+ANNOTATION = "refused-repair"
 
 
 def annotation_of(text: str, hint: str) -> str:

@@ -225,7 +225,6 @@ class Announcer:
         for cluster, text in sorted(policy_problems - self._policy_problems, key=str):
             self.writer.cluster_event(managed[cluster], EventText("PolicyProblem", text, warning=True))
         for text in sorted(set(problems) - self._problems):
-            #: The operator has a problem that concerns no single cluster.
             self.writer.problem(text)
         self._policy_problems = policy_problems
         self._problems = set(problems)

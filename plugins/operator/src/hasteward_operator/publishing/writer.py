@@ -75,6 +75,7 @@ class Writer:
 
     def problem(self, text: str) -> None:
         """Log a problem that is not about a single cluster."""
+        #: The operator has a problem that concerns no single cluster.
         self._reporter.emit(Warned("operator.problem", text))
 
     def cluster_event(self, managed: ManagedCluster, event: EventText) -> None:
