@@ -53,6 +53,7 @@ class Writer:
         changed = self._outbox.flush(now, proceed)
         for purpose, subject in changed:
             if failure := self._outbox.failures.get((purpose, subject)):
+                #: The operator has a problem of its own, such as a write that fails.
                 self.problem(f"{subject}: {failure.message}")
         return [subject for purpose, subject in changed if purpose == "status"]
 
@@ -75,7 +76,6 @@ class Writer:
 
     def problem(self, text: str) -> None:
         """Log a problem that is not about a single cluster."""
-        #: The operator has a problem that concerns no single cluster.
         self._reporter.emit(Warned("operator.problem", text))
 
     def cluster_event(self, managed: ManagedCluster, event: EventText) -> None:
