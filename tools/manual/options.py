@@ -232,6 +232,8 @@ hasteward finds the API server and the credentials as `kubectl` does. It tries `
 `KUBECONFIG`, `~/.kube/config`, and finally the pod's service account.
 If several files set the current context or define the same name, the first file wins.
 `as`, `as-groups`, `proxy-url`, token files, credential plugins and the OIDC `auth-provider` are supported.
+A credential plugin can print a login address or ask for a code, whatever the output format.
+It reads standard input only if that is a terminal.
 If a token expires during a run, hasteward renews it after the 401, and repeats that request once.
 
 An exec that is silent for 10 seconds is pinged, so that a load balancer does not cut it as idle.
