@@ -225,6 +225,27 @@ def test_the_engine_is_found_if_all_lists_were_read_and_one_has_the_cluster(
     assert refusal or "db/box (toy): healthy" in done.out
 
 
+def test_a_failed_login_is_reported_as_such_and_tried_once(
+    cli: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    del cli  # it isolates the environment
+    calls, kubeconfig = tmp_path / "calls", tmp_path / "kubeconfig"
+    script = f"echo call >>{calls}; echo wrong code >&2; exit 1"
+    plugin = {"apiVersion": "client.authentication.k8s.io/v1beta1", "command": "sh", "args": ["-c", script]}
+    body = {
+        "current-context": "db",
+        "contexts": [{"name": "db", "context": {"cluster": "db", "user": "db"}}],
+        "clusters": [{"name": "db", "cluster": {"server": "https://127.0.0.1:1"}}],
+        "users": [{"name": "db", "user": {"exec": plugin}}],
+    }
+    kubeconfig.write_text(json.dumps(body))
+
+    code = main(["triage", "-c", "box", "-n", "db", "--kubeconfig", str(kubeconfig)])
+
+    assert (code, calls.read_text()) == (4, "call\n")
+    assert "error: the credential plugin sh" in capsys.readouterr().err
+
+
 def test_a_mistyped_name_is_answered_with_the_clusters_of_the_namespace(cli: Any) -> None:
     cli.toy.clusters = Known((FoundCluster(BOX),), "a list")
 

@@ -350,6 +350,8 @@ def _discover_engine(inputs: Inputs) -> str:
 
     require_client()  # or the error would ask for --engine, which cannot help
     run = inputs.execution
+    # The first use logs in. If that fails, --engine cannot help, and each engine would ask the user again.
+    _ = run.kubernetes(inputs.access).list
     name = inputs.settings.text(NAME.name)
     engines = [
         engine
