@@ -168,8 +168,11 @@ def test_the_status_follows_the_pods_and_keeps_every_address_that_answers() -> N
     }
 
 
+@pytest.mark.parametrize("before_the_clone", [False, True])
 @pytest.mark.parametrize("state", ["stuck", "stuck, no room"])
-def test_a_clone_gives_way_if_commits_wait_for_a_standby_whose_pod_is_deleted(state: str) -> None:
+def test_a_clone_gives_way_if_commits_wait_for_a_standby_whose_pod_is_deleted(
+    state: str, before_the_clone: bool
+) -> None:
     truth, world = make(state)
     api = world.kubernetes
     program = api.program
@@ -186,10 +189,13 @@ def test_a_clone_gives_way_if_commits_wait_for_a_standby_whose_pod_is_deleted(st
         return result
 
     def evict(call: str) -> None:
+        has_pod = {name for title, _, name in api.objects if title == PODS.title}
+        if before_the_clone and "pg-2" in has_pod and "pg-3" not in has_pod and not beats:
+            api.remove(PODS, "db", "pg-2")
         if beats and call == "exec.receive":
             beats.append(call)
             world.clock.sleep(3)
-            if len(beats) == 5:
+            if len(beats) == 5 and not before_the_clone:
                 api.remove(PODS, "db", "pg-2")
 
     api.program = run

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from hasteward import (
     PODS,
@@ -83,6 +83,8 @@ class ClusterClient:
     """Reads and changes one cluster."""
 
     cluster: ClusterRef
+    #: the members that this run has seen with a pod and without a fence while the operator was paused
+    seen_running: set[str] = field(default_factory=set, init=False, compare=False)
 
     def refused(self, code: str, text: str) -> Refused:
         """Return the error that stops a repair because the cluster is no longer as the plan found it."""

@@ -36,9 +36,12 @@ def update_paused_status(context: EngineContext, client: ClusterClient, *, leavi
     changes: list[Json] = []
 
     def make_patch(body: Json) -> Json | None:
-        if not parse_cluster(body).reconciliation_off:
+        facts = parse_cluster(body)
+        if not facts.reconciliation_off:
             return None
-        status = status_changes(body, member_pods(context, client.cluster), leaving)
+        pods = member_pods(context, client.cluster)
+        client.seen_running.update(name for name in pods if not facts.is_fenced(name))
+        status = status_changes(body, pods, leaving)
         changes.append(status)
         return {"status": status} if status else None
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from hasteward import EngineContext, HastewardError, Record, RunFailed, Suggestion, short
 from hasteward_cnpg.collect.clusters import member_pods
@@ -60,8 +60,6 @@ class PrimaryWatch:
     client: ClusterClient
     record: Record
     next_check: float = float("-inf")
-    #: the members that have had a pod during this step
-    seen: set[str] = field(default_factory=set)
 
     def check(self) -> None:
         """Keep the status current, and raise PrimaryLost or CommitsWait if clients need the operator.
@@ -82,11 +80,10 @@ class PrimaryWatch:
         self.next_check = clock.monotonic() + _CHECK_SECONDS
 
     def _require_standbys(self) -> None:
-        """Raise CommitsWait if commits lack a standby whose pod went away, and the operator can help."""
+        """Raise CommitsWait if commits lack a standby whose pod went during the pause, and can return."""
         cluster = self.client.cluster
-        with_pod = set(member_pods(self.context, cluster))
-        self.seen |= with_pod
-        lost = sorted(filter(self._returns_if_step_ends, self.seen - with_pod))
+        gone = self.client.seen_running.difference(member_pods(self.context, cluster))
+        lost = sorted(filter(self._returns_if_step_ends, gone))
         if not lost:
             return
         facts = read_cluster(self.context, cluster)
