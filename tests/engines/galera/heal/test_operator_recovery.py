@@ -12,6 +12,7 @@ from hasteward.testing.conformance.heal import HealConformance
 from hasteward_commands.repair.wording import repair_sentences
 from hasteward_galera.facts import shell
 
+from tests.engines.galera.heal.test_fence import at
 from tests.engines.galera.support import galera_heal, galera_start
 from tests.engines.galera.support.galera_heal import SHOP, WithADump
 from tests.engines.galera.support.galera_kit import OTHER, Stage, U, grastate, ids, node
@@ -150,6 +151,27 @@ def test_without_evidence_the_fence_comes_first_and_an_agreed_choice_starts_at_o
     assert world.approval.plans[0].steps[0].text == "suspend the MariaDB"
     assert (result.well, truth.rows, truth.timed_out) == (True, ALL_ROWS, False)
     assert (volume_reads(truth), advised_commands(world)) == (3, [])
+
+
+def test_a_joiner_that_the_agreeing_recovery_has_deleted_is_waited_for(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    truth = without_logs()
+    world = world_of(truth)
+    join = truth._join
+
+    def delete_joiner() -> None:
+        monkeypatch.setattr(truth, "_join", lambda _name: None)
+        world.clock.after(120, lambda: monkeypatch.setattr(truth, "_join", join))
+        truth.api.remove(PODS, "db", "db-2")
+        truth.tick()
+
+    at(world, "remove the copies of the files", delete_joiner)
+
+    result = world.repair(ENGINE, RepairRequest())
+
+    assert (result.well, truth.main, world.reporter.warnings()) == (True, set(ALL_ROWS), [])
+    assert truth.residue() == dict.fromkeys(ALL_ROWS, ([], []))
 
 
 def test_a_pass_that_has_chosen_wrongly_is_waited_for_with_the_command_that_ends_it() -> None:
