@@ -103,6 +103,17 @@ def test_a_resumed_repair_keeps_the_order() -> None:
     assert truth.too_early == []
 
 
+def test_a_start_that_is_finished_at_the_third_attempt_is_not_also_called_taken_back() -> None:
+    truth = Watched()
+    world = outage(truth)
+    assert kill_when(world, lambda _call: BOOTSTRAP_FILE in truth.config["db-1"])
+    assert kill_when(world, lambda _call: bool(truth.main))
+
+    result = world.repair(ENGINE, RepairRequest())
+
+    assert (result.well, [target.member for target in result.finished], result.undone) == (True, ["db-1"], ())
+
+
 def test_an_undo_starts_the_member_that_the_operator_has_chosen_first() -> None:
     truth = Watched()
     world = outage(truth)

@@ -107,7 +107,10 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
         if held:
             run.context.reporter.emit(StepDone("heal", held.message))
         still_fenced = [record.target for record in journal.records if record.backward]
-        undone = tuple(target for target in unfinished if target not in still_fenced)
+        # An earlier attempt at a finished treatment had only its fence left.
+        finished = {(target.member, target.remediation) for target in treated}
+        lifted = [target for target in unfinished if target not in still_fenced]
+        undone = tuple(target for target in lifted if (target.member, target.remediation) not in finished)
         if held or any(record.postponed for record in journal.records):
             return EarlierRun(agreed=True, treated=treated, journal=journal, held=held, undone=undone)
         journal.remove()
