@@ -106,7 +106,7 @@ NOBODY = "no member that could be read"
         (
             seen(server(0), server(1, sealed=True)),
             "no_leader",
-            f"{NOBODY} claims to lead (1 of 2 members are sealed)",
+            f"{NOBODY} claims to lead (1 of 2 members sealed)",
             "",
         ),
         (seen(server(0, initialized=False)), "not_initialized", f"{NOBODY} is initialized", ""),

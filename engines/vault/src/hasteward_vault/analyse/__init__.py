@@ -298,7 +298,7 @@ def _no_leader_question(evidence: Evidence) -> Question:
     if statuses and not any(status.initialized for status in statuses):
         return Question(Uncertainty.NOT_INITIALIZED, "no member that could be read is initialized")
     sealed = sum(status.sealed for status in statuses)
-    sealed_note = f" ({sealed} of {counted(len(statuses), 'member')} are sealed)" if sealed else ""
+    sealed_note = f" ({sealed} of {counted(len(statuses), 'member')} sealed)" if sealed else ""
     return Question(Uncertainty.NO_LEADER, f"no member that could be read claims to lead{sealed_note}")
 
 
