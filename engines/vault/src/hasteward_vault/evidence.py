@@ -138,6 +138,11 @@ class InvalidToken(Forbidden):
     """A reading that failed because the token is invalid: it may not even look itself up."""
 
 
+@dataclass(frozen=True, slots=True)
+class SecretForbidden(Unread):
+    """A reading that lacks only the permission to get the Secret with the token."""
+
+
 NO_LIFETIME = Absent("no token is kept between commands")
 
 

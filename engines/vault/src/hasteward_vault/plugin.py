@@ -125,10 +125,12 @@ class VaultEngine(EngineSpec):
     def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
         """Read and assess every member. Changes nothing."""
         from hasteward import Depth, FindingIds, explain_members
+        from hasteward_vault.collect.token import require_secret_right
         from hasteward_vault.collect.triage import collect
         from hasteward_vault.diagnose import report
 
         evidence = collect(context, cluster, deep=context.depth >= Depth.DEEP)
+        require_secret_right(cluster, evidence)
         ids = FindingIds(
             missing="vault-member-missing", starting="vault-member-starting", down="vault-member-down"
         )

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.errors import HastewardError, Refused, RunFailed, Unproven
+from hasteward.domain.errors import HastewardError, PermissionDenied, Refused, RunFailed, Unproven
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan
 from hasteward.pipelines.backup.run import BackupOptions, backup
@@ -291,3 +291,15 @@ def test_after_a_second_try_only_the_first_copy_is_the_way_back(stage: Stage, st
         (True, True),
         (False, False),
     ]
+
+
+def test_a_missing_right_to_the_secret_begins_every_error(stage: Stage, store: FakeRepository) -> None:
+    stage.api.denied.add(("get", "secrets"))
+    words = "^not allowed to get Secret hasteward-vault in namespace vault"
+
+    with pytest.raises(PermissionDenied, match=words):
+        run(stage, store)
+    with pytest.raises(PermissionDenied, match=words):
+        backup(ENGINE, stage.context, CLUSTER, store, BackupOptions())
+    with pytest.raises(PermissionDenied, match=words):
+        ENGINE.hooks.triage(context=stage.context, cluster=CLUSTER)

@@ -13,13 +13,14 @@ from hasteward import (
     ApiForbidden,
     ApiNotFound,
     ClusterRef,
-    DependencyError,
     EngineContext,
     Hint,
     InvalidInput,
+    PermissionDenied,
     kubectl,
     read_small,
 )
+from hasteward_vault.evidence import Evidence, SecretForbidden
 from hasteward_vault.facts.token import DEFAULT, Origin, TokenSource, parse_source
 
 
@@ -82,6 +83,24 @@ def access(context: EngineContext, cluster: ClusterRef) -> Access:
             return Access(source)
 
 
+def require_secret_right(cluster: ClusterRef, evidence: Evidence) -> None:
+    """Raise PermissionDenied if a leader could not be proven because the token's Secret may not be read."""
+    for member in evidence.members:
+        if isinstance(member.raft, SecretForbidden):
+            raise _forbidden_error(cluster, member.raft.reason)
+
+
+def _forbidden_error(cluster: ClusterRef, reason: str) -> PermissionDenied:
+    return PermissionDenied(
+        reason,
+        hint=Hint(
+            "give another source with --token-from; or grant it, with its name in deploy/vault/role.yaml: ",
+            kubectl(f"apply -k deploy/vault -n {cluster.namespace}"),
+        ),
+        code="token.forbidden",
+    )
+
+
 def _from_secret(context: EngineContext, cluster: ClusterRef, source: TokenSource) -> str:
     """Read the token from a Secret in the cluster's namespace."""
     try:
@@ -94,12 +113,9 @@ def _from_secret(context: EngineContext, cluster: ClusterRef, source: TokenSourc
             code="token.missing",
         ) from error
     except ApiForbidden as error:
-        raise DependencyError(
-            f"no permission to read the token's Secret {cluster.namespace}/{source.name}: {error.message}",
-            hint=Hint(
-                "give another source with --token-from; or grant it: ", kubectl("apply -k deploy/vault")
-            ),
-            code="token.forbidden",
+        raise _forbidden_error(
+            cluster,
+            f"not allowed to get Secret {source.name} in namespace {cluster.namespace}, which has the token",
         ) from error
     value = (body.get("data") or {}).get(source.detail)
     if value is None:

@@ -38,6 +38,7 @@ from hasteward_vault.evidence import (
     MemberEvidence,
     PodFacts,
     Raft,
+    SecretForbidden,
     SetFacts,
 )
 from hasteward_vault.facts.answers import (
@@ -245,7 +246,7 @@ def read_raft(context: EngineContext, cluster: ClusterRef, found: SetFacts, name
 
     `found` describes the cluster's StatefulSet.
     Returns InvalidToken if the server does not know the token, Forbidden if the token only lacks the
-    permission, and Unread for any other failure.
+    permission, SecretForbidden if we may not read the token, and Unread for any other failure.
     """
     source = f"the Raft configuration of {name}"
     pod = pod_of(cluster, name, found.container)
@@ -255,6 +256,8 @@ def read_raft(context: EngineContext, cluster: ClusterRef, found: SetFacts, name
         parts = ask_server(context, pod, RAFT, access=token_access)
         peers = parse_peers(document(parts["peers"]))
     except HastewardError as error:
+        if error.code == "token.forbidden":
+            return SecretForbidden(error.message)
         return Unread(f"{source}: {error.message}")
     except (ValueError, KeyError, TypeError) as error:
         if _DENIED not in str(error):

@@ -34,7 +34,7 @@ from hasteward import (
 from hasteward_vault.analyse import Analysis, Uncertainty, analyse, raft_of, status_of
 from hasteward_vault.collect.scripts import script
 from hasteward_vault.collect.spool import Spool, temporary_spool
-from hasteward_vault.collect.token import Access, access
+from hasteward_vault.collect.token import Access, access, require_secret_right
 from hasteward_vault.collect.triage import collect
 from hasteward_vault.evidence import Evidence, MemberEvidence
 from hasteward_vault.facts.archive import Archive, Meta, unproven_if_damaged
@@ -93,6 +93,7 @@ class _CheckingSink:
 def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: DumpOptions) -> DumpProof:
     """Choose the member, show the plan, and stream the snapshot into `sink`."""
     evidence = collect(context, cluster)
+    require_secret_right(cluster, evidence)
     analysis = analyse(evidence)
     member, why, doubt = _choose_member(cluster, evidence, analysis, options.instance)
     status = status_of(member)

@@ -24,7 +24,7 @@ from hasteward import (
 )
 from hasteward_vault.analyse import Analysis, Uncertainty, analyse, raft_of, status_of
 from hasteward_vault.collect.scripts import ask_server
-from hasteward_vault.collect.token import Access, access
+from hasteward_vault.collect.token import Access, access, require_secret_right
 from hasteward_vault.collect.triage import collect
 from hasteward_vault.evidence import Evidence, MemberEvidence, Raft, Status
 from hasteward_vault.facts.answers import LS_SIZE_COLUMN, parse_volume
@@ -69,6 +69,7 @@ def prepare(
     manifest = source.manifest
     _check_source(cluster, manifest, options)
     evidence = collect(context, cluster)
+    require_secret_right(cluster, evidence)
     analysis = analyse(evidence)
     leader, status, raft = _require_leader(cluster, evidence, analysis)
     mismatches = differences(manifest.catalog.get("identity") or {}, status)
