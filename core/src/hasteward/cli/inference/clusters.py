@@ -347,11 +347,12 @@ def _discover_engine(inputs: Inputs) -> str:
     """
     from hasteward.adapters.kubernetes.libraries import require_client
     from hasteward.app.clusters import Search
+    from hasteward.app.permissions import connect
 
     require_client()  # or the error would ask for --engine, which cannot help
     run = inputs.execution
-    # The first use logs in. If that fails, --engine cannot help, and each engine would ask the user again.
-    _ = run.kubernetes(inputs.access).list
+    # If the login fails, --engine cannot help either, and each engine would ask the user again.
+    connect(run.kubernetes(inputs.access), inputs.namespace)
     name = inputs.settings.text(NAME.name)
     engines = [
         engine
