@@ -387,6 +387,7 @@ def test_the_failure_of_a_task_that_names_no_member_delays_all_until_the_cluster
         ("gate.diverged", {}),
         ("gate.undeterminable", {"needsPerson": True}),
         ("plan.full", {}),
+        ("plan.not_recreated", {}),
         ("escrow.unread_table", {}),
     ],
 )

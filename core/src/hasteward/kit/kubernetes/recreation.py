@@ -52,13 +52,11 @@ def require_recreation(
     while obstacle := _read_obstacle(context, cluster.namespace, name, repaired):
         if not obstacle.awaited or wait.waited >= seconds:
             look = kubectl(f"get statefulsets,pods -n {cluster.namespace}")
-            error = Refused(
+            raise Refused(
                 f"pod {name} is not deleted, because nothing would recreate it: {obstacle.reason}",
                 hint=Suggestion("triage", cluster.flags) if obstacle.awaited else look,
                 code="plan.not_recreated",
             )
-            error.needs_person = not obstacle.awaited
-            raise error
         wait.sleep(1, obstacle.reason)
 
 

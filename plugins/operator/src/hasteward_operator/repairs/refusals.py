@@ -33,7 +33,6 @@ _PASSING_CODES = _GAVE_WAY | {
     "plan.no_set",
     "plan.no_start",
     "plan.not_lost",
-    "plan.not_recreated",
     "plan.outdated",
     "plan.recovering",
     "plan.serving",
