@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 import platform
 import shlex
+import threading
 from dataclasses import replace
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -225,25 +227,53 @@ def test_the_engine_is_found_if_all_lists_were_read_and_one_has_the_cluster(
     assert refusal or "db/box (toy): healthy" in done.out
 
 
+def triage_without_engine(folder: Path, server: str, user: dict[str, Any]) -> int:
+    kubeconfig = folder / "kubeconfig"
+    body = {
+        "current-context": "db",
+        "contexts": [{"name": "db", "context": {"cluster": "db", "user": "db"}}],
+        "clusters": [{"name": "db", "cluster": {"server": server}}],
+        "users": [{"name": "db", "user": user}],
+    }
+    kubeconfig.write_text(json.dumps(body))
+    return main(["triage", "-c", "box", "-n", "db", "--kubeconfig", str(kubeconfig)])
+
+
 def test_a_failed_login_is_reported_as_such_and_tried_once(
     cli: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     del cli  # it isolates the environment
-    calls, kubeconfig = tmp_path / "calls", tmp_path / "kubeconfig"
+    calls = tmp_path / "calls"
     script = f"echo call >>{calls}; echo wrong code >&2; exit 1"
     plugin = {"apiVersion": "client.authentication.k8s.io/v1beta1", "command": "sh", "args": ["-c", script]}
-    body = {
-        "current-context": "db",
-        "contexts": [{"name": "db", "context": {"cluster": "db", "user": "db"}}],
-        "clusters": [{"name": "db", "cluster": {"server": "https://127.0.0.1:1"}}],
-        "users": [{"name": "db", "user": {"exec": plugin}}],
-    }
-    kubeconfig.write_text(json.dumps(body))
 
-    code = main(["triage", "-c", "box", "-n", "db", "--kubeconfig", str(kubeconfig)])
+    code = triage_without_engine(tmp_path, "https://127.0.0.1:1", {"exec": plugin})
 
     assert (code, calls.read_text()) == (4, "call\n")
     assert "error: the credential plugin sh" in capsys.readouterr().err
+
+
+class RejectsEveryToken(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        self.send_error(401)
+
+    do_GET = do_POST  # noqa: N815  the name that http.server calls
+
+
+def test_a_rejected_token_is_reported_as_such(
+    cli: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    del cli  # it isolates the environment
+    with HTTPServer(("127.0.0.1", 0), RejectsEveryToken) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            code = triage_without_engine(tmp_path, f"http://127.0.0.1:{server.server_port}", {"token": "old"})
+        finally:
+            server.shutdown()
+
+    errors = capsys.readouterr().err
+    assert (code, "credentials" in errors, "--engine" in errors) == (4, True, False)
 
 
 def test_a_mistyped_name_is_answered_with_the_clusters_of_the_namespace(cli: Any) -> None:
