@@ -104,6 +104,24 @@ def test_without_any_pod_the_advice_is_to_look_at_the_stateful_set() -> None:
     assert remedy_of(stage, "bao-0") == "kubectl describe statefulset bao -n vault"
 
 
+def test_the_first_command_for_the_last_empty_member_joins_it() -> None:
+    world = default_chart("bao-1")
+    world.voters.remove("bao-1")
+
+    report = triaged(staged(world))
+
+    assert [finding.id for finding in report.diagnoses] == ["vault-no-spare", "vault-not-joined"]
+    assert [finding.id for finding in report.diagnoses if finding.remedy] == ["vault-not-joined"]
+
+
+def test_a_missing_voter_is_not_blamed_on_a_healthy_pod() -> None:
+    stage = Stage(World(voters=["bao-0", "bao-1", "bao-2", "bao-3"], contact={"bao-3": "15s"}))
+
+    remedies = {finding.id: finding.remedy for finding in triaged(stage).diagnoses}
+
+    assert remedies["vault-no-spare"] == "kubectl describe statefulset bao -n vault"
+
+
 def killed_with_peers_file(world: DamagedWorld, *, past_no_return: bool) -> None:
     """Leave a journal, and lose the survivor's pod, as a repair did that deleted it."""
     stage = staged(world)

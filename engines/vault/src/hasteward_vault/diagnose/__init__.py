@@ -226,8 +226,7 @@ def _about_quorum(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
     unhealthy = [
         assessment.member for assessment in analysis.assessments if assessment.health is not Health.HEALTHY
     ]
-    suspects = unhealthy or [match.member for match in analysis.peers if match.member]
-    describe = describe_command(cluster, evidence, suspects[0] if suspects else "")
+    describe = describe_command(cluster, evidence, unhealthy[0] if unhealthy else "")
     if quorum.spare < 0:
         return [
             Diagnosis(
@@ -238,13 +237,15 @@ def _about_quorum(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
                 describe,
             )
         ]
+    # A command that only looks must not come before the one that joins or unseals the member.
+    has_next_step = any(start_remedy(cluster, evidence, analysis, name) for name in unhealthy)
     return [
         Diagnosis(
             "vault-no-spare",
             Severity.WARNING,
             "the loss of one more voter stops all writes",
             (str(quorum),),
-            describe,
+            "" if has_next_step else describe,
         )
     ]
 
