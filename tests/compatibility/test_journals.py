@@ -78,6 +78,7 @@ def _world(name: str, line: Mapping[str, Any]) -> World:
     world = ENGINES[name][1](line["truth"])
     world.kubernetes.objects = {tuple(key): body for key, body in line["objects"]}
     world.kubernetes.version, world.runs = line["version"], line["runs"]
+    world.clock.sleep(600)  # the latest time at which a release was killed, and so renewed its Lease
     return world
 
 
