@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from hasteward_lab import programs
 from hasteward_lab.api.auth import bootstrap
-from hasteward_lab.api.resources import ACCOUNTS, CLAIMS, NAMESPACES, Resource
+from hasteward_lab.api.resources import ACCOUNTS, CLAIMS, NAMESPACES, PODS, Resource
 from hasteward_lab.kubelet.sandbox import Image
 from hasteward_lab.kubelet.status import is_ready
 from hasteward_lab.mariadb import config, kinds, trust
@@ -141,7 +141,7 @@ class MariaDBCluster:
                         say(f"{pod} is synced")
                     await asyncio.sleep(0.1)
         except TimeoutError:
-            raise RuntimeError(self._describe_timeout(members)) from None
+            raise RuntimeError(self._describe_timeout()) from None
         self._init.born()
 
     def _install_operator(self) -> None:
@@ -176,15 +176,16 @@ class MariaDBCluster:
         )
         return conditions_hold and len(self._ready_pods()) >= members
 
-    def _describe_timeout(self, members: int) -> str:
-        """Explain why the cluster did not become healthy, with the log of the first unready pod."""
-        unready = [pod for pod in self._names.pods(members) if pod not in self._ready_pods()]
+    def _describe_timeout(self) -> str:
+        """Explain why the cluster did not become healthy, by the first unready pod, which may be a Job's."""
+        unready = [pod for pod in self._store.listing(PODS, self._lab.namespace) if not is_ready(pod)]
         if not unready:
-            return "the operator does not call the cluster healthy"
-        pod = unready[0]
-        path = self._kubelet.log_file(self._lab.namespace, pod, previous=False)
+            status = (self._desk.mariadb() or {}).get("status")
+            return f"no pod is unready, but the operator does not call the cluster healthy: {status}"
+        name = unready[0]["metadata"]["name"]
+        path = self._kubelet.log_file(self._lab.namespace, name, previous=False)
         log_tail = path.read_text(encoding="utf-8", errors="replace")[-3000:] if path else "nothing"
-        return f"{pod} did not become ready; its log: {log_tail}"
+        return f"{name} did not become ready; its status: {unready[0].get('status')}; its log: {log_tail}"
 
 
 async def _result_or_reason(read: Callable[[], Object]) -> Object:
