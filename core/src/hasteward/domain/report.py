@@ -175,7 +175,8 @@ class TriageReport:
     ``--deep=stop``, core adds the members that were read while stopped, and now hang again.
 
     `hard_stop_remedy` says what a person can do if the authority is undeterminable, and neither waiting nor
-    reading again can change that, as with an unreadable volume. A refused repair prints it.
+    reading again can change that, as with an unreadable volume. After a lost majority, it says what is left
+    to do once a member has been chosen. A refused repair prints it.
 
     `unrepaired` is the reason why the engine triages this cluster but does not repair it. Every repair is
     then refused, with the remedy of the first diagnosis that has one.

@@ -230,6 +230,10 @@ def test_after_a_bootstrap_the_advice_is_to_unseal_and_not_to_bootstrap_again() 
             " kubectl exec -it bao-2 -n vault -c openbao -- bao operator unseal"
         )
     ]
+    with pytest.raises(Refused) as refusal:
+        run(stage, FakeRepository())
+    assert refusal.value.hint.endswith("bao-2 -n vault -c openbao -- bao operator unseal")
+    assert "name the member" not in refusal.value.message
 
 
 def test_crashed_members_are_read_side_by_side() -> None:

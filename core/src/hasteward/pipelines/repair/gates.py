@@ -106,18 +106,25 @@ def _cluster_gate(report: TriageReport, request: RepairRequest) -> GateRefusal |
                 _promote_command(report),
             )
         case Authority.MAJORITY_LOST if request.instance is None or not request.force:
-            survivors = _survivors(report)
-            return GateRefusal(
-                GateRule.MAJORITY_LOST,
-                f"{report.authority_reason}; commits that only they had are lost, and their number is"
-                " unknown; to continue without them, name the member to continue with:"
-                f" {format_members(survivors)}",
-                Suggestion("repair", flags, instance=survivors[0].ordinal, force=True)
-                if survivors
-                else Suggestion("triage", flags, deep=True),
-            )
+            return _majority_refusal(report)
         case Authority.DIVERGED | Authority.LEADER_NOT_PRIMARY | Authority.MAJORITY_LOST | Authority.PROVABLE:
             return None
+
+
+def _majority_refusal(report: TriageReport) -> GateRefusal:
+    """Ask for the member to continue with, unless the engine knows what is left to do."""
+    loss = f"{report.authority_reason}; commits that only they had are lost, and their number is unknown"
+    if report.hard_stop_remedy:
+        return GateRefusal(GateRule.MAJORITY_LOST, loss, report.hard_stop_remedy)
+    flags = report.cluster.flags
+    survivors = _survivors(report)
+    return GateRefusal(
+        GateRule.MAJORITY_LOST,
+        f"{loss}; to continue without them, name the member to continue with: {format_members(survivors)}",
+        Suggestion("repair", flags, instance=survivors[0].ordinal, force=True)
+        if survivors
+        else Suggestion("triage", flags, deep=True),
+    )
 
 
 def all_recovering(report: TriageReport) -> bool:

@@ -86,7 +86,6 @@ def report(cluster: ClusterRef, evidence: Evidence, *, lag_entries: int = LAG_EN
     primaries = [
         member.name for member in evidence.members if member.name == analysis.leader or claims_to_lead(member)
     ]
-    stranded = list(filter(is_stranded, evidence.members))
     return TriageReport(
         cluster=cluster,
         authority=analysis.authority,
@@ -100,8 +99,18 @@ def report(cluster: ClusterRef, evidence: Evidence, *, lag_entries: int = LAG_EN
             assessment.member for assessment in analysis.assessments if assessment.health is Health.HEALTHY
         ),
         evidence=evidence,
-        hard_stop_remedy=missing_pod_remedy(cluster, evidence, analysis, stranded[0]) if stranded else "",
+        hard_stop_remedy=_hard_stop_remedy(cluster, evidence, analysis),
     )
+
+
+def _hard_stop_remedy(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> str:
+    """Return what only a person can do: get a member with data its pod, or unseal the chosen survivor."""
+    if stranded := next(filter(is_stranded, evidence.members), None):
+        return missing_pod_remedy(cluster, evidence, analysis, stranded)
+    remaining = analysis.survival
+    if remaining is not None and remaining.lost and remaining.fit[0].is_prepared:
+        return _bootstrap_remedy(cluster, evidence, remaining)
+    return ""
 
 
 def diagnose(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> tuple[Diagnosis, ...]:
