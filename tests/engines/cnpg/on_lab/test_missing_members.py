@@ -104,6 +104,7 @@ def test_a_quota_that_refuses_a_claim_is_named_and_then_the_job_that_it_has_left
 
     # The operator waits for the Job, so the end of the quota does not help, and no other pod comes back.
     lab.client.call("DELETE", f"{QUOTAS}/tight")
+    await_state(tool, "unhealthy")  # a young Job may still get its PVC
     said = tool.said("repair", *CLUSTER, "-i", "2", "--force", "--no-escrow", "--yes", status=21)
     assert "nothing would recreate it: the operator creates no pod while Job pg-3-join is stuck" in said
     assert "heal: " not in said
