@@ -196,8 +196,8 @@ def test_servers_that_wait_for_each_other_are_stopped_read_and_started_in_one_go
     assert set(truth.rows.values()) == {SHOP | {"pot"}}
     assert (world.unfinished, truth.is_latched) == (False, False)
     assert truth.api.objects[MARIADBS.title, "db", "db"]["spec"].get("suspend") is None
-    replicas = [write for write in truth.api.writes if write == "patch statefulsets db"]
-    assert len(replicas) == 2, "stopped once, and started once"
+    gate_changes = truth.api.writes.count("patch statefulsets db")
+    assert gate_changes == 4, "set, lifted for the first member, set, and lifted for the others"
     assert len(world.approval.plans) == 2
 
 
