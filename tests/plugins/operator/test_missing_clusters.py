@@ -65,7 +65,7 @@ def test_a_deleted_cluster_is_reported_once_until_the_printed_command_accepts_th
     (reason,) = status.reasons
     assert (status.status, alarms(site)) == (ExitCode.UNHEALTHY, ["cluster.gone"])
     assert (BACKUP in reason.message, reason.next) == (True, f"hasteward get backups {FLAGS}")
-    assert site.events() == [f"ProtectionLost: {reason.message}"]
+    assert site.events() == [f"ProtectionLost: {CLUSTER}: {reason.message}"]
     assert (site.condition("Kept")["status"], site.condition("NeedsAttention")["reason"]) == (
         "False",
         "ClusterGone",

@@ -17,6 +17,7 @@ from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.outcomes import (
     EventText,
 )
+from hasteward_operator.policies.kinds import POLICIES
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_operator.publishing.events import EventWriter
 from hasteward_operator.publishing.outbox import Outbox, WriteFailure
@@ -87,7 +88,9 @@ class Writer:
         text = f"{subject}: {event.message}"
         self._reporter.emit(Warned(event.reason, text) if event.warning else StepDone(event.reason, text))
         if about:
-            self._events.record(about, event.reason, event.message, warning=event.warning)
+            # A policy has many clusters, so its Event must say which one it is about.
+            message = text if about.resource == POLICIES else event.message
+            self._events.record(about, event.reason, message, warning=event.warning)
 
     def annotate(self, discovered: FoundCluster, changes: Mapping[str, str | None]) -> None:
         """Queue changes of a cluster's annotations. The names have no prefix; None removes an annotation."""
