@@ -13,8 +13,8 @@ from hasteward import ClusterRef
 from hasteward.app.observing.notifications import notice_part, reason_part
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.snapshots.gaps import BackupGap
-from hasteward.scheduling.attention import attention_reasons
-from hasteward.scheduling.evidence import Gaps
+from hasteward.scheduling.attention import HEALTH, attention_reasons
+from hasteward.scheduling.evidence import Fact, Gaps, RefusedRepair, Triaged
 from hasteward.testing import VirtualClock
 from hasteward_operator.policies.kinds import POLICIES
 from hasteward_operator.publishing.messenger import Messenger
@@ -101,6 +101,31 @@ def test_a_gap_is_told_each_week_until_it_is_accepted_and_a_notice_once(
         "db/box: b was dropped",
         "db/box: backup has a gap (still)",
         "db/box: backup gap accepted",
+    ]
+
+
+def test_a_refusal_that_ends_is_no_good_news_while_the_cluster_is_unhealthy(
+    tmp_path: Path, mailbox: Mailbox
+) -> None:
+    """It also ends if the policy changes to ``mode: triage``, in the middle of a split brain."""
+    (tmp_path / "notify").write_text(mailbox.url)
+    clock, box = VirtualClock(), ClusterRef("toy", "db", "box")
+    messenger = Messenger(tmp_path, clock, pytest.fail)
+    facts: dict[str, Fact] = {
+        HEALTH: Triaged("split-brain", "two primaries", box.flags),
+        "promises": RefusedRepair("the members have diverged", "", box.flags),
+    }
+    for aspect, fact in facts.items():
+        (reason,) = attention_reasons([fact], clock.now())
+        messenger.update(box, aspect, [reason_part(box, reason)], ["default"])
+    clock.sleep(60)
+    for aspect in ("promises", HEALTH):
+        messenger.update(box, aspect, [], ["default"])
+        clock.sleep(60)
+
+    assert [subject.removesuffix(" - hasteward operator") for subject, _ in mailbox.received] == [
+        "db/box: split-brain, and 1 more",
+        "db/box: health well again",
     ]
 
 

@@ -27,6 +27,7 @@ from hasteward.domain.run import RunPart
 from hasteward.domain.text import NotText, text_of
 from hasteward.plugins import Plugins, built_in
 from hasteward.ports.context import Clock
+from hasteward.scheduling.attention import HEALTH, REFUSED
 from hasteward.scheduling.tasks import Subject, Task, TaskKind
 
 #: what changes within this time goes into one message
@@ -93,14 +94,19 @@ class Messenger:
         missing from a backup) whose id is in `accepted` is reported as accepted instead of resolved.
 
         Without `policies`, the subject is no longer managed. Then a problem that disappears is dropped
-        silently, and a problem that remains goes to the same URLs as before.
+        silently, and a problem that remains goes to the same URLs as before. The end of a repair's refusal
+        is not reported either while the cluster is unhealthy, because nothing is well again.
         """
         failing_keys = {part.key for part in failing}
         with self._lock:
             before, previous_policies = self._failing.pop((subject, aspect), ((), ()))
             resolved = []
             for part in before:
-                if part.key not in failing_keys:
+                if part.key in failing_keys:
+                    continue
+                if part.error == REFUSED and (subject, HEALTH) in self._failing:
+                    self._forgotten_keys.add(part.key)
+                else:
                     is_accepted = part.key.endswith(tuple(accepted))
                     resolved.append(replace(part, error="", kind="accepted" if is_accepted else ""))
             if resolved and policies:
