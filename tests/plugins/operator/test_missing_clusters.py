@@ -93,6 +93,41 @@ def test_the_report_ends_when_the_cluster_is_back() -> None:
     assert site.api.get(POLICIES, "", "default")["status"]["missing"] == []
 
 
+@pytest.mark.parametrize("reported_for", [0, 3])
+@pytest.mark.parametrize(("minutes", "expected"), [(1, ["cluster.gone"]), (61, [])])
+def test_a_loss_outlives_the_replacement_of_its_policy_but_not_its_deletion(
+    reported_for: int, minutes: int, expected: list[str]
+) -> None:
+    site = protected()
+    delete(site)
+    site.wait(reported_for)
+    site.api.remove(POLICIES, "", "default")
+    site.wait(minutes)
+    assert alarms(site) == []
+
+    site.policy(backupSchedule="0 2 * * *")
+    site.wait(3)
+
+    assert alarms(site) == expected
+    assert all(BACKUP in reason.message for reason in site.status().reasons)
+
+
+def test_a_cluster_that_was_back_and_excluded_while_its_policy_was_replaced_may_go() -> None:
+    site = protected()
+    delete(site)
+    site.wait(3)
+    site.api.remove(POLICIES, "", "default")
+    site.wait(1)
+    site.cluster(CLUSTER.name, exclude="true")
+    site.wait(1)
+    delete(site)
+
+    site.policy(backupSchedule="0 2 * * *")
+    site.wait(3)
+
+    assert alarms(site) == []
+
+
 @pytest.mark.parametrize("annotations", [{"exclude": "true"}, {"mode": "disabled"}])
 @pytest.mark.parametrize("loss", [delete, delete_while_down])
 def test_a_cluster_whose_protection_was_ended_on_purpose_may_go(

@@ -24,6 +24,8 @@ from hasteward_operator.policies.missing_clusters import (
 
 #: An API server may deny for a moment that a kind exists, and a tool may replace an object.
 _GRACE = timedelta(minutes=2)
+#: A BackupPolicy that is back within this time was only replaced, which accepts no loss.
+_REPLACEMENT = timedelta(hours=1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +50,14 @@ class Sighting:
         return self.unseen.get(cluster.engine, "")
 
 
+@dataclass(frozen=True, slots=True)
+class _Orphan:
+    """A missing cluster whose BackupPolicy has gone too. It is reported if that is back before `until`."""
+
+    missing: MissingCluster
+    until: datetime
+
+
 class Roster:
     """The protected clusters of `namespace` ("" for all). It does no I/O."""
 
@@ -57,6 +67,7 @@ class Roster:
         self.missing: dict[ClusterRef, MissingCluster] = {}
         #: those whose grace has not
         self._awaited: dict[ClusterRef, MissingCluster] = {}
+        self._orphans: dict[ClusterRef, _Orphan] = {}
         #: the name of each cluster's policy, also while it is missing; "" if that is not known
         self._policy_names: dict[ClusterRef, str] = {}
         self._last_backups: dict[ClusterRef, LastBackup] = {}
@@ -69,15 +80,19 @@ class Roster:
         for name in policies.keys() - self._policies.keys():
             self._read_status(name, policies[name])
         self._policies = policies
+        self._review_orphans(sighting, now)
         for cluster in sighting.had_tasks:
             self._policy_names.setdefault(cluster, "")
         for cluster, policy in (self._policy_names | dict(sighting.protected)).items():
             unseen = sighting.why_unseen(cluster)
+            seen = MissingCluster(cluster, policy, now.replace(microsecond=0), unseen)
             if policy and policy not in policies:
+                if cluster not in sighting.present:
+                    self._keep_orphan(seen)
                 self._forget(cluster)  # A cluster that outlives its policy has a report of its own.
             elif unseen or (policy and cluster not in sighting.present):
                 self._policy_names[cluster] = policy
-                self._note_missing(MissingCluster(cluster, policy, now.replace(microsecond=0), unseen))
+                self._note_missing(seen)
             elif cluster in sighting.protected:
                 self._policy_names[cluster] = policy
                 self._end_report(cluster)
@@ -93,6 +108,27 @@ class Roster:
                 self._policy_names.setdefault(missing.cluster, name)
                 self.missing[missing.cluster] = missing
                 self._changed.add(missing.cluster)
+
+    def _keep_orphan(self, seen: MissingCluster) -> None:
+        """Remember a missing cluster whose policy has gone, with the status that has listed it."""
+        cluster = seen.cluster
+        awaited = replace(self._awaited.get(cluster, seen), last_backup=self._last_backups.get(cluster))
+        self._orphans[cluster] = _Orphan(self.missing.get(cluster, awaited), seen.since + _REPLACEMENT)
+
+    def _review_orphans(self, sighting: Sighting, now: datetime) -> None:
+        """Await again the missing clusters whose policy is back."""
+        for cluster, orphan in tuple(self._orphans.items()):
+            missing = orphan.missing
+            policy = self._policies.get(missing.policy)
+            is_accepted = policy and missing.is_accepted_by(policy)
+            if is_accepted or cluster in sighting.present or now > orphan.until:
+                del self._orphans[cluster]
+            elif policy:
+                del self._orphans[cluster]
+                self._policy_names[cluster] = missing.policy
+                self._awaited[cluster] = missing
+                if missing.last_backup:
+                    self._last_backups[cluster] = missing.last_backup
 
     def _is_ours(self, cluster: ClusterRef) -> bool:
         return self._namespace in {"", cluster.namespace}
