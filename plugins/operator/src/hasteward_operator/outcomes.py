@@ -21,6 +21,7 @@ from hasteward_commands.triage.request import TriageData
 from hasteward_operator.policies.records import LAST_SUCCESS_ANNOTATIONS
 from hasteward_operator.policies.rules import PREFIX, ClusterPolicy
 from hasteward_operator.repairs.attempts import has_succeeded
+from hasteward_operator.repairs.refusals import has_changed_nothing
 
 #: the annotation with the last backups of a cluster
 RECENT = "recent-backups"
@@ -209,6 +210,8 @@ def failure_of(task: Task, outcome: Outcome) -> TaskFailure:
     if task.kind is TaskKind.REPAIR and status is ExitCode.UNHEALTHY and facts.get("done"):
         message = f"{_join_items(facts['done'])}; the cluster is not healthy yet"
         return TaskFailure(outcome.error or "repair.failed", message)
+    if task.kind is TaskKind.REPAIR and has_changed_nothing(outcome):
+        return TaskFailure("repair.failed", "the repair has changed nothing, and the cluster is not healthy")
     ended = "without an exit status" if status is None else f"with exit status {status.value}"
     message = outcome.message or _join_items(facts.get("failed")) or f"it has ended {ended}"
     return TaskFailure(outcome.error or f"{task.kind}.failed", message)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from fast_operator import NAMESPACE, FastOperator, Fate
 
 from hasteward.domain.errors import ExitCode
@@ -59,6 +60,33 @@ def test_a_refusal_that_needs_a_person_shows_everywhere_until_the_member_is_heal
     assert codes(site) == []
     watch(site, 1)
     assert (site.metric("needs_attention"), site.status(published=True).reasons) == ({}, ())
+
+
+def idle(*, unhealthy: str = "box-3", waiting: tuple[str, ...] = ()) -> Fate:
+    """A repair that treats no member, as for a PostgreSQL replica whose volume is full."""
+    facts = {"treated": {}, "done": [], "waiting": list(waiting), "settled": "", "unhealthy": [unhealthy]}
+    return Fate(minutes=1, status=ExitCode.UNHEALTHY, facts=facts)
+
+
+def test_a_repair_that_can_do_nothing_for_its_member_needs_a_person() -> None:
+    site = with_torn_member(idle())
+    watch(site, 19)
+
+    assert site.started(TaskKind.REPAIR) == ["12:06"]
+    assert not [text for text in site.events("NotRepairedYet") if "next one" in text]
+    events = site.events("RepairFailed") + site.events("RepairNeedsDecision")
+    assert [text.partition(" [")[0] for text in events] == [
+        "RepairFailed: the repair has changed nothing, and the cluster is not healthy",
+        "RepairNeedsDecision: the automatic repair is refused: no repair can help box-3",
+    ]
+
+
+@pytest.mark.parametrize("fate", [idle(waiting=("waiting for box-3: it starts",)), idle(unhealthy="box-2")])
+def test_a_repair_that_finds_its_member_recovering_or_recovered_needs_no_person(fate: Fate) -> None:
+    site = with_torn_member(fate)
+    watch(site, 9)
+
+    assert (site.started(TaskKind.REPAIR), site.events("RepairNeedsDecision")) == (["12:06"], [])
 
 
 def test_the_delay_keeps_growing_across_restarts() -> None:

@@ -144,17 +144,18 @@ def tallies_after(attempt: Attempt, outcome: Outcome) -> Tallies:
         tallies = dict(before)
         for member in failed:
             tally = attempt.tallies.get(member, Tally(outcome.ended))
-            tallies[member] = (
-                replace(tally, is_suspect=True) if is_unexplained else _after_failure(tally, attempt, outcome)
-            )
+            if is_unexplained:
+                tallies[member] = replace(tally, is_suspect=True)
+            else:
+                tallies[member] = _after_failure(member, tally, attempt, outcome)
     for member in healed:
         recoveries = before[member].recoveries if member in before else 0
         tallies[member] = Tally(outcome.ended, recoveries=recoveries + 1)
     return tallies
 
 
-def _after_failure(tally: Tally, attempt: Attempt, outcome: Outcome) -> Tally:
-    refusal = refusal_of(outcome)
+def _after_failure(member: str, tally: Tally, attempt: Attempt, outcome: Outcome) -> Tally:
+    refusal = refusal_of(outcome, member)
     # A recheck that is refused again has tried nothing new.
     is_confirmation = refusal and tally.stands(attempt.evidence)
     failures = tally.failures if is_confirmation else tally.failures + 1

@@ -54,8 +54,22 @@ class Refusal:
     hint: str = ""
 
 
-def refusal_of(outcome: Outcome) -> Refusal | None:
-    """Return the refusal that has ended a repair, if it needs a person; otherwise None."""
+def has_changed_nothing(outcome: Outcome) -> bool:
+    """Whether a repair has read an unhealthy cluster, and has found no member to treat."""
+    facts = outcome.facts
+    has_acted = any(facts.get(name) for name in ("treated", "done", "settled"))
+    return outcome.status is ExitCode.UNHEALTHY and not outcome.error and "treated" in facts and not has_acted
+
+
+def refusal_of(outcome: Outcome, member: str) -> Refusal | None:
+    """Return the refusal that has ended the repair of `member`, if it needs a person; otherwise None.
+
+    A repair that has no remedy for a member, such as a replica with a full volume, ends without an error.
+    Unless it waits for a member to recover, the next one would find the same.
+    """
+    if has_changed_nothing(outcome):
+        is_stuck = member in (outcome.facts.get("unhealthy") or ()) and not outcome.facts.get("waiting")
+        return Refusal(f"no repair can help {member}") if is_stuck else None
     if outcome.status is not ExitCode.REFUSED:
         return None
     may_pass = outcome.error.partition(".")[0] in _PASSING_TOPICS or outcome.error in _PASSING_CODES
