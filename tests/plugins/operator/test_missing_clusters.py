@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 from fast_operator import FastOperator, Fate
+from receivers import Mailbox
 
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound, ApiUnavailable
@@ -21,8 +23,9 @@ BACKUP = (
 )
 
 
-def protected() -> FastOperator:
-    site = FastOperator(backupSchedule="0 2 * * *", fate=lambda _kind, _job: Fate(facts={"snapshot": "ab12"}))
+def protected(notify: Path | None = None) -> FastOperator:
+    saved = Fate(facts={"snapshot": "ab12"})
+    site = FastOperator(backupSchedule="0 2 * * *", notify=notify, fate=lambda _kind, _job: saved)
     site.wait(10)
     return site
 
@@ -103,13 +106,31 @@ def test_a_loss_outlives_the_replacement_of_its_policy_but_not_its_deletion(
     site.wait(reported_for)
     site.api.remove(POLICIES, "", "default")
     site.wait(minutes)
-    assert alarms(site) == []
 
     site.policy(backupSchedule="0 2 * * *")
     site.wait(3)
 
     assert alarms(site) == expected
     assert all(BACKUP in reason.message for reason in site.status().reasons)
+
+
+@pytest.mark.parametrize("minutes_apart", [0, 5])
+def test_a_cluster_that_goes_with_its_policy_is_reported_for_an_hour(
+    tmp_path: Path, mailbox: Mailbox, minutes_apart: int
+) -> None:
+    (tmp_path / "default.notify").write_text(mailbox.url)
+    site = protected(notify=tmp_path)
+    site.api.remove(POLICIES, "", "default")
+    site.wait(minutes_apart)
+    delete(site)
+
+    site.wait(4)
+    (labels,) = site.metric("needs_attention")
+    site.wait(60)
+
+    assert ('code="cluster.gone"' in labels, site.metric("needs_attention")) == (True, {})
+    last_mail = " ".join(mailbox.received[-1][1].split())
+    assert f"{BACKUP}; BackupPolicy default was deleted too" in last_mail
 
 
 def test_a_cluster_that_was_back_and_excluded_while_its_policy_was_replaced_may_go() -> None:

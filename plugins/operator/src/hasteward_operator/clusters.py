@@ -165,7 +165,7 @@ class Clusters:
         protected = {
             cluster: managed.policy.policy
             for cluster, managed in self._managed.items()
-            if managed.policy.policy in self.policies and managed.policy.mode is not Mode.DISABLED
+            if managed.policy.policy and managed.policy.mode is not Mode.DISABLED
         }
         unseen = {
             engine: why

@@ -24,15 +24,16 @@ from hasteward_operator.policies.missing_clusters import (
 
 #: An API server may deny for a moment that a kind exists, and a tool may replace an object.
 _GRACE = timedelta(minutes=2)
-#: A BackupPolicy that is back within this time was only replaced, which accepts no loss.
-_REPLACEMENT = timedelta(hours=1)
+#: A BackupPolicy may be replaced, or deleted together with its clusters. Without it, nobody can accept a
+#: loss, so its clusters are watched and reported for only this long.
+_AFTER_POLICY = timedelta(hours=1)
 
 
 @dataclass(frozen=True, slots=True)
 class Sighting:
     """What one listing of all engines has shown.
 
-    `protected` has the policy of each cluster that has one. `present` are all listed clusters. `unseen` says
+    `protected` has the policy that each cluster names. `present` are all listed clusters. `unseen` says
     for each engine why its clusters cannot be listed. `had_tasks` are clusters of these engines that earlier
     leaders have worked for.
     """
@@ -50,14 +51,6 @@ class Sighting:
         return self.unseen.get(cluster.engine, "")
 
 
-@dataclass(frozen=True, slots=True)
-class _Orphan:
-    """A missing cluster whose BackupPolicy has gone too. It is reported if that is back before `until`."""
-
-    missing: MissingCluster
-    until: datetime
-
-
 class Roster:
     """The protected clusters of `namespace` ("" for all). It does no I/O."""
 
@@ -67,11 +60,12 @@ class Roster:
         self.missing: dict[ClusterRef, MissingCluster] = {}
         #: those whose grace has not
         self._awaited: dict[ClusterRef, MissingCluster] = {}
-        self._orphans: dict[ClusterRef, _Orphan] = {}
         #: the name of each cluster's policy, also while it is missing; "" if that is not known
         self._policy_names: dict[ClusterRef, str] = {}
         self._last_backups: dict[ClusterRef, LastBackup] = {}
         self._policies: Mapping[str, Json] = {}
+        #: when each policy was deleted, if that was recently
+        self._deleted: dict[str, datetime] = {}
         #: the clusters that have come back, or that need no report any more, since the last `review`
         self._changed: set[ClusterRef] = set()
 
@@ -79,20 +73,20 @@ class Roster:
         """Compare a listing with the clusters that were protected. `policies` are the BackupPolicies."""
         for name in policies.keys() - self._policies.keys():
             self._read_status(name, policies[name])
+            self._deleted.pop(name, None)
+        self._deleted |= dict.fromkeys(self._policies.keys() - policies.keys(), now)
         self._policies = policies
-        self._review_orphans(sighting, now)
         for cluster in sighting.had_tasks:
             self._policy_names.setdefault(cluster, "")
         for cluster, policy in (self._policy_names | dict(sighting.protected)).items():
             unseen = sighting.why_unseen(cluster)
-            seen = MissingCluster(cluster, policy, now.replace(microsecond=0), unseen)
-            if policy and policy not in policies:
-                if cluster not in sighting.present:
-                    self._keep_orphan(seen)
+            lost_policy = policy in self._deleted and cluster in self._policy_names
+            if policy and policy not in policies and not lost_policy:
                 self._forget(cluster)  # A cluster that outlives its policy has a report of its own.
             elif unseen or (policy and cluster not in sighting.present):
                 self._policy_names[cluster] = policy
-                self._note_missing(seen)
+                since = now.replace(microsecond=0)
+                self._note_missing(MissingCluster(cluster, policy, since, unseen, lost_policy=lost_policy))
             elif cluster in sighting.protected:
                 self._policy_names[cluster] = policy
                 self._end_report(cluster)
@@ -109,27 +103,6 @@ class Roster:
                 self.missing[missing.cluster] = missing
                 self._changed.add(missing.cluster)
 
-    def _keep_orphan(self, seen: MissingCluster) -> None:
-        """Remember a missing cluster whose policy has gone, with the status that has listed it."""
-        cluster = seen.cluster
-        awaited = replace(self._awaited.get(cluster, seen), last_backup=self._last_backups.get(cluster))
-        self._orphans[cluster] = _Orphan(self.missing.get(cluster, awaited), seen.since + _REPLACEMENT)
-
-    def _review_orphans(self, sighting: Sighting, now: datetime) -> None:
-        """Await again the missing clusters whose policy is back."""
-        for cluster, orphan in tuple(self._orphans.items()):
-            missing = orphan.missing
-            policy = self._policies.get(missing.policy)
-            is_accepted = policy and missing.is_accepted_by(policy)
-            if is_accepted or cluster in sighting.present or now > orphan.until:
-                del self._orphans[cluster]
-            elif policy:
-                del self._orphans[cluster]
-                self._policy_names[cluster] = missing.policy
-                self._awaited[cluster] = missing
-                if missing.last_backup:
-                    self._last_backups[cluster] = missing.last_backup
-
     def _is_ours(self, cluster: ClusterRef) -> bool:
         return self._namespace in {"", cluster.namespace}
 
@@ -138,11 +111,14 @@ class Roster:
         cluster = seen.cluster
         reported = self.missing.get(cluster)
         if reported is None:
-            self._awaited[cluster] = replace(self._awaited.get(cluster, seen), unseen=seen.unseen)
-        elif seen.policy and not seen.unseen and reported.is_accepted_by(self._policies[seen.policy]):
+            self._awaited[cluster] = replace(seen, since=self._awaited.get(cluster, seen).since)
+            return
+        policy = self._policies.get(seen.policy)
+        updated = replace(reported, unseen=seen.unseen and reported.unseen, lost_policy=seen.lost_policy)
+        if policy and not seen.unseen and reported.is_accepted_by(policy):
             self._forget(cluster)
-        elif reported.unseen and not seen.unseen:
-            self.missing[cluster] = replace(reported, unseen="")
+        elif updated != reported:
+            self.missing[cluster] = updated
             self._changed.add(cluster)
 
     def _end_report(self, cluster: ClusterRef) -> None:
@@ -154,6 +130,12 @@ class Roster:
         self._end_report(cluster)
         self._policy_names.pop(cluster, None)
         self._last_backups.pop(cluster, None)
+
+    def _forget_policy(self, name: str) -> None:
+        del self._deleted[name]
+        for cluster, policy in tuple(self._policy_names.items()):
+            if policy == name:
+                self._forget(cluster)
 
     def left(self, cluster: ClusterRef, backup: LastBackup) -> None:
         """Remember the last backup on the object of a cluster that has gone, unless a task tells of one."""
@@ -173,6 +155,9 @@ class Roster:
 
     def review(self, now: datetime) -> set[ClusterRef]:
         """Report the clusters whose grace has passed. Return all whose report has changed."""
+        for name, deleted in tuple(self._deleted.items()):
+            if now - deleted >= _AFTER_POLICY:
+                self._forget_policy(name)
         for cluster, awaited in tuple(self._awaited.items()):
             if now - awaited.since >= _GRACE:
                 del self._awaited[cluster]

@@ -16,7 +16,7 @@ from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.ports.kubernetes import Json
 from hasteward.scheduling.evidence import Obstacle
 from hasteward.scheduling.promise import POLICY, utc_minute
-from hasteward_operator.policies.facts import SHOW_RIGHTS
+from hasteward_operator.policies.facts import SHOW_POLICIES, SHOW_RIGHTS
 from hasteward_operator.policies.kinds import location_of
 from hasteward_operator.policies.rules import PREFIX, ClusterPolicy
 
@@ -50,6 +50,7 @@ class MissingCluster:
     """A cluster of `policy` that has been missing `since`.
 
     `unseen` says why it cannot be listed, so that it may still exist; "" if it is known to be gone.
+    With `lost_policy`, the BackupPolicy was deleted too.
     """
 
     cluster: ClusterRef
@@ -57,6 +58,7 @@ class MissingCluster:
     since: datetime
     unseen: str = ""
     last_backup: LastBackup | None = None
+    lost_policy: bool = False
 
     @property
     def id(self) -> str:
@@ -87,13 +89,19 @@ class MissingCluster:
         if self.unseen:
             text = f"the operator cannot see it: {self.unseen}; {self._about_backup()}"
             return Obstacle(POLICY, UNSEEN, "database cannot be seen", text, SHOW_RIGHTS, since=self.since)
-        accept = kubectl(f"annotate --overwrite backuppolicy {quoted(self.policy)} {_ACCEPTED}={self.id}")
+        if self.lost_policy:
+            command: str = SHOW_POLICIES
+            ending = f"BackupPolicy {self.policy} was deleted too, so this report ends within an hour"
+        else:
+            annotation = f"{_ACCEPTED}={self.id}"
+            command = kubectl(f"annotate --overwrite backuppolicy {quoted(self.policy)} {annotation}")
+            ending = f"if it was deleted on purpose: {command}"
         text = (
             f"its object or its namespace was deleted, as noticed at {utc_minute(self.since)};"
-            f" {self._about_backup()}; if it was deleted on purpose: {accept}"
+            f" {self._about_backup()}; {ending}"
         )
-        has_dump = self.last_backup and self.last_backup.repository
-        command = Suggestion("get backups", self._flags()) if has_dump else accept
+        if self.last_backup and self.last_backup.repository:
+            command = Suggestion("get backups", self._flags())
         return Obstacle(POLICY, GONE, "database is gone", text, command, since=self.since)
 
     def _about_backup(self) -> str:
