@@ -98,7 +98,7 @@ def test_the_printed_commands_end_the_freeze_that_a_full_replica_causes(tmp_path
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
         run.reach(lab, scenario)
         hasteward = tool(lab, tmp_path)
-        found = hasteward("triage", *CLUSTER)[1]["data"]["diagnoses"]
+        found = hasteward("triage", *CLUSTER, "--deep")[1]["data"]["diagnoses"]
         (full,) = [one for one in found if one["id"] == "cnpg-disk-full"]
 
         environment = os.environ | {"KUBECONFIG": str(lab.kubeconfig)}
