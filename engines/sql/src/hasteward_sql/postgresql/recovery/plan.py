@@ -74,9 +74,7 @@ def with_restore(
     login = destination.login
     options = asked.restore
     server = survey_server(context, login)
-    builtin = (
-        [] if asked.selection.databases else expected_in_recovery(context, login, server, asked.backups())
-    )
+    builtin = [] if asked.selection.databases else expected_in_recovery(context, login, server, asked.backups)
     databases = _selected_databases(server, asked.selection, builtin)
     unlogged = unlogged_by_database(context, login, [live.name for live in databases if live.connectable])
     notes: list[str] = []

@@ -5,7 +5,7 @@ Many applications keep their tables in "postgres". So do operators and providers
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
@@ -142,7 +142,10 @@ def _has_lost_jobs(
 
 
 def expected_in_recovery(
-    context: EngineContext, login: Login, server: ServerSurvey, backups: Iterable[RestoreSource]
+    context: EngineContext,
+    login: Login,
+    server: ServerSurvey,
+    backups: Callable[[], Iterable[RestoreSource]],
 ) -> list[str]:
     """Return the built-in databases that the restore after a recovery will probably replace.
 
@@ -151,7 +154,7 @@ def expected_in_recovery(
     owned = [name for name in BUILTIN_DATABASES if name in server.databases and server.databases[name].owned]
     expected = set()
     with suppress(HastewardError):  # the recovery needs no backup
-        if backup := next(iter(backups), None):
+        if backup := next(iter(backups()), None):
             dumped = backup.manifest.catalog.get("databases", ())
             expected = {name for name in owned if name in dumped and has_user_data(backup, name, login)}
     for name in owned:
