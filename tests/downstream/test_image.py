@@ -72,7 +72,7 @@ def sandbox(archive: Path, blobs: Callable[[dict[str, Any]], bytes], tmp_path: P
 def test_it_backs_up_and_restores_as_the_user_of_the_image_on_a_read_only_root(sandbox: list[str]) -> None:
     script = """set -e
     mkdir /tmp/data; echo before >/tmp/data/file
-    hasteward init
+    hasteward init; rclone version; ssh -V
     set -- -e standalone -n ci -c folder --via '' --db-type files --path /tmp/data
     hasteward backup "$@"
     echo after >/tmp/data/file
