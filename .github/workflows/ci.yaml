@@ -19,6 +19,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - id: list
         run: |
           names=$(python3 tests/support/costs.py | jq --compact-output '["always"] + .')
@@ -34,7 +37,7 @@ jobs:
     timeout-minutes: 90
     container:
       # The tests use the databases of this Debian. The lab makes namespaces.
-      image: debian:bookworm
+      image: python:3.14-slim-bookworm
       options: --privileged --init
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends build-essential ca-certificates git openssh-client

@@ -17,10 +17,10 @@ jobs:
     runs-on: ubuntu-24.04-arm
     container:
       # tools/image needs Debian, and a user namespace.
-      image: debian:trixie
+      image: python:3.14-slim-trixie
       options: --privileged
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git python3-pip
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
@@ -35,7 +35,7 @@ jobs:
     needs: [test, arm64]
     runs-on: ubuntu-24.04
     container:
-      image: debian:trixie
+      image: python:3.14-slim-trixie
       options: --privileged
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git gnupg

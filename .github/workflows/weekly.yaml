@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 300
     container:
       # The tests use the databases of this Debian. The lab makes namespaces.
-      image: debian:bookworm
+      image: python:3.14-slim-bookworm
       options: --privileged --init
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends build-essential ca-certificates git openssh-client

@@ -45,8 +45,8 @@ def imports(sources: Sources) -> dict[str, set[str]]:
                 names += [alias.name for alias in node.names]
             elif isinstance(node, ast.ImportFrom) and not node.level:
                 names += [f"{node.module}.{alias.name}" for alias in node.names]
-        # `compression` is in the standard library of Python 3.14, and `_typeshed` in that of type checkers
-        own = {path.partition("/")[0], *sys.stdlib_module_names, "compression", "_typeshed"}
+        # `_typeshed` is in the standard library of type checkers
+        own = {path.partition("/")[0], *sys.stdlib_module_names, "_typeshed"}
         found.setdefault(project, set()).update(name for name in names if top(name) not in own)
     return found
 
@@ -57,8 +57,7 @@ def top(name: str) -> str:
 
 @pytest.mark.always
 def test_each_distribution_requires_exactly_what_it_imports(imports: dict[str, set[str]], root: Path) -> None:
-    # several distributions share the name `backports`, and ours is not installed on every Python
-    providers = {**packages_distributions(), "backports": ["backports.zstd"]}
+    providers = dict(packages_distributions())
     providers |= {package.name: ["hasteward"] for package in root.glob("plugins/*/src/*")}
     for folder, names in imports.items():
         project = tomllib.loads((root / folder / "pyproject.toml").read_text(encoding="utf-8"))["project"]

@@ -46,8 +46,7 @@ class Store:
 
     def __init__(self, name: str, folder: Path) -> None:
         with tarfile.open(STORED / f"{name}.tar.xz") as packed:
-            packed.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has none
-            packed.extractall(folder)  # noqa: S202  our own archive
+            packed.extractall(folder, filter="data")
         self.path = folder / name
         self.environment = {
             "PATH": os.environ["PATH"],

@@ -1,6 +1,6 @@
 """The deaths of the timer on a booted Debian, in systemd-nspawn with a private network and an SMTP server.
 
-Debootstrap makes the root once, below /var/tmp. A copy of it gets this checkout and its packages, read-only.
+Debootstrap makes the root once, below /var/tmp. A copy of it gets this checkout, its Python and its packages.
 """
 
 from __future__ import annotations
@@ -26,16 +26,17 @@ pytestmark = [
     pytest.mark.skipif(os.geteuid() != 0, reason="only root can boot Debian from a folder"),
     pytest.mark.skipif(not shutil.which("debootstrap"), reason="needs debootstrap"),
     pytest.mark.skipif(not shutil.which("systemd-nspawn"), reason="needs systemd-container"),
-    pytest.mark.skipif(sys.version_info[:2] != (3, 11), reason="our packages must fit Debian 12's Python"),
+    pytest.mark.skipif(sys.base_prefix == "/usr", reason="needs a Python outside of /usr"),
 ]
 
 ROOT, PACKAGES = Path(__file__).parents[2], sysconfig.get_path("purelib")
+VERSION = sysconfig.get_python_version()
 PLAIN = Path("/var/tmp/hasteward-roots/bookworm-systemd")
-INCLUDE = "systemd,systemd-sysv,dbus,libpam-systemd,curl,cron,msmtp-mta,python3"
+INCLUDE = "systemd,systemd-sysv,dbus,libpam-systemd,curl,cron,msmtp-mta"
 SETUP = f"""
 for venv in /opt/venv /opt/smtp; do
-  python3 -m venv --without-pip $venv
-  echo 'import site; site.addsitedir("{PACKAGES}")' >$venv/lib/python3.11/site-packages/ours.pth
+  {sys.base_prefix}/bin/python3 -m venv --without-pip $venv
+  echo 'import site; site.addsitedir("{PACKAGES}")' >$venv/lib/python{VERSION}/site-packages/ours.pth
 done
 printf '#!/bin/sh\\nexec /opt/venv/bin/python -m hasteward "$@"\\n' >/usr/local/bin/hasteward
 chmod +x /usr/local/bin/hasteward
@@ -79,7 +80,7 @@ class Debian:
         restic = f"{os.path.realpath(shutil.which('restic'))}:/usr/local/bin/restic"
         alone = ["--private-network", "--register=no", "--link-journal=no", "--console=passive"]
         unit = [] if Path("/run/systemd/system").is_dir() else ["--keep-unit"]
-        binds = [f"--bind-ro={path}" for path in (ROOT, PACKAGES, restic)]
+        binds = [f"--bind-ro={path}" for path in (ROOT, sys.base_prefix, PACKAGES, restic)]
         self._nspawn = subprocess.Popen(["systemd-nspawn", "-qbD", self.folder, *alone, *unit, *binds])
         children = Path(f"/proc/{self._nspawn.pid}/task/{self._nspawn.pid}/children")
         while not (booted := list(filter(self._is_init, children.read_text().split()))):

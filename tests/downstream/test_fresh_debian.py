@@ -25,6 +25,7 @@ pytestmark = [
     pytest.mark.timeout(3600),
     pytest.mark.skipif(os.geteuid() != 0, reason="only root can install Debian into a folder"),
     pytest.mark.skipif(not shutil.which("debootstrap"), reason="needs debootstrap"),
+    pytest.mark.skipif(not shutil.which("micromamba"), reason="needs micromamba for a newer Python"),
 ]
 
 ROOT = Path(__file__).parents[2]
@@ -52,7 +53,7 @@ mkdir -p /srv/www && echo welcome >/srv/www/index.html
 START = """
 service postgresql start
 runuser -u postgres -- psql -c 'CREATE TABLE orders AS SELECT generate_series(1, 1000) AS id'
-python3 -m aiosmtpd -n -l 127.0.0.1:25 -c aiosmtpd.handlers.Mailbox /var/mail/admin >/dev/null 2>&1 &
+aiosmtpd -n -l 127.0.0.1:25 -c aiosmtpd.handlers.Mailbox /var/mail/admin >/dev/null 2>&1 &
 cron
 """
 AS_A_USER = """
@@ -114,12 +115,21 @@ def give_network_settings(folder: Path) -> None:
     (folder / "etc/pip.conf").write_text(f"[global]\ncert = /ca.crt\n{index and f'index-url = {index}'}")
 
 
+def add_python(folder: Path) -> None:
+    """Make a newer Python than Debian's the `python3` on PATH. Debian's pipx still runs on the old one."""
+    prefix = ["--prefix", folder / "opt/python", "--relocate-prefix", "/opt/python", "--always-copy"]
+    package = ["--override-channels", "--channel", "conda-forge", "python=3.15"]
+    subprocess.run(["micromamba", "create", "--yes", "--quiet", *prefix, *package], check=True)
+    (folder / "usr/local/bin/python3").symlink_to("/opt/python/bin/python3")
+
+
 @pytest.fixture
 def debian(suite: str, tmp_path: Path) -> Iterator[Debian]:
     folder = tmp_path / suite
     subprocess.run(["cp", "-a", plain_root(suite), folder], check=True)
     subprocess.run(["git", "clone", "--quiet", "--depth=1", f"file://{ROOT}", folder / "src"], check=True)
     give_network_settings(folder)
+    add_python(folder)
     boot = [
         "unshare",
         "--mount",

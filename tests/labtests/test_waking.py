@@ -10,7 +10,7 @@ from hasteward_lab.waking import woken
 
 
 def test_a_cancellation_that_coincides_with_the_event_is_not_lost() -> None:
-    """Python 3.11's `asyncio.wait_for` would swallow this cancellation and keep the operator running."""
+    """A swallowed cancellation would keep the operator running."""
 
     async def taken_down() -> None:
         news = asyncio.Event()

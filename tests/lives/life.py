@@ -5,14 +5,11 @@ from __future__ import annotations
 import itertools
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import TypeVar
 
 from .evidence import PROMOTIONS, Evidence
 from .moves import Move
 from .sites import FIRST_DATABASES, WIKI, Commit, LogsAnswer, Restore, RestoreAnswer, Site
 from .truth import Data, Kind, Truth
-
-Answer = TypeVar("Answer")
 
 #: The log job makes at most one backup in this time.
 _PAUSE = timedelta(hours=1)
@@ -84,7 +81,7 @@ class Life:
         """Whether the history is calm, and there was evidence of that at all times."""
         return self.is_calm and self._evidence.is_complete
 
-    def note(self, question: object, answer: Answer) -> Answer:
+    def note[Answer](self, question: object, answer: Answer) -> Answer:
         self.answers.append((str(question), answer))
         return answer
 

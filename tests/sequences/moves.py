@@ -8,20 +8,18 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from .game import Game, Pause
 from .model import CLUSTERS, DATABASES, Attempt, Command, is_kept, within
 from .targets import PADDING, Directory, MariaDB, Row, Server, State
 
-T = TypeVar("T")
-
 
 class Pick(Protocol):
-    def __call__(self, options: Sequence[T], /) -> T: ...
+    def __call__[T](self, options: Sequence[T], /) -> T: ...
 
 
-def weighted(weights: dict[T, int]) -> list[T]:
+def weighted[T](weights: dict[T, int]) -> list[T]:
     return [option for option, weight in weights.items() for _ in range(weight)]
 
 

@@ -99,7 +99,7 @@ class Resume:
     @pytest.hookimpl(wrapper=True)
     def pytest_collection_modifyitems(
         self, config: pytest.Config, items: list[pytest.Item]
-    ) -> Generator[None, None, None]:
+    ) -> Generator[None]:
         yield  # A sweep's sample is chosen first, so that it is the sample of the earlier run.
         config.hook.pytest_deselected(items=[item for item in items if item.nodeid in self._passed])
         items[:] = [item for item in items if item.nodeid not in self._passed]

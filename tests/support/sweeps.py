@@ -8,9 +8,6 @@ from __future__ import annotations
 import os
 import random
 from collections.abc import Sequence
-from typing import TypeVar
-
-T = TypeVar("T")
 
 #: fixed, so that no test fails by chance; `make test-long` sets a new one
 SEED = int(os.environ.get("SEED") or 0)
@@ -27,7 +24,7 @@ def size(sample: int, whole: int) -> int:
     return whole if ALL else sample
 
 
-def some(places: Sequence[T], count: int) -> list[T]:
+def some[T](places: Sequence[T], count: int) -> list[T]:
     """`count` of the places, in order. The first and the last are among them: they give both outcomes."""
     if ALL or len(places) <= count:
         return list(places)

@@ -148,7 +148,7 @@ def declaration(definition: Definition) -> str:
         lines = [f"def {_signature(definition)}"]
     elif definition.kind == "class":
         lines = ["@dataclass"] if definition.is_decorated("dataclass") else []
-        start = f"class {node.name}"
+        start = f"class {node.name}{_type_parameters(node)}"
         lines.append(_wrapped(start, map(ast.unparse, node.bases), "", WIDTH) if node.bases else start)
         if fields := "\n".join(_fields(definition)):
             lines[-1] += ":\n" + textwrap.indent(fields, "    ")
@@ -159,6 +159,10 @@ def declaration(definition: Definition) -> str:
     else:
         lines = [ast.unparse(node)]
     return "\n".join(["```python", *lines, "```"])
+
+
+def _type_parameters(node: ast.ClassDef) -> str:
+    return f"[{', '.join(map(ast.unparse, node.type_params))}]" if node.type_params else ""
 
 
 def _fields(definition: Definition) -> Iterator[str]:

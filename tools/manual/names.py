@@ -75,6 +75,8 @@ def _name_of(node: ast.stmt) -> str:
     match node:
         case ast.Assign(targets=[target]) | ast.AnnAssign(target=target):
             return ast.unparse(target).removeprefix("self.")
+        case ast.TypeAlias(name=name):
+            return name.id
     return getattr(node, "name", "")
 
 

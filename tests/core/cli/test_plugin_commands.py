@@ -166,7 +166,7 @@ def test_a_command_may_have_arguments_and_those_after_two_dashes_are_unchanged(
     assert cli("echo", "one", "-v", "--", "tar", "-o", "--help").out == "one: tar -o --help\n"
     assert cli("echo", "two", "-o", "json").data == {"first": ["two"], "rest": []}
     assert "'three' is not one of one, two" in cli("echo", "three").err
-    assert "echo [OPTIONS] {one|two} [REST...]" in cli("echo", "--help").out
+    assert "echo [OPTIONS] {one|two} [REST]..." in cli("echo", "--help").out
     assert cli("echo").code == 2
 
 

@@ -18,6 +18,7 @@ from hasteward_lab.state import state_dir
 
 pytestmark = pytest.mark.servers
 
+PYTHON = Path(sys.executable).resolve()
 NOBODY = 65534
 
 
@@ -112,23 +113,19 @@ with Lab.up("plain", members=2, volume_size="256Mi", time_scale=0.1) as lab:
 """
 
 
-def interpreter() -> str:
-    """A Python that any user can run: this one if its path is world-accessible, else Debian's."""
-    real = Path(sys.executable).resolve()
-    open_to_all = all(each.stat().st_mode & 0o001 for each in (real, *real.parents))
-    return str(real) if open_to_all else "/usr/bin/python3"
-
-
+@pytest.mark.skipif(
+    not all(folder.stat().st_mode & 0o001 for folder in PYTHON.parents), reason="not all may run this Python"
+)
 @pytest.mark.long
 def test_the_lab_works_without_root(tmp_path: Path) -> None:
     home = Path(f"/tmp/hl-{os.getpid()}")
     home.mkdir(mode=0o700)
-    argv = [interpreter(), "-c", SCRIPT]
+    argv = [str(PYTHON), "-c", SCRIPT]
     if os.getuid() == 0:
         os.chown(home, NOBODY, NOBODY)
         argv = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups", *argv]
     env = {"PATH": os.environ["PATH"], "HOME": str(home), "TMPDIR": str(home), "PYTHONDONTWRITEBYTECODE": "1"}
-    # Leave out the standard library: that interpreter has its own, and ours may be inaccessible.
+    # Outside of the environment, the interpreter finds only its standard library.
     packages = [one for one in sys.path if "site-packages" in one or not one.startswith(sys.base_prefix)]
     env["PYTHONPATH"] = os.pathsep.join(filter(None, packages))
     env["HASTEWARD_LAB_HOME"] = str(home / "labs")

@@ -105,4 +105,4 @@ class Record:
             cases = ", ".join(f"{count} {outcome}" for outcome, count in progress.cases.items())
             rows.append((stage, progress.result, " ".join(progress.commits), minutes, cases))
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+        return "\n".join("  ".join(map(str.ljust, row, widths, strict=True)).rstrip() for row in rows)

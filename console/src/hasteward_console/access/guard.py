@@ -174,7 +174,7 @@ async def _read_body(request: Request) -> bytes:
                 body += chunk
                 if len(body) > BODY_BYTES:
                     raise too_large
-    except (TimeoutError, ClientDisconnect):
+    except TimeoutError, ClientDisconnect:
         message = f"the body did not arrive within {_BODY_SECONDS} s"
         raise Denied(HTTPStatus.REQUEST_TIMEOUT, "console.too_slow", message) from None
     return body

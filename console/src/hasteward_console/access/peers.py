@@ -34,7 +34,7 @@ def peer_uid(request: Request) -> int | None:
                 _HEADER.pack(_HEADER.size + len(query), _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, 0, 0) + query
             )
             answer = kernel.recv(4096)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     if _HEADER.unpack_from(answer)[1] != _SOCK_DIAG_BY_FAMILY:
         return None

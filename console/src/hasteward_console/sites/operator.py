@@ -149,7 +149,7 @@ class PublishedSite(Site):
             async with asyncio.timeout(COMMAND_TIMEOUT):
                 while status.get("phase") != "Failed":
                     await asyncio.sleep(1)
-                    status = (await self._read_object(run)).get("status", {})
+                    status = dict((await self._read_object(run)).get("status", {}))
                     if status.get("phase") == "AwaitingConfirmation":
                         return status
         why = status.get("message", f"the operator has not answered within {COMMAND_TIMEOUT:.0f} s")
@@ -360,7 +360,7 @@ def _recent_backups(annotations: dict[str, str]) -> list[Backup]:
             )
             for row in json.loads(annotations["recent-backups"])
         ]
-    except (AttributeError, KeyError, TypeError, ValueError, OverflowError):
+    except AttributeError, KeyError, TypeError, ValueError, OverflowError:
         return []
 
 

@@ -223,7 +223,7 @@ class Plans:
         try:
             while (await self.run(run)).state == "running":  # noqa: ASYNC110  another process ends it
                 await asyncio.sleep(4 * _POLL_SECONDS)
-        except (Denied, hw.HastewardError):
+        except Denied, hw.HastewardError:
             self._running.pop(run, None)
 
     async def run(self, run: str) -> hw.RunRecord:
@@ -258,7 +258,7 @@ class Plans:
 def _parse_zone(name: str) -> ZoneInfo:
     try:
         return ZoneInfo(name.strip() or "UTC")
-    except (KeyError, ValueError, OSError):
+    except KeyError, ValueError, OSError:
         raise refused("time.invalid", f"{name!r} is not a time zone", "write UTC or Europe/Berlin") from None
 
 

@@ -106,7 +106,7 @@ class Processes:
             warnings = envelope["warnings"]
         except TimeoutError:
             problem = Problem("console.timeout", f"no answer within {patience:.0f} s", line)
-        except (OSError, ValueError, KeyError):
+        except OSError, ValueError, KeyError:
             problem = Problem("console.no_answer", "the command exited without a result", line)
         else:
             first_error = None

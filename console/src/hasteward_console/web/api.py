@@ -192,7 +192,7 @@ async def _server_sent_events(plans: Plans, run: str, offset: int) -> AsyncItera
             silent_polls += 1
             if silent_polls % _POLLS_PER_KEEPALIVE == 0:
                 yield ":\n\n"  # a comment, as keep-alive
-    except (Denied, hw.HastewardError):
+    except Denied, hw.HastewardError:
         return  # the client reconnects, and then gets the error
     yield "event: end\ndata: {}\n\n"
 

@@ -89,7 +89,7 @@ def read_json(path: Path | None) -> dict[str, Any]:
     """Return the JSON object in a file, or an empty dict if the file is missing or damaged."""
     try:
         document = json.loads(path.read_bytes()) if path else {}
-    except (OSError, ValueError, RecursionError):
+    except OSError, ValueError, RecursionError:
         return {}
     return document if isinstance(document, dict) else {}
 

@@ -6,13 +6,9 @@ import threading
 from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
-from typing import TypeVar
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 
-def map_in_threads(items: Sequence[T], act: Callable[[T], R], at_once: int = 4) -> list[R]:
+def map_in_threads[T, R](items: Sequence[T], act: Callable[[T], R], at_once: int = 4) -> list[R]:
     """Call `act` for all items, up to `at_once` at a time, and return the results in order.
 
     `act` must not raise. If only one call can run at a time, the caller's thread is used. Otherwise daemon
@@ -39,7 +35,7 @@ def map_in_threads(items: Sequence[T], act: Callable[[T], R], at_once: int = 4) 
     return [results[index] for index in range(len(items))]
 
 
-def call_with_timeout(function: Callable[[], R], seconds: float) -> R:
+def call_with_timeout[R](function: Callable[[], R], seconds: float) -> R:
     """Return the result of `function`, or raise its error. Raise TimeoutError after `seconds`.
 
     A thread cannot be stopped, so the call goes on after a timeout. It must only read.

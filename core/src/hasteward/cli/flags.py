@@ -97,7 +97,7 @@ def paired(words: list[str]) -> Flags:
     """Return the words of one setting as flags: a flag alone, or flags that alternate with their values."""
     if len(words) == 1:
         return Flags(Flag(words[0]))
-    return Flags(*map(Flag, words[::2], words[1::2]))
+    return Flags(*map(Flag, words[::2], words[1::2], strict=False))
 
 
 def joined_flags(given: Resolved) -> list[str]:
@@ -105,7 +105,7 @@ def joined_flags(given: Resolved) -> list[str]:
     words = flags(given)
     if isinstance(given.value, bool):
         return words
-    return [f"{flag}={value}" for flag, value in zip(words[::2], words[1::2], strict=True)]
+    return [f"{flag}={value}" for flag, value in zip(words[::2], words[1::2], strict=False)]
 
 
 def _words(setting: Setting, value: object) -> list[str]:

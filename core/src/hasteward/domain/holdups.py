@@ -165,7 +165,7 @@ class Workload:
         """Return the age of an RFC 3339 timestamp. Without one it is infinite: grace needs proof of youth."""
         try:
             return (self.now - datetime.fromisoformat(str(timestamp))).total_seconds()
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             return float("inf")
 
 

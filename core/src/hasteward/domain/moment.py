@@ -28,7 +28,7 @@ def parse_moment(text: str, now: datetime, zone: tzinfo | None, flag: str) -> da
     text = " ".join(text.split())
     try:
         meanings = [_with_fixed_offset(moment, zone) for moment in _possible_moments(text, now, zone)]
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise InvalidInput(f"{flag}: {text!r} is not a time", hint=_FORMS, code="time.invalid") from None
     if not meanings:
         raise InvalidInput(

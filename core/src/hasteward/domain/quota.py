@@ -90,7 +90,7 @@ def parse_shortages(message: str) -> tuple[Shortage, ...]:
     try:
         requested, used, limited = map(_parse_amounts, match.groups())
         return tuple(Shortage(key, requested[key], used[key], limited[key]) for key in requested)
-    except (KeyError, ValueError):  # the message was cut off
+    except KeyError, ValueError:  # the message was cut off
         return ()
 
 

@@ -8,16 +8,13 @@ value.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Generic, TypeVar
-
-T_co = TypeVar("T_co", covariant=True)
 
 
 @dataclass(frozen=True, slots=True)
-class Known(Generic[T_co]):
+class Known[T]:
     """The value was read; `source` says where from (for example ``pg_stat_wal_receiver on pg-2``)."""
 
-    value: T_co
+    value: T
     source: str
 
 
@@ -41,7 +38,7 @@ class Forbidden(Unread):
 
 
 #: A fact that was asked for, such as ``Reading[int]``: known, proven absent, or not read. Match on all three.
-Reading = Known[T_co] | Absent | Unread
+type Reading[T] = Known[T] | Absent | Unread
 
 
 def why_not(reading: Reading[object]) -> str:

@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any, TypeVar
+from typing import Any
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import RunFailed
-
-EvidenceT = TypeVar("EvidenceT")
 
 
 class Authority(StrEnum):
@@ -208,7 +206,7 @@ class TriageReport:
     recovering: str = ""
     hard_stop_remedy: str = ""
 
-    def evidence_as(self, kind: type[EvidenceT]) -> EvidenceT:
+    def evidence_as[EvidenceT](self, kind: type[EvidenceT]) -> EvidenceT:
         """Return `evidence`. Raises RunFailed if it is not of type `kind`, and so from another engine."""
         if not isinstance(self.evidence, kind):
             raise RunFailed(

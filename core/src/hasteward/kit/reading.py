@@ -4,20 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
 
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Forbidden, Known, Unread
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import ApiForbidden
 
-T = TypeVar("T")
-
 #: stall timeout of short queries in seconds; a dump may wait longer
 _STALL_SECONDS = 30.0
 
 
-def attempt(source: str, read: Callable[[], T]) -> Known[T] | Unread:
+def attempt[T](source: str, read: Callable[[], T]) -> Known[T] | Unread:
     """Call `read`, and return its result as Known, or its error as Forbidden or Unread.
 
     `source` says where the fact comes from.

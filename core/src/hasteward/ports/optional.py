@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeGuard, TypeVar
-
-T = TypeVar("T")
+from typing import TypeGuard
 
 
-def provides(value: object, protocol: Callable[..., T]) -> TypeGuard[T]:
+def provides[T](value: object, protocol: Callable[..., T]) -> TypeGuard[T]:
     """Return whether `value` has all the methods and properties of `protocol`.
 
-    Unlike ``isinstance`` since Python 3.12, this sees through proxies, such as that of ``--verbose``.
+    Unlike ``isinstance``, this sees through proxies, such as that of ``--verbose``.
     """
     return all(hasattr(value, name) for name in vars(protocol) if not name.startswith("_"))

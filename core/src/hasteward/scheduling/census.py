@@ -103,7 +103,7 @@ def decode_census(document: Any) -> Census | None:
         for key, oldest, newest, count in document["ages"]:
             spans[key] = Span(time - oldest * _SECOND, time - newest * _SECOND, count)
         return Census(time, spans, range(*document["covered"]))
-    except (KeyError, TypeError, ValueError, OverflowError):
+    except KeyError, TypeError, ValueError, OverflowError:
         return None
 
 

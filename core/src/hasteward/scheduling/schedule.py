@@ -232,7 +232,7 @@ def _is_valid(text: str) -> bool:
 
     try:
         return next(CronSim(text, _ANY_TIME), None) is not None
-    except (CronSimError, ValueError):  # Python converts no number with thousands of digits
+    except CronSimError, ValueError:  # Python converts no number with thousands of digits
         return False
 
 
@@ -275,15 +275,10 @@ def _times_on(text: str, zone: str, day: date) -> tuple[datetime, ...]:
         for hour in rule.hours:
             for minute in rule.minutes:
                 local_time = datetime.combine(local_day, time(hour, minute), local_zone)
-                first = _in_utc(local_time)
+                first = local_time.astimezone(UTC)
                 times.add(first)
                 # For a skipped time, fold=1 gives an earlier time, which is ignored.
-                repeated = _in_utc(local_time.replace(fold=1))
+                repeated = local_time.replace(fold=1).astimezone(UTC)
                 if runs_every_hour and repeated > first:
                     times.add(repeated)
     return tuple(sorted(moment for moment in times if moment.date() == day))
-
-
-def _in_utc(local_time: datetime) -> datetime:
-    """Convert a time to UTC. In Python 3.11, `astimezone` shifts a skipped, naive time the wrong way."""
-    return datetime.fromtimestamp(local_time.timestamp(), UTC)

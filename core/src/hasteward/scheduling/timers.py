@@ -5,9 +5,6 @@ from __future__ import annotations
 import heapq
 import itertools
 from datetime import datetime, timedelta
-from typing import Generic, TypeVar
-
-KeyT = TypeVar("KeyT")
 
 #: smaller corrections of the clock do not count as setting it back
 _CORRECTION = timedelta(minutes=1)
@@ -15,7 +12,7 @@ _CORRECTION = timedelta(minutes=1)
 _MAX_REPLACED = 100
 
 
-class Timers(Generic[KeyT]):
+class Timers[KeyT]:
     """One timer for each key, in a heap, so that `expired` need not look at timers that are still running.
 
     If the clock is set back, all timers expire, because they may have been set while the clock was wrong.

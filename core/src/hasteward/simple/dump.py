@@ -104,7 +104,7 @@ class _DumpWriter:
         try:
             self.write(self._target.with_copy(script, self._engine.dump_file, room))
             return self._check(room)
-        except (HastewardError, KeyboardInterrupt):
+        except HastewardError, KeyboardInterrupt:
             self._target.remove_copy()
             raise
 

@@ -55,7 +55,7 @@ def restore(
         checks = _upload(engine, target, source, force=options.explicit_force)
         copy = _save_live_data(engine, target, state.last_load, options) if options.keep_old else ""
         _load(engine, target, state, source.snapshot_id[:8], copy)
-    except (HastewardError, KeyboardInterrupt):
+    except HastewardError, KeyboardInterrupt:
         with suppress(HastewardError):  # the next restore removes it otherwise
             replace(target, context=short(context)).remove_upload(target.own_upload)
         raise

@@ -46,4 +46,5 @@ def _volume_at(pod: Json, container: Json, directory: str) -> Json:
     if not above:
         return {}
     nearest = max(above, key=lambda mount: len(mount["mountPath"]))
-    return next(volume for volume in pod["spec"]["volumes"] if volume["name"] == nearest["name"])
+    volumes: list[Json] = pod["spec"]["volumes"]
+    return next(volume for volume in volumes if volume["name"] == nearest["name"])

@@ -280,7 +280,7 @@ class SimpleTarget:
         run = self.context.run.id
         try:
             return self._send(self._argv(REPORT + _ONLY_CHECK, run), source, file, check)
-        except (HastewardError, KeyboardInterrupt):
+        except HastewardError, KeyboardInterrupt:
             # A stream that we break off is killed before it can clean up.
             with suppress(HastewardError):
                 capture(short(self.context), self.place, self._argv(_REMOVE_CHECK, run))

@@ -295,7 +295,7 @@ class FakeKubernetes:
         current = self.objects[key]
         _, _, subresource = resource.plural.partition("/")
         if subresource:
-            new = current | {subresource: wanted.get(subresource)}
+            new = {**current, subresource: wanted.get(subresource)}
         else:
             new = dict(wanted)
         server_fields = {owned: current["metadata"][owned] for owned in ("uid", "resourceVersion", "name")}

@@ -10,13 +10,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from functools import partial
-from typing import TypeVar
 
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output, PodRef, StreamBroken, StreamStalled
 from hasteward.streams.proof import Algorithm, new_digest
 from hasteward.streams.wrapper import FED, NO_DIGEST, READ_MARK, STREAM_MARK
 
-PlaceT = TypeVar("PlaceT")
 _FRAME_BYTES = 1000
 #: positions in a wrapped command: sh -c SCRIPT MARK:RUN:NONCE ALGORITHM LIMIT COMMAND...
 _SCRIPT, _NAME, _ALGORITHM, _COMMAND = 2, 3, 4, 6
@@ -86,7 +84,7 @@ class FakeExec:
     arrived as its whole input.
     """
 
-    def __init__(
+    def __init__[PlaceT](
         self,
         program: Callable[[PlaceT, Sequence[str], bytes], Result],
         pod: PlaceT,

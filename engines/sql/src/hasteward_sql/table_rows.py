@@ -14,9 +14,6 @@ import zlib
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from graphlib import TopologicalSorter
-from typing import TypeVar
-
-_Table = TypeVar("_Table", str, tuple[str, str])
 
 #: a manifest has the sizes of this many tables, the largest ones
 SIZED = 1000
@@ -149,7 +146,7 @@ def manifest_rows(tables: Iterable[tuple[str, TableRows]]) -> dict[str, str]:
     return {name: str(rows) for name, rows in tables}
 
 
-def referenced_tables(foreign_keys: Iterable[tuple[_Table, _Table]]) -> list[_Table]:
+def referenced_tables[T: (str, tuple[str, str])](foreign_keys: Iterable[tuple[T, T]]) -> list[T]:
     """Return the tables that other tables refer to, in the order in which they can be restored.
 
     Each of the `foreign_keys` is a table and its parent. Parents come first, except within a cycle of keys.
@@ -157,7 +154,7 @@ def referenced_tables(foreign_keys: Iterable[tuple[_Table, _Table]]) -> list[_Ta
     keys = sorted((table, parent) for table, parent in foreign_keys if table != parent)
     parents = {parent for _, parent in keys}
     cyclic = set(cyclic_tables(keys))
-    sorter: TopologicalSorter[_Table] = TopologicalSorter()
+    sorter: TopologicalSorter[T] = TopologicalSorter()
     for table, parent in keys:
         sorter.add(parent)
         if not cyclic.issuperset((table, parent)):
@@ -165,7 +162,7 @@ def referenced_tables(foreign_keys: Iterable[tuple[_Table, _Table]]) -> list[_Ta
     return [table for table in sorter.static_order() if table in parents]
 
 
-def cyclic_tables(foreign_keys: Iterable[tuple[_Table, _Table]]) -> list[_Table]:
+def cyclic_tables[T: (str, tuple[str, str])](foreign_keys: Iterable[tuple[T, T]]) -> list[T]:
     """Return the tables in, or between, cycles of foreign keys. They cannot be restored one by one."""
     keys = {(table, parent) for table, parent in foreign_keys if table != parent}
     while True:

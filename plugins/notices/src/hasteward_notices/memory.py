@@ -90,11 +90,11 @@ def _parse_news(stored: dict[str, Any], now: datetime) -> NotificationState:
             {key: _parse_part(part) for key, part in dict(stored.get("found", {})).items()},
             dict.fromkeys(stored["told"], now) | times,
         )
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return NotificationState()
 
 
 def _parse_part(stored: dict[str, Any]) -> RunPart:
     """Rebuild a `RunPart` from the state file, in whose JSON its tuples have become lists."""
-    fields = stored | {"text": tuple(stored["text"]), "covers": tuple(stored.get("covers", ()))}
+    fields = {**stored, "text": tuple(stored["text"]), "covers": tuple(stored.get("covers", ()))}
     return RunPart(**fields)

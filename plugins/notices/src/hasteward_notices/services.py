@@ -112,7 +112,7 @@ def _greeting_problem(service: Any, server: str, seconds: float) -> str:
         return f"{server} does not answer within {seconds:g} s"
     except OSError as error:
         return f"{server} does not answer: {error.strerror}"
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return f"{server} has an invalid name or port"
     return (
         ""

@@ -76,7 +76,7 @@ class LeaderElection:
         try:
             try:
                 self._renew()
-            except (ApiConflict, ApiNotFound):
+            except ApiConflict, ApiNotFound:
                 # the Lease was changed or deleted, so read it again
                 self._held = None
                 self._renew()

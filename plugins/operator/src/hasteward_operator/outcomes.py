@@ -64,7 +64,7 @@ def _parse_recent(recent: str) -> list[dict[str, object]]:
     """Parse the annotation ``recent-backups``. Invalid content is ignored, because users can edit it."""
     try:
         return [row for row in json.loads(recent) if isinstance(row, dict)]
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return []
 
 

@@ -193,7 +193,7 @@ class Bucket:
             """Lock one version until `until`. A longer lock or another mode that it already has is kept."""
             try:
                 set_retention(version, lock.mode)
-            except (PermissionDenied, RunFailed):
+            except PermissionDenied, RunFailed:
                 # The lock may date from a time with a longer retention or another mode, and neither can be
                 # taken back. Each store refuses that in its own words, so the file is asked.
                 head = self._head(version)

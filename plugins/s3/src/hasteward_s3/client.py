@@ -134,7 +134,7 @@ def _process_credentials(command: str, environment: Mapping[str, str]) -> Any:
     profiles = {"profiles": {"": {"credential_process": command}}}
     try:
         return aws.ProcessProvider("", lambda: profiles, partial(subprocess.Popen, env=environment)).load()
-    except (CredentialRetrievalError, OSError, ValueError):
+    except CredentialRetrievalError, OSError, ValueError:
         # not chained: the error quotes what the program has printed
         raise InvalidInput(
             "the credential_process of the profile has printed no credentials",

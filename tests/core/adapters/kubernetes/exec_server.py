@@ -249,7 +249,7 @@ class Server:
             peer = Peer(sock)
             peer.read_request()
             self._play(peer)
-        except (OSError, Gone):
+        except OSError, Gone:
             pass
         except BaseException as error:  # noqa: BLE001 - shown by the fixture
             self.errors.append(error)

@@ -51,7 +51,7 @@ def over_tls(location: Path, tmp_path: Path) -> Iterator[str]:
         subprocess.run(command.split(), cwd=tmp_path, check=True, capture_output=True)
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=tmp_path / "authority.pem")
     tls.verify_mode = ssl.CERT_REQUIRED
-    tls.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the default since Python 3.13, which wants more extensions
+    tls.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the default, which wants more extensions
     tls.load_cert_chain(tmp_path / "store.pem", tmp_path / "store.key")
     with serving(location, tls) as store:
         yield store.location.replace("http:", "https:")

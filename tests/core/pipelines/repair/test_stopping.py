@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import itertools
 from dataclasses import replace
-from typing import TypeVar
 
 import pytest
 
@@ -22,7 +21,6 @@ from hasteward.ports.context import Depth, EngineContext
 from hasteward.testing import Killed, ToyEngine, ToyWorld
 from hasteward.testing.toy.heal import fence
 
-E = TypeVar("E", bound=Event)
 FENCING = "replace configmaps fences"
 
 
@@ -41,7 +39,7 @@ def mend(world: ToyWorld, depth: Depth = Depth.STOP) -> RepairResult:
     return repair(world.engine, context, world.cluster, None, RepairRequest(escrow=False))
 
 
-def told(world: ToyWorld, kind: type[E]) -> list[E]:
+def told[E: Event](world: ToyWorld, kind: type[E]) -> list[E]:
     return [event for event in world.reporter.events if isinstance(event, kind)]
 
 

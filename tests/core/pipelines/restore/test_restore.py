@@ -167,7 +167,7 @@ def test_every_call_failing_once_leaves_old_or_new(
         failed = False
         try:
             run_restore(world, cluster, agreed=agreed)
-        except (DependencyError, Refused):
+        except DependencyError, Refused:
             failed = True
         world.repository.on_call = world.kubernetes.on_call = lambda _name: None
         assert world.servers.live in {OLD, body}

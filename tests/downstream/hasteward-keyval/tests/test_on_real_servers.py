@@ -92,7 +92,7 @@ class Shop(Site):
 
     def settle(self) -> None:
         stores = [f"cat {STORE}"] * len(MEMBERS)
-        self.lab.wait(lambda: len(set(map(self.run, stores, MEMBERS))) == 1)
+        self.lab.wait(lambda: len(set(map(self.run, stores, MEMBERS, strict=True))) == 1)
 
 
 @contextmanager

@@ -120,8 +120,7 @@ def captured_marks(site: Site, ordinal: int, folder: Path) -> set[str]:
     """The marks that a plain server finds in a member's captured files."""
     site.hasteward("export", "-i", str(ordinal), "--raw", "-o", str(folder / "member.tar"))
     with tarfile.open(folder / "member.tar") as files:
-        files.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has none
-        files.extractall(folder / "member")  # noqa: S202  our own archive
+        files.extractall(folder / "member", filter="data")
     server = ["mariadbd", "--no-defaults", f"--datadir={folder}/member", f"--tmpdir={folder}", "--bootstrap"]
     query = "SELECT DISTINCT mark FROM lab.ledger INTO OUTFILE './marks';"
     subprocess.run(server, input=query, text=True, env={"PATH": as_this_user(folder)}, check=True, timeout=60)

@@ -95,6 +95,6 @@ def test_a_flipped_bit_gives_the_truth_or_an_error_of_its_own_and_never_hangs(da
     content[data.draw(st.integers(0, len(content) - 1))] ^= 1 << data.draw(st.integers(0, 7))
     try:
         found = parse_log(opened(store({"bao-0": True}, 3, 60)), opened(bytes(content)))
-    except (BoltError, UnicodeDecodeError):
+    except BoltError, UnicodeDecodeError:
         return
     assert isinstance(found, RaftLog)

@@ -260,7 +260,7 @@ def test_a_process_that_dies_at_any_call_leaves_a_cluster_that_the_next_repair_h
         stage.api.on_call = die
         try:
             run(stage, store)
-        except (KeyboardInterrupt, HastewardError):
+        except KeyboardInterrupt, HastewardError:
             stage.api.on_call = lambda _call: None
             later = stage.again()
             later.api.objects.pop((LEASES.title, "vault", "hasteward-vault-bao"), None)

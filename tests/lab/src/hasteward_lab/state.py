@@ -71,7 +71,7 @@ def start_time(pid: int) -> str | None:
     """Return the kernel's start time of a process, or None if the process is gone or a zombie."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rsplit(")", 1)[1].split()
-    except (OSError, IndexError):
+    except OSError, IndexError:
         return None
     if fields[_STAT_STATE] in {"Z", "X"}:
         return None
@@ -158,7 +158,7 @@ class StateDir:
         """Load the identity of the supervisor process; None if it was never started."""
         try:
             return Process(**json.loads((self.root / "process.json").read_bytes()))
-        except (OSError, ValueError, TypeError):
+        except OSError, ValueError, TypeError:
             return None
 
     def remove(self) -> None:

@@ -6,11 +6,7 @@ import asyncio
 
 
 async def woken(event: asyncio.Event, seconds: float | None) -> bool:
-    """Wait for the event and return whether it was set within `seconds`; None waits forever.
-
-    Python 3.11's `asyncio.wait_for` swallows a cancellation that coincides with the event, so a loop around
-    it would never stop.
-    """
+    """Wait for the event and return whether it was set within `seconds`; None waits forever."""
     try:
         async with asyncio.timeout(seconds):
             await event.wait()

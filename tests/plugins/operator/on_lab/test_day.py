@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import pytest
 from serving import RoutingApi, Serving, Site, until, world_of
@@ -50,7 +50,6 @@ POLICY = {
 COPIED = {"repositories": ["near"], "copyTo": ["far"]}
 #: The hours to simulate; tasks due between two of them are caught up in the later one.
 WHOLE_DAY = (0, 8, 9, 10, 11, 14, 16, 18, 20, 22)
-T = TypeVar("T")
 #: seconds for the tasks of an hour, on a busy machine
 PATIENCE = 900
 
@@ -74,7 +73,7 @@ class Database:
     wrote: dict[int, set[int]] = field(default_factory=dict)
 
 
-def patiently(act: Callable[[], T]) -> T:
+def patiently[T](act: Callable[[], T]) -> T:
     """Retry `act`: on a busy machine a database may be restarted after failed probes."""
     end = time.monotonic() + PATIENCE
     while True:

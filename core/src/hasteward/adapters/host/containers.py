@@ -40,7 +40,7 @@ def list_containers(host: Host, program: HostRef) -> tuple[str, list[Container]]
         ]
         info = json.loads(_run_command(host, program, "info", "--format", "{{json .}}"))
         return host_name((), info.get("Name") or info["host"]["hostname"]), containers
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except ValueError, LookupError, TypeError, AttributeError:
         # not chained: the answer has the containers' passwords
         raise _listing_error(program, "its answer was not understood") from None
 

@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from typing import TypeVar
 
 from hasteward.adapters.kubernetes.api_errors import clip
 from hasteward.domain.errors import DependencyError
 from hasteward.ports.kubernetes import ApiUnauthorized
-
-T = TypeVar("T")
 
 
 class Credentials:
@@ -27,7 +24,7 @@ class Credentials:
         self.lock = threading.RLock()
         self._renewals = 0
 
-    def authorized(self, send: Callable[[str], T]) -> T:
+    def authorized[T](self, send: Callable[[str], T]) -> T:
         """Call `send` with the header. If it raises ApiUnauthorized, renew the credentials and call it again.
 
         That is safe for a write too, because the server has done nothing before a 401.

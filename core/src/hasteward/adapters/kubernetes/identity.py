@@ -41,7 +41,7 @@ def file_or_data(entry: KubeconfigEntry, key: str) -> str | None:
     if encoded := entry.text(f"{key}-data"):
         try:
             return memory_file(base64.b64decode("".join(encoded.split()), validate=True))
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             raise kubeconfig_error(entry.file, f"{key}-data of {entry} is not base64") from None
     path = entry.path(key)
     if path is None:

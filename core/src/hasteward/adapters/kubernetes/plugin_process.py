@@ -90,7 +90,7 @@ def _status(output: bytes, version: str, last_words: str) -> dict[str, str]:
     try:
         answer = json.loads(output)
         answered_version, status = answer["apiVersion"], dict(answer["status"])
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         raise PluginFailed(f"its output is not an ExecCredential. {last_words}") from None
     if answered_version != version:
         raise PluginFailed(f"it answered with {answered_version}, but the kubeconfig asks for {version}")

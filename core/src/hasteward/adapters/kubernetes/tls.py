@@ -23,7 +23,7 @@ _BLOCK = 512 * 1024
 def client_context(configuration: Configuration) -> ssl.SSLContext:
     """Build the TLS context for connections to the API server.
 
-    Python 3.13 rejects certificates that all other clients accept, for example of cluster authorities without
+    Python rejects certificates that all other clients accept, for example of cluster authorities without
     a key identifier; this check is disabled. The authority may be an intermediate one.
     """
     authority = configuration.ssl_ca_cert or None
@@ -93,7 +93,7 @@ class TlsSocket:
                 with contextlib.suppress(OSError):
                     self._flush()
                 self._fetch()
-            except (ssl.SSLEOFError, ssl.SSLZeroReturnError):
+            except ssl.SSLEOFError, ssl.SSLZeroReturnError:
                 return 0
 
     def send(self, data: bytes | memoryview) -> int:

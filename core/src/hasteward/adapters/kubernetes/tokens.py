@@ -36,7 +36,7 @@ def save(user: KubeconfigEntry, tokens: Mapping[str, str]) -> None:
     try:
         for key, token in tokens.items():
             text = _with_token(text, user.name, key, token)
-    except (yaml.YAMLError, LookupError):
+    except yaml.YAMLError, LookupError:
         # the library's message would quote the file
         raise kubeconfig_error(user.file, f"the refreshed tokens of {user} cannot be saved in it") from None
     parse_kubeconfig(user.file, text)  # never write what cannot be read

@@ -37,7 +37,7 @@ class Witness:
         self._file = file
         try:
             self.repository, self.snapshot = file.read_text(encoding="ascii").split()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             self.repository = self.snapshot = ""
 
     def is_in(self, listing: bytes) -> bool:

@@ -76,7 +76,7 @@ def new_record(environment: Mapping[str, str]) -> HolderRecord | None:
         folder = _folder(environment)
         _remove_expired(folder)
         return HolderRecord(folder)
-    except (OSError, DependencyError):
+    except OSError, DependencyError:
         return None
 
 

@@ -14,7 +14,6 @@ import re
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from hasteward.adapters.restic.failures import Retries
 from hasteward.adapters.restic.lock_holders import EXPIRY_SECONDS, Holder, claimed_holders
@@ -28,8 +27,6 @@ _REMOVED = re.compile(rb"removed (\d+) locks")
 #: The pause between two attempts grows from the first to the second, because each attempt costs CPU time.
 _FIRST_PAUSE_SECONDS = 1.0
 _LONGEST_PAUSE_SECONDS = 5.0
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,7 +163,7 @@ def _remove_records(holders: Sequence[Holder], removed_locks: Sequence[Lock]) ->
                 holder.record.unlink()
 
 
-def retry_while_locked(
+def retry_while_locked[T](
     launcher: Launcher,
     attempt: Callable[[], T],
     *,

@@ -8,7 +8,7 @@ import json
 import sys
 from collections.abc import Iterator
 from datetime import UTC
-from typing import ClassVar, Literal, TypeVar
+from typing import ClassVar, Literal
 
 from pydantic import AwareDatetime, BaseModel
 
@@ -138,7 +138,6 @@ class SnapshotDocument(BaseModel):
         )
 
 
-_Message = TypeVar("_Message", bound=BaseModel)
 #: bytes of a listing that are decoded at a time
 _WINDOW = 64 * 1024
 
@@ -181,13 +180,13 @@ def _expect(text: str, wanted: str) -> None:
         raise ValueError(f"{text[:100]!r} is not the {wanted} of a list")
 
 
-def find_message(kind: type[_Message], text: str) -> _Message | None:
+def find_message[M: BaseModel](kind: type[M], text: str) -> M | None:
     """Return the last JSON message of this kind in restic's output, or None if there is none."""
     messages = find_messages(kind, text)
     return messages[-1] if messages else None
 
 
-def find_messages(kind: type[_Message], text: str) -> list[_Message]:
+def find_messages[M: BaseModel](kind: type[M], text: str) -> list[M]:
     """Return all JSON messages of this kind in restic's output. Other lines are ignored."""
     messages = []
     for line in text.splitlines():

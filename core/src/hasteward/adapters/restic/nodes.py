@@ -104,5 +104,5 @@ def _decode_go_escapes(name: str) -> str:
 def _parse_time(text: str) -> datetime | None:
     try:
         return datetime.fromisoformat(text).astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None

@@ -153,7 +153,7 @@ def from_secret(kubernetes: Kubernetes, text: str, place: str) -> str:
         )
     try:
         value = text_of(base64.b64decode(str(data[key]), validate=True)).strip("\r\n")
-    except (binascii.Error, NotText):
+    except binascii.Error, NotText:
         # not chained: these errors would quote the value
         raise _no_password_error(
             f"key {key} of the Secret {namespace}/{name} is not text", f"see {place}"

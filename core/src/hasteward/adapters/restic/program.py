@@ -88,5 +88,5 @@ def _reported_version(path: str) -> str:
     text = answer.stdout.decode("utf-8", "replace")
     try:
         return str(json.loads(text)["version"])
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return text[:200]

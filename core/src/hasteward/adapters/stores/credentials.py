@@ -139,7 +139,7 @@ def _from_aws_profile(environment: Mapping[str, str]) -> Keys | CredentialProces
         # Go's parser ignores indentation, and accepts lines before the first section
         profiles.read_string("\n".join(["[ ]", *map(str.strip, text.splitlines())]))
         profile = profiles[environment.get("AWS_PROFILE") or "default"]
-    except (configparser.Error, KeyError):
+    except configparser.Error, KeyError:
         return None
     key, secret, token = (
         profile.get(f"aws_{name}", "").strip("\"'")
@@ -160,7 +160,7 @@ def _from_minio_alias(environment: Mapping[str, str]) -> Keys | None:
         section = "aliases" if config.get("version") == "10" else "hosts"
         alias = config[section][environment.get("MINIO_ALIAS") or "s3"]
         keys = Keys(alias["accessKey"], alias["secretKey"])
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+    except ValueError, KeyError, TypeError, AttributeError, RecursionError:
         return None
     return keys if keys.id and keys.secret else None
 

@@ -68,7 +68,7 @@ class GapData(BackupGap, Result):
 
 def gaps_data(gaps: Iterable[BackupGap]) -> tuple[GapData, ...]:
     """Convert gaps to their form in a JSON result."""
-    return tuple(GapData(**_fields_of(gap) | {"losses": losses_data(gap.losses)}) for gap in gaps)
+    return tuple(GapData(**{**_fields_of(gap), "losses": losses_data(gap.losses)}) for gap in gaps)
 
 
 def gap_facts(gaps: Sequence[BackupGap]) -> list[dict[str, Any]]:

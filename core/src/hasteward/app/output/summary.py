@@ -117,7 +117,7 @@ def parse(text: str) -> Summary | None:
             dict(document["facts"]),
             str(document.get("hint", "")),
         )
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return None
 
 

@@ -89,5 +89,5 @@ def _load(file: Path | None) -> Listing | None:
     """Return the cached listing, or None if the file is missing or invalid."""
     try:
         return _LISTING.validate_json(file.read_bytes()) if file else None
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None

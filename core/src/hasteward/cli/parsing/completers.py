@@ -34,5 +34,5 @@ def _configured_names(kind: str, ctx: Any) -> list[str]:
     path = typed_path or os.environ.get("HASTEWARD_CONFIG", "")
     try:
         return section_names(path, os.environ, kind)
-    except (InvalidInput, OSError):
+    except InvalidInput, OSError:
         return []  # an error message would garble the line that the user is typing

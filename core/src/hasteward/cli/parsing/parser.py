@@ -37,7 +37,11 @@ UsageProblem = typer.TyperException
 
 #: set by the script that `hasteward completion` prints
 _COMPLETION = "_HASTEWARD_COMPLETE"
-_CONTEXT_SETTINGS = {"max_content_width": 100, "help_option_names": ["-h", "--help"]}
+_CONTEXT_SETTINGS = {
+    "max_content_width": 100,
+    "help_option_names": ["-h", "--help"],
+    "default_map": {"help": False},  # typer would check None with pydantic; see `_as_typed`
+}
 #: flags that users of restic type, and their equivalents here
 _RESTIC_FLAGS = {
     "-r": "--backups-path",
@@ -113,10 +117,20 @@ def _parameters(declarations: Sequence[_Declaration]) -> list[Any]:
     )
     app = typer.Typer(add_completion=_COMPLETION in os.environ)  # this also registers the shells
     app.command()(function)
-    parameters = typer.main.get_command(app).params[: len(declarations)]
+    parameters: list[Any] = typer.main.get_command(app).params[: len(declarations)]
     for parameter, (name, _, _) in zip(parameters, declarations, strict=True):
         parameter.name = name
+        if not parameter.required:
+            parameter.process_value = _as_typed
     return parameters
+
+
+def _as_typed(_ctx: Any, value: object) -> object:
+    """Return a value unchecked, and repeated values as a tuple.
+
+    Settings check their own values, and typer's check would import pydantic, which takes 80 ms.
+    """
+    return tuple(value) if isinstance(value, list) else value
 
 
 def _option(setting: Setting, note: str = "", *, hidden: bool = False) -> _Declaration:
@@ -147,11 +161,9 @@ def _option(setting: Setting, note: str = "", *, hidden: bool = False) -> _Decla
 def _argument(argument: Argument) -> _Declaration:
     """Declare a positional argument for typer."""
     word = "|".join(argument.choices) or argument.name.upper()
-    if argument.several:
-        word += "..."
     positional = typer.Argument(
         ... if argument.required else None,
-        metavar=word if argument.required else f"[{word}]",
+        metavar=word,
         autocompletion=completer(argument),
     )
     return argument.name, list[str] if argument.several else str, positional

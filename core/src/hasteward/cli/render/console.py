@@ -59,7 +59,7 @@ def _is_terminal_taken(stream: TextIO) -> bool:
     try:
         local_modes = termios.tcgetattr(stream)[3]
         return not local_modes & termios.ECHO or os.tcgetpgrp(stream.fileno()) != os.getpgrp()
-    except (OSError, termios.error):
+    except OSError, termios.error:
         return False  # it is not our controlling terminal
 
 

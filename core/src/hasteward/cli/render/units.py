@@ -45,7 +45,7 @@ def readable(text: str) -> str:
 def _reformat_timestamp(stamp: str) -> str:
     try:
         return moment(datetime.fromisoformat(stamp))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return stamp  # not a valid time
 
 

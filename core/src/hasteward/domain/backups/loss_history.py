@@ -231,7 +231,7 @@ def decode_history(lists: Mapping[str, list[Any]] | None) -> History | None:
             name: {BackupPart(container, member): number for container, member, number in lists.get(name, ())}
             for name in _NUMBERS
         }
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
     return History(peaks, missing, turnovers=turnovers, accepted=accepted, **numbers)
 

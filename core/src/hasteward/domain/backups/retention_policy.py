@@ -98,5 +98,5 @@ def subtract_duration(moment: datetime, span: str) -> datetime:
         year, month_index = divmod(moment.year * 12 + moment.month - 1 - months_back, 12)
         first_of_month = moment.replace(year=year, month=month_index + 1, day=1)
         return first_of_month + timedelta(days=moment.day - 1 - length.get("d", 0), hours=-length.get("h", 0))
-    except (ValueError, OverflowError):  # before the year 1
+    except ValueError, OverflowError:  # before the year 1
         return datetime.min.replace(tzinfo=UTC)

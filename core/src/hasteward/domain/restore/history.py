@@ -113,7 +113,7 @@ class Restores:
         try:
             rows = json.loads(text or "[]")
             stored = [_HistoryEntry.of(*row) for row in rows]
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             # A damaged history must not stop a restore. A placeholder is recorded as the last run, so that
             # a plain undo refuses instead of guessing which restore was the last.
             return cls.read("", by_run.values()).swapped("(not known)", "an unknown time")
@@ -155,7 +155,7 @@ class Restores:
         """Return a copy that knows the origins in a stored `origins_text`. Damaged text is ignored."""
         try:
             stored = {str(run): str(origin) for run, origin in json.loads(text).items()}
-        except (ValueError, AttributeError):
+        except ValueError, AttributeError:
             return self
         return replace(self, origins={**self.origins, **stored})
 
@@ -189,7 +189,7 @@ class Restores:
         try:
             for run, (databases, cluster, claimed) in json.loads(text).items():
                 subjects[run] = RunSubject(tuple(map(str, databases)), str(cluster), bool(claimed))
-        except (ValueError, TypeError, AttributeError):
+        except ValueError, TypeError, AttributeError:
             return self
         return replace(self, subjects=subjects)
 

@@ -118,7 +118,7 @@ def _decode(tag: str) -> BranchPosition | None:
         position = _numbers_by_line(values, _POSITION)
         past = _numbers_by_line(values, _PAST)
         branch = BranchPosition(values["history"], position, past, int(values.get("forgotten", 0)), writes)
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None
     # A server that has issued no number yet has a position too: it shows that a log was reset.
     return branch if position or writes else None

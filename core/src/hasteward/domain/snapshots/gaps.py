@@ -246,7 +246,7 @@ def stored_gaps(manifest: Snapshot) -> tuple[StoredGap, ...]:
         return ()
     try:
         return _decode_tag(tags.gaps)
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         unreadable = Gap(NOT_COMPARED, "the record of the backup's gaps cannot be read")
         return (new_gap(unreadable, tags, manifest.time),)
 

@@ -188,7 +188,7 @@ class LogPiece:
                 swap=swap,
                 healed=values.get("healed", ""),
             )
-        except (KeyError, ValueError, OverflowError, OSError):
+        except KeyError, ValueError, OverflowError, OSError:
             return None
 
 
@@ -240,7 +240,7 @@ class BreakRecord:
                 spoiled=values["spoiled"],
                 is_continued=verdict == "1" if verdict else None,
             )
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             return None
 
 

@@ -52,5 +52,5 @@ def parse_time(seconds: str) -> datetime | None:
     """Decode a time that a tag has as seconds since 1970. Return None if it is empty or invalid."""
     try:
         return datetime.fromtimestamp(float(seconds), UTC)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         return None

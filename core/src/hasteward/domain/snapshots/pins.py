@@ -108,7 +108,7 @@ class Pin:
                 left_by=values.get("left_by"),
                 is_total="total" in values,
             )
-        except (KeyError, ValueError, OverflowError):
+        except KeyError, ValueError, OverflowError:
             return None
 
     @property

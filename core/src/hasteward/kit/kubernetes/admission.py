@@ -132,7 +132,7 @@ def create_pod_if_room(context: EngineContext, namespace: str, body: Json) -> bo
     """Create a helper pod without adjusting it. Return False if a quota or a policy does not admit it now."""
     try:
         context.kubernetes.create(PODS, namespace, body)
-    except (ApiForbidden, InvalidInput):
+    except ApiForbidden, InvalidInput:
         return False
     return True
 

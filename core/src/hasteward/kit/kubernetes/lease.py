@@ -259,7 +259,7 @@ def lease_annotation(context: EngineContext, cluster: ClusterRef, key: str) -> s
     """Return an annotation of the cluster's Lease; "" if there is none."""
     try:
         lease = context.kubernetes.get(LEASES, cluster.namespace, lease_name(cluster))
-    except (ApiNotFound, ApiForbidden):
+    except ApiNotFound, ApiForbidden:
         # A user who may not read the Lease cannot take it either, and so can only make a plan.
         return ""
     return str((lease["metadata"].get("annotations") or {}).get(key, ""))

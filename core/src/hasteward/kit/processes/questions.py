@@ -7,7 +7,6 @@ import secrets
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
 
 from hasteward.domain.errors import HastewardError, Unproven
 from hasteward.kit.processes.streaming import (
@@ -27,8 +26,6 @@ from hasteward.ports.kubernetes import ExecStream
 from hasteward.streams.proof import NONCE_BYTES, Algorithm, new_digest
 from hasteward.streams.resident import ShellReply, ShortCommand
 from hasteward.streams.wrapper import READ_MARK, download_argv, local_argv
-
-T = TypeVar("T")
 
 _CAPTURE_LIMIT = 64 * 1024 * 1024
 
@@ -133,7 +130,7 @@ def capture_each(
         ]
 
 
-def _or_error(act: Callable[[], T]) -> T | HastewardError:
+def _or_error[T](act: Callable[[], T]) -> T | HastewardError:
     try:
         return act()
     except HastewardError as error:

@@ -115,7 +115,7 @@ def recover(
     recovery = _Recovery(history, options, route, request)
     try:
         planned = recovery.plan()
-    except (Refused, Untried):
+    except Refused, Untried:
         if options.keep or route.point.outdated is None:
             raise
         return _restore_newer_backup(history, request, route.point)

@@ -273,7 +273,7 @@ def roll_back(
             reason = journal.held if replans else held.message
             journal.set(_unfinished_records(journal) or journal.records, held=reason)
             return held
-        except (HastewardError, KeyboardInterrupt):
+        except HastewardError, KeyboardInterrupt:
             text = f"the changes to {record.target.member} are not undone yet"
             command = Suggestion(
                 "undo" if journal.point_of_no_return is None else "repair", run.cluster.flags

@@ -228,7 +228,7 @@ def _undo_stop(run: RepairRun, journal: StoredJournal) -> Held | None:
         return stays
     try:
         journal.remove()
-    except (HastewardError, KeyboardInterrupt):
+    except HastewardError, KeyboardInterrupt:
         text = Hint("the journal still exists; remove it with: ", Suggestion("undo", run.cluster.flags))
         run.context.reporter.emit(Warned("undo.unfinished", text))
         raise

@@ -134,6 +134,6 @@ def with_selection(
         return entry
     try:
         selection = selection_tag(read_selection(read_manifest(repository, entry)))
-    except (RunFailed, Unproven):
+    except RunFailed, Unproven:
         return entry
     return replace(entry, snapshot=replace(snapshot, tags=replace(snapshot.tags, selection=selection)))

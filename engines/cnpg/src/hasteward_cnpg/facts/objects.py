@@ -269,7 +269,7 @@ def _was_never_ready(status: Mapping[str, Any]) -> bool | None:
         unready_since = datetime.fromisoformat(str(_unready_since(status)))
         started = datetime.fromisoformat(str(status.get("startTime")))
         return (unready_since - started).total_seconds() < _FIRST_SECONDS
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return None
 
 

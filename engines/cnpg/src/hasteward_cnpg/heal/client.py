@@ -271,7 +271,7 @@ class ClusterClient:
         """Return whether the member's server runs as a standby; None if it does not answer."""
         try:
             return read_server(short(context), pod_of(self.cluster, member)).in_recovery
-        except (HastewardError, ValueError):
+        except HastewardError, ValueError:
             return None
 
     def check_operator(self, context: EngineContext) -> None:

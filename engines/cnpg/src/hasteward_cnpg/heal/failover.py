@@ -51,7 +51,7 @@ def walk_forward(
         _walk_through_failovers(context, client, order, handlers)
     except Overtaken:
         raise
-    except (HastewardError, KeyboardInterrupt):
+    except HastewardError, KeyboardInterrupt:
         record = order.journal.record
         if record.point_of_no_return and has_paused(record):
             _end_pause_or_warn(context, client, record, handlers)

@@ -73,9 +73,9 @@ class PrimaryWatch:
             require_primary(self.context, self.client)
             update_paused_status(self.context, self.client)
             self._require_standbys()
-        except (PrimaryLost, CommitsWait):
+        except PrimaryLost, CommitsWait:
             raise
-        except (HastewardError, ValueError):  # one failed request must not end the work of hours
+        except HastewardError, ValueError:  # one failed request must not end the work of hours
             pass
         self.next_check = clock.monotonic() + _CHECK_SECONDS
 

@@ -79,7 +79,7 @@ def capture_member(context: EngineContext, cluster: ClusterRef, captures: Captur
         stopped = StoppedMember(member.name, instance, pod, data_folder(facts), facts.image)
         try:
             save_datadir(context, captures, stopped, require_untouched)
-        except (RunFailed, Unproven):
+        except RunFailed, Unproven:
             require_untouched()  # tar fails if a file changes under it
             raise
 

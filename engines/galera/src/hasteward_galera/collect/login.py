@@ -41,7 +41,7 @@ def password(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts) -
     try:
         decoded = base64.b64decode(data[key], validate=True).decode()
         return Known(decoded.rstrip("\n"), f"secret {name}")
-    except (binascii.Error, UnicodeDecodeError):
+    except binascii.Error, UnicodeDecodeError:
         return Unread(f"key {key} of secret {name} is not text")
 
 

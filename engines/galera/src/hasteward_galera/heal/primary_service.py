@@ -56,7 +56,7 @@ class RouteClients(ClusterStep):
             return {}
         try:
             service = context.kubernetes.get(SERVICES, namespace, self._service)
-        except (ApiForbidden, ApiNotFound):
+        except ApiForbidden, ApiNotFound:
             return {}
         return {"was": json.dumps(mapping(service.get("spec")).get(_PUBLISH))}
 

@@ -55,7 +55,7 @@ def unmatched(
                 parts=ceil(parts / fan_out),
                 divisor=divisor * fan_out,
             )
-    except (NoSpace, GeneratorExit):
+    except NoSpace, GeneratorExit:
         for part in older_parts + newer_parts:
             part.clear()  # the next table needs the space
         raise

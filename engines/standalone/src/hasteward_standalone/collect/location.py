@@ -178,7 +178,7 @@ def _password_from_secret(context: EngineContext, cluster: ClusterRef, wanted: S
         )
     try:
         return base64.b64decode(data[wanted.secret_key], validate=True).decode().rstrip("\n")
-    except (binascii.Error, UnicodeDecodeError):
+    except binascii.Error, UnicodeDecodeError:
         message = f"key {wanted.secret_key} of secret {wanted.secret_name} is not text"
         raise InvalidInput(message, code="secret.key") from None
 

@@ -126,7 +126,7 @@ def _from_secret(context: EngineContext, cluster: ClusterRef, source: TokenSourc
         )
     try:
         return base64.b64decode(value, validate=True).decode("utf-8")
-    except (binascii.Error, UnicodeDecodeError):
+    except binascii.Error, UnicodeDecodeError:
         raise InvalidInput(f"{source} is not text", code="token.invalid") from None
 
 

@@ -170,7 +170,7 @@ class Archive:
                 size=int(body["Size"]),
                 peers=tuple(str(server["ID"]) for server in servers),
             )
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except ValueError, KeyError, TypeError, AttributeError:
             raise ArchiveError("its meta.json cannot be parsed") from None
         if meta.size != self._lengths[STATE]:
             raise ArchiveError(

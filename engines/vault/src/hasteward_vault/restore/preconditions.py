@@ -227,7 +227,7 @@ def _live_data_size(context: EngineContext, pod: PodRef, folder: str) -> int | N
     try:
         listing = ask_server(context, pod, STORED, folder)["stored"].text
         return int(listing.split()[LS_SIZE_COLUMN])
-    except (HastewardError, ValueError, LookupError):
+    except HastewardError, ValueError, LookupError:
         return None
 
 

@@ -102,7 +102,7 @@ def _run_pending(run: Execution, file: BinaryIO) -> None:
     """Run the program that a killed backup has left in the locked state file, if any, and warn about it."""
     try:
         program = HookProgram(**json.loads(file.read()))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         # The file is empty or half-written. In both cases `before_backup` had not started.
         file.truncate(0)
         return

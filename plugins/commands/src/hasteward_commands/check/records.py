@@ -50,7 +50,7 @@ class CheckRecords:
             return damaged_ids
         try:
             note = json.loads(self._repository.read_small(self._last_clean_check.id, _CHECK_FILE))
-        except (RunFailed, ValueError):
+        except RunFailed, ValueError:
             # the record is damaged, which the check reports
             return damaged_ids
         return damaged_ids | frozenset(note.get("manifests", ()))

@@ -51,7 +51,7 @@ class CreationRecord:
         """Return whether a repository has ever existed at this location."""
         try:
             record = self._api.get(CONFIG_MAPS, self._namespace, self._name)
-        except (ApiNotFound, ApiForbidden):
+        except ApiNotFound, ApiForbidden:
             # The repository or the account's role predates these records, or the namespace was deleted
             # with the volume. The BackupRepository's status shows whether it was ever opened.
             return "snapshotCount" in (self._backup_repository.get("status") or {})

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache, partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from hasteward.app.clusters import Search
 from hasteward.app.permissions import connect
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.repository import Repository
 
-T = TypeVar("T")
 #: the BackupPolicy's backups have this in the tag `schedule_name`
 _BY_OPERATOR = "policy"
 _EVERY_RULE = (
@@ -126,7 +125,7 @@ class RetentionSources:
             return []
         try:
             return list(saved_retentions(backup, saved, snapshot_type)) if saved else []
-        except (AttributeError, KeyError, TypeError, ValueError, InvalidInput):
+        except AttributeError, KeyError, TypeError, ValueError, InvalidInput:
             self._go_on_without(run, what, "it is invalid", remedy="correct it on its host, and back up")
             return []
 
@@ -150,7 +149,7 @@ class RetentionSources:
         named = self._ask(run, backups, "BackupPolicies", is_named, is_needed=False)
         return _has_operator_made(backups) if named is None else named
 
-    def _ask(
+    def _ask[T](
         self, run: Execution, backups: Sequence[Snapshot], what: str, ask: Callable[[], T], *, is_needed: bool
     ) -> T | None:
         """Call `ask` with a time limit. If it fails and `what` is not needed, warn and return None.

@@ -115,4 +115,5 @@ def _policy(values: Mapping[str, Any], omitted: Policy) -> Policy:
     for rule, key in KEYS.items():
         default = getattr(omitted, rule)
         rules[rule] = default if values.get(key) is None else type(default)(values[key])
-    return Policy(**rules | {"last": max(1, rules["last"])})
+    rules["last"] = max(1, rules["last"])
+    return Policy(**rules)

@@ -80,7 +80,7 @@ def user() -> str:
     """Return the name of the user who started this process, or who called sudo."""
     try:
         return os.environ.get("SUDO_USER") or getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return f"uid {os.getuid()}"
 
 

@@ -86,7 +86,7 @@ def verdict_on_object(discovered: FoundCluster) -> tuple[FailedRun | ReplayTest,
     flags = discovered.cluster.flags
     try:
         document = json.loads(discovered.annotation(FAILURE))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         document = None
     if failure := _parse_failure(document, flags, annotated_time(discovered, "last-native-verify")):
         return failure
@@ -99,7 +99,7 @@ def verdict_on_machine(cluster: ClusterRef, flags: str) -> tuple[FailedRun | Rep
     document = _state_file(cluster).read()
     try:
         return (ReplayTest(datetime.fromisoformat(document["replayed"]), flags),)
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return _parse_failure(document, flags, None)
 
 
@@ -114,7 +114,7 @@ def _parse_failure(
         time = datetime.fromisoformat(document["time"])
         code = str(document["code"])
         message = str(document["message"])
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return ()
     if time.tzinfo is None or (succeeded and succeeded > time):
         return ()

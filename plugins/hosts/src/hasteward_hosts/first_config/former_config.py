@@ -359,7 +359,7 @@ def is_usable(saved: Mapping[str, Any], known: Mapping[str, Setting]) -> bool:
                 if value is not None and key in known and not known[key].engine:
                     from_toml(known[key], value, where)
         return isinstance(saved["table"], str) and isinstance(saved["repository"], str)
-    except (AttributeError, KeyError, ValueError, InvalidInput):
+    except AttributeError, KeyError, ValueError, InvalidInput:
         return False
 
 

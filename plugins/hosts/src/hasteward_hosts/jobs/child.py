@@ -67,7 +67,7 @@ def pickle_job(job: Job, outer: Execution, *, verbose: bool) -> bytes | None:
     world = outer.world
     try:
         return pickle.dumps((bare, set(world.reserved), world.settings, outer.asked_by, verbose))
-    except (pickle.PicklingError, AttributeError, TypeError):
+    except pickle.PicklingError, AttributeError, TypeError:
         return None
 
 
@@ -107,7 +107,7 @@ def run_in_child(
                     deadline = time.monotonic() + _GRACE_SECONDS
                     ours.shutdown(socket.SHUT_WR)  # this asks the child to stop
                 answer = _receive(link, reporter)
-        except (EOFError, OSError):
+        except EOFError, OSError:
             pass
         finally:
             status = _wait_or_kill(child, patience=0 if stopped and answer is None else _GRACE_SECONDS)
@@ -196,7 +196,7 @@ def _main() -> None:
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     try:
         send(answer)
-    except (pickle.PicklingError, AttributeError, TypeError):
+    except pickle.PicklingError, AttributeError, TypeError:
         # The data of a plugin's command may not be picklable. The exit status and errors still are.
         send(replace(answer, data=None))
 

@@ -207,7 +207,7 @@ class ObjectReconciler:
         change = {"metadata": {"resourceVersion": meta["resourceVersion"]}, "status": status}
         try:
             self._api.patch(status_of(key.resource), key.namespace, key.name, change)
-        except (ApiConflict, ApiNotFound):
+        except ApiConflict, ApiNotFound:
             return
         before = body.get("status") or {}
         if (before.get("phase"), before.get("message")) != (status["phase"], status["message"]):

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from pydantic import ValidationError
 
 from hasteward.domain.errors import InvalidInput
@@ -17,8 +15,6 @@ from hasteward_operator.policies.models import (
     Retention,
 )
 from hasteward_operator.policies.rules import PolicySpec
-
-P = TypeVar("P", bound=Part)
 
 
 def not_installed(kinds: str) -> InvalidInput:
@@ -53,7 +49,7 @@ def repository_status(body: Json) -> BackupRepositoryStatus:
     return read(BackupRepositoryStatus, "BackupRepository", body, "status")
 
 
-def read(model: type[P], kind: str, body: Json, part: str) -> P:
+def read[P: Part](model: type[P], kind: str, body: Json, part: str) -> P:
     """Parse a `part` of an object (``spec`` or ``status``), or raise InvalidInput with all invalid fields."""
     try:
         return model.model_validate(body.get(part) or {})

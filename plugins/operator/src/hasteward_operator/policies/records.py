@@ -127,7 +127,7 @@ def cluster_records(cluster: FoundCluster) -> dict[Promise, PromiseRecord]:
         rows = json.loads(cluster.annotations.get(PREFIX + ANNOTATION, "[]"))
         # Earlier releases did not record the name.
         return records_of([row for row in rows if row.get("cluster", name) == name])
-    except (ValueError, TypeError, AttributeError, RecursionError):
+    except ValueError, TypeError, AttributeError, RecursionError:
         return {}
 
 
@@ -138,7 +138,7 @@ def records_of(rows: Any) -> dict[Promise, PromiseRecord]:
     """
     try:
         return {_parse_promise(row): _parse_record(row) for row in rows or ()}
-    except (ValueError, KeyError, TypeError, OverflowError):
+    except ValueError, KeyError, TypeError, OverflowError:
         return {}
 
 

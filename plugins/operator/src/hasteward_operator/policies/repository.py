@@ -221,7 +221,7 @@ def _decode_text(value: str, what: str, hint: str) -> str:
     """Decode a base64 value of a Secret. Raise InvalidInput, naming the value as `what`, if it is binary."""
     try:
         text = text_of(base64.b64decode(value, validate=True)).strip("\r\n")
-    except (binascii.Error, NotText):
+    except binascii.Error, NotText:
         text = None
     if text is None or "\0" in text:
         # This is raised outside of `except`, because the cause would quote the secret.

@@ -68,7 +68,7 @@ class EventWriter:
             except ApiConflict:
                 try:
                     self._increase_count(namespace, name, now)
-                except (ApiConflict, ApiNotFound):
+                except ApiConflict, ApiNotFound:
                     # another replica has changed it, or it has just expired
                     continue
             return

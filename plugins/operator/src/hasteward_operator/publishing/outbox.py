@@ -6,13 +6,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import islice
-from typing import Generic, TypeVar
 
 from hasteward.app.threads import map_in_threads
 from hasteward.domain.errors import HastewardError
 from hasteward.scheduling.timers import Timers
-
-KeyT = TypeVar("KeyT")
 
 _FIRST_RETRY_DELAY = timedelta(seconds=2)
 _LATER_RETRY_DELAY = timedelta(minutes=1)
@@ -26,7 +23,7 @@ class WriteFailure:
     message: str
 
 
-class Outbox(Generic[KeyT]):
+class Outbox[KeyT]:
     """A queue that keeps the latest write for each key. Up to `at_once` writes are sent together."""
 
     def __init__(self, at_once: int) -> None:

@@ -99,7 +99,7 @@ class Attempt:
             document = json.loads(memo)
             tallies = {member: _tally_of(row) for member, row in document["tallies"].items()}
             return cls(tuple(document["members"]), tuple(document["left"]), document["evidence"], tallies)
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except ValueError, KeyError, TypeError, AttributeError:
             return None
 
 

@@ -247,7 +247,7 @@ def _decode_task(body: Json) -> Task | None:
             memo=annotations.get(f"{PREFIX}memo", ""),
         )
         return task if task.name == meta["name"] else None
-    except (KeyError, ValueError, TypeError):
+    except KeyError, ValueError, TypeError:
         return None
 
 

@@ -84,7 +84,7 @@ def _list_position(token: str, query: Any, context: ApiContext) -> tuple[int, tu
         try:
             decoded = json.loads(base64.urlsafe_b64decode(token + "=="))
             return int(decoded["rv"]), (decoded["start"][0], decoded["start"][1])
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             raise ApiError(400, f"continue key is not valid: {token}") from None
     asked, match_mode = query.get("resourceVersion", ""), query.get("resourceVersionMatch", "")
     if not asked.isdigit() and asked:

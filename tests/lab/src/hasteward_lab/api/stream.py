@@ -68,7 +68,7 @@ class Codec:
             return data[0], data[1:]
         try:
             return int(data[0]), base64.b64decode(data[1:])
-        except (ValueError, binascii.Error):
+        except ValueError, binascii.Error:
             return -1, b""
 
 

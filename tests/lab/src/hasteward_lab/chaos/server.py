@@ -127,7 +127,7 @@ class ChaosServer:
         state["there"] = True
         try:
             running = self._running(namespace, pod)
-        except (ValueError, ApiError):
+        except ValueError, ApiError:
             return state
         frozen = processes.frozen(running.pid)
         state.update(runs=True, frozen=frozen)

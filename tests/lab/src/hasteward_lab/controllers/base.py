@@ -66,7 +66,7 @@ class Controller(ABC):
         while True:
             try:
                 self.reconcile()
-            except (ApiError, RuntimeError, OSError, KeyError):
+            except ApiError, RuntimeError, OSError, KeyError:
                 # A conflict, or damage done by a test: the next reconcile retries.
                 traceback.print_exc()
             if not await woken(self._wake, self.resync):

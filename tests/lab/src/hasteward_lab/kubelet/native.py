@@ -12,14 +12,13 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from hasteward_lab.api.store import now
 from hasteward_lab.kubelet.network import GATEWAY, enter
 from hasteward_lab.kubelet.status import ContainerState
 
 Object = dict[str, Any]
-T = TypeVar("T")
 
 _THREADS = ThreadPoolExecutor(max_workers=12, thread_name_prefix="native")
 _RETRY_SECONDS = 0.5
@@ -81,7 +80,7 @@ class Place:
             return False
         return True
 
-    async def inside(self, work: Callable[[], T]) -> T:
+    async def inside[T](self, work: Callable[[], T]) -> T:
         """Run `work` in the pod's network namespace; OSError if the namespace is gone."""
 
         def there() -> T:

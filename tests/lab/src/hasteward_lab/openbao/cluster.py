@@ -171,7 +171,7 @@ class OpenBaoCluster:
                 if self._has_chart_defaults and not health["initialized"]:
                     await self._join_first(address)
                 await self._servers.call(address, "PUT", "sys/unseal", {"key": self._unseal_key})
-        except (RefusedError, aiohttp.ClientError, OSError, TimeoutError, KeyError):
+        except RefusedError, aiohttp.ClientError, OSError, TimeoutError, KeyError:
             return
         active = not health["sealed"] and not health["standby"]
         self._label(pod, active=active, sealed=bool(health["sealed"]))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import secrets
+import sys
 import tempfile
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import replace
@@ -197,9 +198,8 @@ class PostgresCluster:
 
     def _build_image(self) -> Image:
         """Build the image of a database pod: this machine's PostgreSQL and the instance manager."""
-        python, python_prefix = package.interpreter()
         with tempfile.TemporaryDirectory() as folder:
-            manager = package.build(Path(folder), python)
+            manager = package.build(Path(folder))
 
         def prepare(pod: Object, scratch: Path) -> None:
             owner = self._clusters.get((pod["metadata"]["namespace"], label(pod, "cnpg.io/cluster")), self)
@@ -213,9 +213,7 @@ class PostgresCluster:
         major = Path(binaries).parent.name.removeprefix("postgresql-")
         postgres_prefix = str(Path(binaries).parent)
         binds = tuple(
-            folder
-            for folder in (postgres_prefix, python_prefix)
-            if folder is not None and not folder.startswith("/usr/")
+            folder for folder in (postgres_prefix, sys.base_prefix) if not Path(folder).is_relative_to("/usr")
         )
         name = f"ghcr.io/cloudnative-pg/postgresql:{major if major.isdigit() else 'local'}"
         buckets = Mount(StateDir(self._volumes.root.parents[1]).object_store, str(OBJECT_STORE))

@@ -68,8 +68,7 @@ def _marks_in_galera_capture(tool: Hasteward, where: tuple[str, ...], ordinal: i
     archive, data = tool.folder / f"{ordinal}.tar", tool.folder / str(ordinal)
     tool.told("export", *where, "-i", str(ordinal), "--raw", "-o", str(archive))
     with tarfile.open(archive) as files:
-        files.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has none
-        files.extractall(data)  # noqa: S202  our own archive
+        files.extractall(data, filter="data")
     server = shutil.which("mariadbd", path=f"{os.environ['PATH']}{os.pathsep}/usr/sbin") or "mariadbd"
     user = ["--user=root"] if os.geteuid() == 0 else []
     subprocess.run(

@@ -194,7 +194,7 @@ def _parse_filled(rows: Mapping[str, bytes]) -> list[KeptSchema]:
         return [
             filled_schema(live, run, job, made=made, beside=beside) for live, run, job, made, beside in stored
         ]
-    except (ValueError, TypeError):  # a damaged record must not stop a restore
+    except ValueError, TypeError:  # a damaged record must not stop a restore
         return []
 
 

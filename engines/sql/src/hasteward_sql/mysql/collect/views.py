@@ -78,7 +78,7 @@ class View:
         if has_multibyte_characters:
             try:
                 body = encoded(text, CODECS[charset])
-            except (KeyError, UnicodeEncodeError):
+            except KeyError, UnicodeEncodeError:
                 charset = "utf8mb4"
         if charset == "binary":
             charset = "utf8mb4"

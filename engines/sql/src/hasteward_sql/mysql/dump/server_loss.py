@@ -24,7 +24,7 @@ def has_gone_away(context: EngineContext, server: Server, *, seconds: float) -> 
         ((_name, uptime),) = server.table(short(context), "SHOW GLOBAL STATUS LIKE 'Uptime'")
     except DependencyError:
         raise  # The way to the server is lost, so nothing is known about the server.
-    except (RunFailed, Unproven):
+    except RunFailed, Unproven:
         return True
     return int(uptime) < int(seconds)
 

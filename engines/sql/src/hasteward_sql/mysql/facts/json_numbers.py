@@ -60,7 +60,7 @@ def exact_expression(document: bytes, quote: Callable[[bytes], bytes]) -> bytes 
         # A column may have held any text before it became JSON, and that text must not become SQL.
         json.loads(document)
         sql = b"".join(_SYNTAX.get(token) or _value_sql(token, quote) for token in tokens)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return sql if len(tokens) > 1 else b"CAST(%b AS JSON)" % sql
 

@@ -154,7 +154,7 @@ def six_digits(value: bytes) -> bytes:
     """Return a dumped FLOAT with the digits that a server prints, in one spelling. NULL stays as it is."""
     try:
         (stored,) = struct.unpack("f", struct.pack("f", float(value)))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return value
     return b"%.15g" % (float(f"{stored:.6g}") or 0)
 

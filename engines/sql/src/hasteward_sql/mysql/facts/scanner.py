@@ -33,8 +33,7 @@ def _quoted_pattern(quote: bytes, *, escapes: bool = False, wide: bytes = b"") -
         special_bytes += rb"\x80-\xff"
         alternatives += [wide, rb"[\x80-\xff]"]
     plain = b"[^%b]++" % special_bytes
-    # An atomic group, because Python before 3.11.5 loses its place after a possessive repeat of a group.
-    return b"(?:%b(?>(?:%b)*)%b)" % (quote, b"|".join([plain, *alternatives]), quote)
+    return b"(?:%b(?:%b)*+%b)" % (quote, b"|".join([plain, *alternatives]), quote)
 
 
 #: Patterns for what a server prints: a name in backticks, the same for `str`, a string, and any name.

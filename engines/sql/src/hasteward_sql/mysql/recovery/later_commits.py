@@ -74,7 +74,7 @@ def _continues(context: EngineContext, server: Server, chain: SavedChain, member
         return False
     try:
         live = find_logs(context, server)
-    except (Refused, Untried):
+    except Refused, Untried:
         return False
     return with_saved(live, [chain], member) is not live
 

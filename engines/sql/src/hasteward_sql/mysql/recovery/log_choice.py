@@ -43,7 +43,7 @@ def log_choices(
         return saved
     try:
         live = find_logs(context, server)
-    except (Refused, Untried):
+    except Refused, Untried:
         if not chains:
             raise
         return saved

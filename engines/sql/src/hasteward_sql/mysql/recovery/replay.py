@@ -266,7 +266,7 @@ def _time_of_line(context: EngineContext, scratch: Server, line: str) -> datetim
     try:
         download(context, scratch.place, argv, heading.extend, what="the search", algorithm=scratch.algorithm)
         return datetime.strptime(f"{heading.decode().strip()}Z", "%y%m%d %H:%M:%S%z")
-    except (RunFailed, ValueError):  # this must not hide the failure of the replay
+    except RunFailed, ValueError:  # this must not hide the failure of the replay
         return None
 
 

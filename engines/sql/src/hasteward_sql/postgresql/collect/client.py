@@ -17,7 +17,7 @@ import shlex
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from hasteward import (
     Algorithm,
@@ -38,8 +38,6 @@ from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, decoded, encoded
 from hasteward_sql.postgresql.facts.quoting import connect, conninfo, set_clause
 from hasteward_sql.postgresql.names import NAME_BYTES
 
-T = TypeVar("T")
-U = TypeVar("U")
 _LOOPBACK = "127.0.0.1"
 _CONNECT_SECONDS = 10
 _STATEMENT_SECONDS = 20
@@ -266,7 +264,7 @@ def _errors_without_prompt() -> Iterator[None]:
         raise without_prompt(error) from error
 
 
-class Query(Generic[T]):
+class Query[T]:
     """A query with the function that parses its answer, so that several can run in parallel."""
 
     def __init__(self, question: Question, parse: Callable[[Captured], T]) -> None:
@@ -275,7 +273,7 @@ class Query(Generic[T]):
         self._parse = parse
         self.answer: Captured | HastewardError | None = None
 
-    def map(self, parse: Callable[[T], U]) -> Query[U]:
+    def map[U](self, parse: Callable[[T], U]) -> Query[U]:
         """Return a query that runs the same command and applies `parse` to this query's result."""
         parse_answer = self._parse
         return Query(self.question, lambda answer: parse(parse_answer(answer)))

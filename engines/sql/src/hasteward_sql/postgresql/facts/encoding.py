@@ -8,9 +8,7 @@ from __future__ import annotations
 
 import codecs
 import json
-from typing import Final, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 #: a line for psql; it changes nothing in a database of another encoding
 ANY_BYTES: Final = (
@@ -44,7 +42,7 @@ def set_encoding(text: str) -> str:
     return f"SET client_encoding = '{encoding}';"
 
 
-def printable(value: T) -> T:
+def printable[T](value: T) -> T:
     """Return text or JSON data with invalid UTF-8 replaced by U+FFFD, for messages and manifests."""
     document = encoded(json.dumps(value, ensure_ascii=False))
     replaced: T = json.loads(document.decode("utf-8", "replace"))

@@ -169,7 +169,7 @@ def _matches(pattern: str, name: Sequence[str]) -> bool:
 
     Parts are compared from the right, so ``log_*`` matches such tables in every schema and database.
     """
-    return all(map(fnmatchcase, reversed(name), reversed(pattern.split("."))))
+    return all(map(fnmatchcase, reversed(name), reversed(pattern.split(".")), strict=False))
 
 
 def is_one_line(name: Name) -> bool:

@@ -188,7 +188,7 @@ class RestoreRecord:
                 subjects=str(mark.get("subjects", "")),
                 origins=str(mark.get("origins", "")),
             )
-        except (KeyError, TypeError, ValueError, AttributeError, OverflowError):
+        except KeyError, TypeError, ValueError, AttributeError, OverflowError:
             return cls(restores="damaged" if setting else "")
 
     @property
@@ -325,5 +325,5 @@ def read_kept(name: str, setting: str | None) -> KeptMark | None:
             template=bool(mark["template"]),
             swap=swap,
         )
-    except (KeyError, TypeError, ValueError, AttributeError):
+    except KeyError, TypeError, ValueError, AttributeError:
         return None

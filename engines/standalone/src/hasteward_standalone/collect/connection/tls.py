@@ -6,13 +6,11 @@ import os
 import re
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
 
 from hasteward import EngineContext, InvalidInput, Place, RunFailed, capture
 from hasteward_sql import Address, Tls
 from hasteward_standalone.collect.location import is_here
 
-T = TypeVar("T")
 #: the errors of libpq and MySQL's client if neither an option nor their own configuration names a CA
 _NO_CA = re.compile(
     r'\.postgresql/root\.crt" does not exist|home directory to locate root certificate'
@@ -42,7 +40,7 @@ def require_certificate(context: EngineContext, where: Place, address: Address) 
         )
 
 
-def with_system_cas(
+def with_system_cas[T](
     context: EngineContext, where: Place, address: Address, connect: Callable[[Address], T]
 ) -> T:
     """Call `connect`, and retry with the system's CA bundle if the client reports that it has no CA.

@@ -145,7 +145,7 @@ def _sockets() -> Iterator[tuple[Path, str]]:
         try:
             uid = socket.stat().st_uid
             owner = pwd.getpwuid(uid).pw_name
-        except (OSError, KeyError):
+        except OSError, KeyError:
             continue  # of a container that shares our network
         if uid < _FIRST_REGULAR_UID or uid == os.geteuid():
             yield socket, owner
@@ -197,7 +197,7 @@ def as_patroni_member(server: LocalCluster, socket: Path) -> LocalCluster:
             return server
         scope = _SCOPE.search((data / "postmaster.opts").read_text(encoding="utf-8", errors="replace"))
         system_id = int.from_bytes((data / "global/pg_control").read_bytes()[:8], sys.byteorder)
-    except (OSError, IndexError):
+    except OSError, IndexError:
         return server
     if scope is None:
         return server

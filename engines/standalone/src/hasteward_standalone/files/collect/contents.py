@@ -128,6 +128,6 @@ def _node_from_tar_header(path: str, header: TarInfo) -> TreeNode:
     kind = next((kind for kind, applies in kinds.items() if applies()), "special")
     try:
         modified = datetime.fromtimestamp(header.mtime, UTC)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         modified = None
     return TreeNode(path, kind, header.size if kind == "file" else None, modified)

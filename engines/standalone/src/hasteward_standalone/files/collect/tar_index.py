@@ -48,7 +48,7 @@ class TarIndex:
             if len(self._buffer) == self._wanted:
                 try:
                     self._read(bytes(self._buffer))
-                except (ValueError, OverflowError):
+                except ValueError, OverflowError:
                     self._has_ended = True
                 self._buffer.clear()
         self._skipped -= len(data) - position

@@ -127,7 +127,7 @@ class Changes:
 
     def _files_before(self) -> Iterator[_Before]:
         numbers = iter(self._before)
-        return map(_Before, numbers, numbers, numbers, numbers)
+        return map(_Before, numbers, numbers, numbers, numbers, strict=True)
 
     def _read_heads(self, paths: list[str]) -> dict[str, str]:
         checksums = ask_about_paths(self._context, self._where, _CHECKSUM_OF_HEAD, paths)

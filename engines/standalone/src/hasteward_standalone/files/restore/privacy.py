@@ -180,6 +180,6 @@ def _set_permissions(descriptor: int, saved: Permissions) -> None:
             else:
                 with contextlib.suppress(OSError, AttributeError):  # none was inherited, or this is not Linux
                     os.removexattr(descriptor, name)
-    except (OSError, ValueError):  # ValueError is for `UNREAD_ACL`
+    except OSError, ValueError:  # ValueError is for `UNREAD_ACL`
         mode = _without_group(mode)
     os.fchmod(descriptor, mode)

@@ -249,7 +249,7 @@ class Client:
         try:
             (counts,) = json.loads(answer.stdout).values()
             return None if int(counts["recent"]) else int(counts["all"])
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             return None
 
     def dump(self, context: EngineContext, take: Callable[[Piece], None], *options: str) -> None:

@@ -311,7 +311,7 @@ def _read_journal(context: EngineContext, client: Client, name: CollectionName) 
     """Read the journal `name`. A malformed journal in a user's database counts as empty."""
     try:
         return [_parse_record(row, name.database) for row in client.documents(context, name)]
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         if name == JOURNAL:
             raise
         return []  # what an application has written there must not stop the backup of the server

@@ -63,7 +63,7 @@ def _copy(session: Session, source: Collection, to: CollectionName, *, drop: boo
         session.load(renamed, *options, what=f"copying {source.name}")
 
 
-def _read(session: Session, name: CollectionName) -> Generator[Piece, None, None]:
+def _read(session: Session, name: CollectionName) -> Generator[Piece]:
     """Yield the pieces of a dump of one collection.
 
     A dump pushes its pieces and a load pulls them, so the dump runs in a thread.

@@ -94,7 +94,7 @@ def _read_digests(context: EngineContext, client: Client, kept: Sequence[Collect
             digests[collection.uuid] = str(_read_digest(context, client, collection))
         except ServerGoneError:
             raise
-        except (_TooLarge, RunFailed):
+        except _TooLarge, RunFailed:
             continue
     return digests
 

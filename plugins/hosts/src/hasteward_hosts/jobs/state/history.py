@@ -200,7 +200,7 @@ class JobHistory:
                 hint=str(stored.get("hint", "")),
                 skipped=str(stored.get("skipped", "")),
             )
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             return None
 
     def _unrecorded_death(self, ended: datetime | None = None) -> JobAttempt | None:
@@ -221,7 +221,7 @@ class JobHistory:
                 return None
             command = mark["command"]
             begun = datetime.fromisoformat(mark["begun"])
-        except (DependencyError, OSError, KeyError, TypeError, ValueError):
+        except DependencyError, OSError, KeyError, TypeError, ValueError:
             return None
         hint = "if memory ran out, the kernel says so: journalctl --dmesg --grep oom"
         death = JobAttempt(begun, ExitCode.FAILED, KILLED, message="its process was killed", hint=hint)

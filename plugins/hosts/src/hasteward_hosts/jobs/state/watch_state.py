@@ -51,7 +51,7 @@ class WatchState:
             since = {key: datetime.fromisoformat(time) for key, time in dict(stored["since"]).items()}
             checked = datetime.fromisoformat(stored["checked"])
             return cls(checked, since, tuple(stored["scopes"]), stored.get("configuration"))
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             return cls()
 
     def save(self, file: str) -> None:

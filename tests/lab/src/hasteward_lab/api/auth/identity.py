@@ -176,6 +176,6 @@ def audiences(token: str) -> list[str] | None:
         return None
     try:
         claim = json.loads(base64.urlsafe_b64decode(parts[1] + "=="))["aud"]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return None
     return list(claim)

@@ -24,7 +24,7 @@ def apply(target: Object, patch: Any) -> Object:
     for operation in patch:
         try:
             _apply_operation(result, operation)
-        except (KeyError, IndexError, ValueError, TypeError):
+        except KeyError, IndexError, ValueError, TypeError:
             # The real server does not reveal the reason.
             message = "the server rejected our request due to an error in our request"
             raise ApiError(422, message, details={}) from None

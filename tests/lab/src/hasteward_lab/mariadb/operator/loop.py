@@ -63,7 +63,7 @@ class Loop:
         while True:
             try:
                 await work()
-            except (ApiError, OSError, RuntimeError, KeyError, ValueError):
+            except ApiError, OSError, RuntimeError, KeyError, ValueError:
                 # A test may have written invalid objects; log the error and retry.
                 traceback.print_exc()
             await asyncio.sleep(_MIN_WAIT)

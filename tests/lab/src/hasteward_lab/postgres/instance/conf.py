@@ -111,7 +111,7 @@ def _write_if_changed(path: Path, text: str) -> bool:
     try:
         if path.read_text(encoding="utf-8") == text:
             return False
-    except (OSError, ValueError):
+    except OSError, ValueError:
         pass
     path.write_text(text, encoding="utf-8")
     path.chmod(0o600)

@@ -167,7 +167,7 @@ class Manager:
             version = self.cluster["metadata"]["resourceVersion"]
             try:
                 context = self._door.cluster(version, _LONG_POLL)
-            except (DoorError, ValueError):
+            except DoorError, ValueError:
                 time.sleep(0.3)
                 continue
             if context:

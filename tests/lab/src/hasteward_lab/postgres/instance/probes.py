@@ -84,7 +84,7 @@ class Probes:
                     return bool(connection.query("SELECT 1"))
                 rows = connection.query("SELECT 1 FROM pg_stat_wal_receiver WHERE status = 'streaming'")
                 return bool(rows)
-        except (OSError, wire.ServerError):
+        except OSError, wire.ServerError:
             return False
 
     def _liveness(self) -> Answer:

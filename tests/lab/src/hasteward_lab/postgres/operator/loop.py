@@ -82,7 +82,7 @@ class Loop:
             if error.code != CONFLICT:
                 traceback.print_exc()
             return 0.0
-        except (OSError, RuntimeError, KeyError, ValueError):
+        except OSError, RuntimeError, KeyError, ValueError:
             # A test may have written invalid objects; log the error and retry.
             traceback.print_exc()
             return 5.0

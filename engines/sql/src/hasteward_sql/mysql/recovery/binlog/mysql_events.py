@@ -8,7 +8,6 @@ from __future__ import annotations
 import io
 import re
 import struct
-import sys
 import zlib
 from collections.abc import Iterable, Iterator
 from uuid import UUID
@@ -147,10 +146,7 @@ def _unpacked(events: Iterable[LogEvent]) -> Iterator[LogEvent]:
 
 def _payload_events(payload: LogEvent) -> Iterator[LogEvent]:
     """Yield what ``binlog_transaction_compression`` has packed, with checksums if the file has them."""
-    if sys.version_info >= (3, 14):
-        from compression import zstd
-    else:
-        from backports import zstd
+    from compression import zstd
 
     # Fields of type, length and value come first, up to the type 0.
     at = 0

@@ -266,7 +266,7 @@ def _parse_free_bytes(output: bytes) -> int | None:
     try:
         before_mount_point = lines[1].partition(" /")[0]  # the mount point may contain spaces
         return int(before_mount_point.split()[-2]) * 1024
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         return None
 
 
