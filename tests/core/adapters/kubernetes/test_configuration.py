@@ -373,6 +373,19 @@ def test_the_default_rules_are_those_of_kubectl(tmp_path: Path, monkeypatch: pyt
     assert access.source.startswith("context main of ")
 
 
+def test_a_kubeconfig_that_cannot_be_reached_is_not_skipped(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The next file may name another cluster. A loop stands for a closed directory, which root can enter."""
+    (tmp_path / "loop").symlink_to("loop")
+    first, second = tmp_path / "loop/config", write(tmp_path, "https://other", {"token": "t"})
+    monkeypatch.setenv("KUBECONFIG", f"{first}:{second}")
+
+    for given in (None, first):
+        with pytest.raises(InvalidInput, match=r"loop/config.*symbolic links"):
+            load(given)
+
+
 def test_in_a_pod_a_kubeconfig_comes_first(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """As in kubectl, the service account is only the fallback."""
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
@@ -429,7 +442,7 @@ def test_a_token_that_cannot_be_sent_is_not_shown(tmp_path: Path) -> None:
 def test_a_certificate_without_key_identifiers_is_accepted(
     serve: Connect, certificates: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Python 3.13 rejects certificates without key identifiers, but kubectl accepts them."""
+    """Python rejects certificates without key identifiers, but kubectl accepts them."""
     usual = ssl.create_default_context
 
     def strict(**options: Any) -> ssl.SSLContext:

@@ -46,7 +46,7 @@ def load(
     """
     require_client()
     if kubeconfig is not None:
-        if not kubeconfig.exists():
+        if files.is_missing(kubeconfig):
             raise InvalidInput(
                 f"kubeconfig {kubeconfig} does not exist", hint="correct the path", code="kubeconfig.missing"
             )

@@ -67,7 +67,19 @@ class MergedKubeconfig:
 def files(paths: str) -> list[Path]:
     """Return the existing files in a colon-separated list such as KUBECONFIG."""
     candidates = [Path(path).expanduser() for path in paths.split(os.pathsep) if path]
-    return [path for path in candidates if path.exists()]
+    return [path for path in candidates if not is_missing(path)]
+
+
+def is_missing(path: Path) -> bool:
+    """Return whether there is certainly no such file.
+
+    `Path.exists` also denies a file in a closed directory, and the next file may name another cluster.
+    """
+    try:
+        path.stat()
+    except OSError as error:
+        return isinstance(error, FileNotFoundError | NotADirectoryError)
+    return False
 
 
 def is_configured() -> bool:
@@ -139,7 +151,7 @@ def parse_kubeconfig(file: Path, text: str) -> dict[str, Any]:
         # JSON may be indented with tabs, which YAML does not allow
         try:
             return _require_mapping(file, json.loads(text))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             pass
     import yaml
 
