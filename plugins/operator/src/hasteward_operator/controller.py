@@ -23,7 +23,7 @@ from hasteward_operator.clusters import Clusters, ManagedCluster
 from hasteward_operator.health.triage_schedule import TriageSchedule
 from hasteward_operator.objects.reconciler import ObjectReconciler
 from hasteward_operator.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
-from hasteward_operator.policies.missing_clusters import LastBackup
+from hasteward_operator.policies.missing_clusters import FinalBackup
 from hasteward_operator.publishing.announcer import Announcer
 from hasteward_operator.roster import Roster
 from hasteward_operator.runners.protocol import Runner
@@ -428,7 +428,7 @@ class Controller:
             self._apply_policy(cluster, None, now)
             self._triages.dead_runs.forget(cluster)
             former = self._managed[cluster]
-            if backup := LastBackup.annotated(former.found, former.policy):
+            if backup := FinalBackup.annotated(former.found, former.policy):
                 self._roster.left(cluster, backup)
         for cluster, after in managed.items():
             before = self._managed.get(cluster)

@@ -16,7 +16,7 @@ from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward_operator.policies.missing_clusters import (
     MISSING_FIELD,
     PROTECTED_FIELD,
-    LastBackup,
+    FinalBackup,
     MissingCluster,
     missing_of,
     protected_by,
@@ -62,7 +62,7 @@ class Roster:
         self._awaited: dict[ClusterRef, MissingCluster] = {}
         #: the name of each cluster's policy, also while it is missing; "" if that is not known
         self._policy_names: dict[ClusterRef, str] = {}
-        self._last_backups: dict[ClusterRef, LastBackup] = {}
+        self._last_backups: dict[ClusterRef, FinalBackup] = {}
         self._policies: Mapping[str, Json] = {}
         #: when each policy was deleted, if that was recently
         self._deleted: dict[str, datetime] = {}
@@ -137,7 +137,7 @@ class Roster:
             if policy == name:
                 self._forget(cluster)
 
-    def left(self, cluster: ClusterRef, backup: LastBackup) -> None:
+    def left(self, cluster: ClusterRef, backup: FinalBackup) -> None:
         """Remember the last backup on the object of a cluster that has gone, unless a task tells of one."""
         self._last_backups.setdefault(cluster, backup)
 
@@ -149,7 +149,7 @@ class Roster:
         earlier = self._last_backups.get(task.cluster)
         # Only a backup in a repository can be restored by us.
         if task.kind is TaskKind.BACKUP or earlier is None or not earlier.repository:
-            self._last_backups[task.cluster] = LastBackup(
+            self._last_backups[task.cluster] = FinalBackup(
                 outcome.begun.replace(microsecond=0), task.repository
             )
 

@@ -15,7 +15,7 @@ from hasteward_commands.restore.command import AT, BEFORE
 from hasteward_operator.policies.kinds import location_of
 from hasteward_operator.policies.records import cluster_records
 from hasteward_operator.policies.rules import ClusterPolicy
-from hasteward_operator.repairs.attempts import Attempt
+from hasteward_operator.repairs.attempts import RepairAttempt
 
 #: the command of each native task, and the name of its setting --method
 _NATIVE = {TaskKind.NATIVE: ("backup", "method"), TaskKind.NATIVE_VERIFY: ("verify", "verify_method")}
@@ -49,7 +49,7 @@ def _repair_values(task: Task) -> dict[str, Value]:
     unpause = task.purpose is Purpose.UNPAUSE
     # without a repository, a repair cannot save the data (the escrow) before it replaces it
     values: dict[str, Value] = {"unpause": unpause, "no_escrow": not (task.repository or unpause)}
-    attempt = Attempt.of_memo(task.memo)
+    attempt = RepairAttempt.of_memo(task.memo)
     return values | {"leave": attempt.left} if attempt and attempt.left else values
 
 

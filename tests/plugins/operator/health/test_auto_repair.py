@@ -17,7 +17,7 @@ from hasteward.scheduling.tasks import Outcome
 from hasteward_commands.triage.request import TriageData, triage_data
 from hasteward_operator.health.auto_repair import AutoRepairDecision, current_tallies, decide_repair
 from hasteward_operator.health.triage_history import Observation, TriageHistory
-from hasteward_operator.repairs.attempts import CLUSTER, UNNAMED, Attempt, Tallies, tallies_after
+from hasteward_operator.repairs.attempts import CLUSTER, UNNAMED, RepairAttempt, Tallies, tallies_after
 from hasteward_operator.repairs.refusals import Refusal
 
 NOW = datetime(2026, 3, 1, 2, tzinfo=UTC)
@@ -87,7 +87,7 @@ def after(*outcomes: Outcome, members: tuple[str, ...] = ("pg-2",), evidence: st
     """The tallies after these repairs. Each passes them on in its task, as to a new leader."""
     tallies: Tallies = {}
     for outcome in outcomes:
-        attempt = Attempt.of_memo(Attempt(members, (), evidence, tallies).memo)
+        attempt = RepairAttempt.of_memo(RepairAttempt(members, (), evidence, tallies).memo)
         assert attempt is not None
         tallies = tallies_after(attempt, outcome)
     return tallies
@@ -422,7 +422,7 @@ def test_a_refusal_that_may_pass_needs_no_person(error: str) -> None:
 
 @pytest.mark.parametrize("memo", ["", "[]", '{"tallies": {"pg-2": {}}}', '{"tallies": 1}'])
 def test_a_memo_that_was_edited_is_ignored(memo: str) -> None:
-    assert Attempt.of_memo(memo) is None
+    assert RepairAttempt.of_memo(memo) is None
 
 
 def test_only_a_member_that_is_down_is_said_to_be() -> None:

@@ -23,7 +23,7 @@ from hasteward.domain.report import Authority, Health, Remediation
 from hasteward.pipelines.repair.decision import GateRefusal, GateRule
 from hasteward.scheduling.promise import utc_minute
 from hasteward_operator.health.triage_history import PRELIMINARY, Observation, TriageHistory
-from hasteward_operator.repairs.attempts import CLUSTER, UNNAMED, Attempt, Tallies, Tally
+from hasteward_operator.repairs.attempts import CLUSTER, UNNAMED, RepairAttempt, Tallies, Tally
 from hasteward_operator.repairs.refusals import CHOICES, Refusal
 
 #: a member must be unhealthy in this many consecutive triages, and for this time
@@ -44,7 +44,7 @@ class AutoRepairDecision:
 
     reason: str
     next_triage: datetime
-    attempt: Attempt | None = None
+    attempt: RepairAttempt | None = None
     is_recheck: bool = False
     refusal: Refusal | None = None
     is_open: bool = False
@@ -130,24 +130,24 @@ def _decide_refused(
 
 
 @dataclass(frozen=True, slots=True)
-class _Delay:
+class _BackOff:
     """The time until which a member gets no repair, and the tally that causes it."""
 
     until: datetime
     tally: Tally
 
 
-def _delay(member: str, tallies: Tallies, history: TriageHistory, now: datetime) -> _Delay | None:
+def _delay(member: str, tallies: Tallies, history: TriageHistory, now: datetime) -> _BackOff | None:
     """Return what delays a member's next repair; None if nothing does."""
     for tally in filter(None, (tallies.get(member), tallies.get(UNNAMED))):
         until = tally.next_run(history.evidence)
         if now < until:
-            return _Delay(until, tally)
+            return _BackOff(until, tally)
     return None
 
 
 def _decide_delayed(
-    delays: dict[str, _Delay], history: TriageHistory, waiting: AutoRepairDecision
+    delays: dict[str, _BackOff], history: TriageHistory, waiting: AutoRepairDecision
 ) -> AutoRepairDecision:
     """Say why none of the members that need a repair gets one now, and triage again when the first may."""
     reasons = []
@@ -193,7 +193,7 @@ def _objection(history: TriageHistory, due: Sequence[str]) -> str:
     return ""
 
 
-def _attempt(due: Sequence[str], tallies: Tallies, history: TriageHistory, now: datetime) -> Attempt:
+def _attempt(due: Sequence[str], tallies: Tallies, history: TriageHistory, now: datetime) -> RepairAttempt:
     """Return the repair of the members that are `due`, which leaves alone those that are not.
 
     A run ends at its first failure. So after one, the members get a run each, the least likely to fail first.
@@ -207,7 +207,7 @@ def _attempt(due: Sequence[str], tallies: Tallies, history: TriageHistory, now: 
         for member in history.members:
             if member not in members and (member in due or _delay(member, tallies, history, now)):
                 left.append(member)
-    return Attempt(members, tuple(left), history.evidence, tallies)
+    return RepairAttempt(members, tuple(left), history.evidence, tallies)
 
 
 def _named(last: Observation, members: Sequence[str]) -> Sequence[str]:

@@ -28,7 +28,7 @@ from hasteward_operator.publishing.announcer import Announcer
 from hasteward_operator.repairs.attempts import (
     CLUSTER,
     UNNAMED,
-    Attempt,
+    RepairAttempt,
     Tallies,
     healed_members,
     tallies_after,
@@ -77,7 +77,7 @@ class TriageSchedule:
         """
         self.dead_runs.repair_ended(cluster, task, outcome)
         if task.purpose is not Purpose.UNPAUSE:
-            attempt = Attempt.of_memo(task.memo) or self._attempt(cluster, UNNAMED)
+            attempt = RepairAttempt.of_memo(task.memo) or self._attempt(cluster, UNNAMED)
             self._tallies[cluster] = tallies_after(attempt, outcome)
             # Without a delay, only a new count keeps the next repair from starting at once.
             if history := self._histories.get(cluster):
@@ -89,9 +89,9 @@ class TriageSchedule:
         if cluster in self._timers and not outcome.published:
             self._timers.set(cluster, outcome.ended)
 
-    def _attempt(self, cluster: ClusterRef, member: str) -> Attempt:
+    def _attempt(self, cluster: ClusterRef, member: str) -> RepairAttempt:
         """Return the attempt of a repair that no triage has asked for."""
-        return Attempt((member,), tallies=self._tallies.get(cluster, {}))
+        return RepairAttempt((member,), tallies=self._tallies.get(cluster, {}))
 
     def start(self, now: datetime) -> None:
         """Start the triages that are due."""

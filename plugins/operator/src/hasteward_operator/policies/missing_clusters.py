@@ -29,14 +29,14 @@ _ACCEPTED = f"{PREFIX}accept-gaps"
 
 
 @dataclass(frozen=True, slots=True)
-class LastBackup:
+class FinalBackup:
     """A cluster's last backup. `repository` is "" if the database's own operator has made it."""
 
     time: datetime
     repository: str = ""
 
     @classmethod
-    def annotated(cls, cluster: FoundCluster, policy: ClusterPolicy) -> LastBackup | None:
+    def annotated(cls, cluster: FoundCluster, policy: ClusterPolicy) -> FinalBackup | None:
         """Return the last backup by the annotations of a cluster; None if they name none."""
         dumped = annotated_time(cluster, "last-backup")
         if dumped and policy.repositories:
@@ -57,7 +57,7 @@ class MissingCluster:
     policy: str
     since: datetime
     unseen: str = ""
-    last_backup: LastBackup | None = None
+    last_backup: FinalBackup | None = None
     lost_policy: bool = False
 
     @property
@@ -132,7 +132,7 @@ def missing_of(policy: Json) -> Iterator[MissingCluster]:
         with suppress(InvalidInput, KeyError, ValueError):
             backup = None
             if "lastBackup" in row:
-                backup = LastBackup(datetime.fromisoformat(row["lastBackup"]), row.get("repository", ""))
+                backup = FinalBackup(datetime.fromisoformat(row["lastBackup"]), row.get("repository", ""))
             yield MissingCluster(
                 ClusterRef.parse(row["name"], ""),
                 policy=str(policy["metadata"]["name"]),

@@ -54,7 +54,7 @@ from hasteward_operator.publishing.messenger import Messenger
 from hasteward_operator.publishing.statuses import policy_status, write_status
 from hasteward_operator.publishing.tasks import TaskAnnouncer
 from hasteward_operator.publishing.uncovered_clusters import NOTIFIED_FIELD, UncoveredClusters
-from hasteward_operator.publishing.writer import Writer
+from hasteward_operator.publishing.writer import StatusWriter
 from hasteward_operator.roster import Roster
 from hasteward_operator.task_commands import TaskCommands
 
@@ -151,7 +151,7 @@ class Announcer:
         self._metrics = metrics
         self.at_once = at_once
         self._messenger = messenger
-        self.writer = Writer(api, events, reporter, at_once)
+        self.writer = StatusWriter(api, events, reporter, at_once)
         self.health = HealthAnnouncer(self.writer, requests, metrics)
         self.tasks = TaskAnnouncer(self.writer, requests, metrics, messenger)
         #: the managed clusters at the last `update_clusters`, to notice which have gone

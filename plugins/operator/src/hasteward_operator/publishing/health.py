@@ -23,7 +23,7 @@ from hasteward_operator.outcomes import (
     triage_report,
 )
 from hasteward_operator.policies import refused_repairs
-from hasteward_operator.publishing.writer import Writer
+from hasteward_operator.publishing.writer import StatusWriter
 from hasteward_operator.repairs.refusals import Refusal
 from hasteward_operator.task_commands import TaskCommands
 
@@ -40,7 +40,7 @@ _MAX_TRIAGE_REASON = 1000
 class HealthAnnouncer:
     """Publishes the results of triages, what dead runs have left, and whether a repair starts."""
 
-    def __init__(self, writer: Writer, requests: TaskCommands, metrics: Metrics) -> None:
+    def __init__(self, writer: StatusWriter, requests: TaskCommands, metrics: Metrics) -> None:
         self._writer = writer
         self._requests = requests
         self._metrics = metrics

@@ -33,7 +33,7 @@ from hasteward_operator.policies.records import (
     cluster_records,
 )
 from hasteward_operator.publishing.messenger import Messenger
-from hasteward_operator.publishing.writer import Writer
+from hasteward_operator.publishing.writer import StatusWriter
 from hasteward_operator.repairs.attempts import has_succeeded
 from hasteward_operator.repairs.refusals import has_given_way
 from hasteward_operator.task_commands import TaskCommands
@@ -43,7 +43,7 @@ class TaskAnnouncer:
     """Publishes tasks as log, Events, metrics, annotations, pings and notices."""
 
     def __init__(
-        self, writer: Writer, requests: TaskCommands, metrics: Metrics, messenger: Messenger | None
+        self, writer: StatusWriter, requests: TaskCommands, metrics: Metrics, messenger: Messenger | None
     ) -> None:
         self._writer = writer
         self._requests = requests

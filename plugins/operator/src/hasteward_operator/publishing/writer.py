@@ -23,7 +23,7 @@ from hasteward_operator.publishing.events import EventWriter
 from hasteward_operator.publishing.outbox import Outbox, WriteFailure
 
 
-class Writer:
+class StatusWriter:
     """Writes the log and Events at once, and everything else in `flush`, so that no task waits for a write.
 
     No method raises. Up to `at_once` writes are sent at the same time.

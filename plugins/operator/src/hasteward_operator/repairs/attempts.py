@@ -1,7 +1,7 @@
 """What the automatic repairs of a cluster have achieved for each member, and when each may have the next.
 
-Every repair's task carries an `Attempt`, with the tallies from before it. So the newest task alone, which is
-never removed, tells a new leader all that the last one knew.
+Every repair's task carries a `RepairAttempt`, with the tallies from before it. So the newest task alone,
+which is never removed, tells a new leader all that the last one knew.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ Tallies = Mapping[str, Tally]
 
 
 @dataclass(frozen=True, slots=True)
-class Attempt:
+class RepairAttempt:
     """A repair for `members`, which does not treat those in `left`.
 
     `evidence` is what the triage showed, and `tallies` are those of all members before this repair.
@@ -93,7 +93,7 @@ class Attempt:
         return json.dumps(asdict(self), default=datetime.isoformat, separators=(",", ":"))
 
     @classmethod
-    def of_memo(cls, memo: str) -> Attempt | None:
+    def of_memo(cls, memo: str) -> RepairAttempt | None:
         """Read a task's `memo`; None if it has none, or an invalid one."""
         try:
             document = json.loads(memo)
@@ -123,13 +123,13 @@ def healed_members(outcome: Outcome) -> set[str]:
 
 def has_succeeded(memo: str, outcome: Outcome) -> bool:
     """Whether a task has done its job. A repair that has left a member alone ends in an unhealthy cluster."""
-    attempt = Attempt.of_memo(memo)
+    attempt = RepairAttempt.of_memo(memo)
     if attempt is None or not attempt.left:
         return outcome.succeeded
     return outcome.succeeded or healed_members(outcome).issuperset(attempt.members)
 
 
-def tallies_after(attempt: Attempt, outcome: Outcome) -> Tallies:
+def tallies_after(attempt: RepairAttempt, outcome: Outcome) -> Tallies:
     """Return the tallies of all members after an attempt has ended with this outcome."""
     if has_given_way(outcome):
         return attempt.tallies
@@ -154,7 +154,7 @@ def tallies_after(attempt: Attempt, outcome: Outcome) -> Tallies:
     return tallies
 
 
-def _after_failure(member: str, tally: Tally, attempt: Attempt, outcome: Outcome) -> Tally:
+def _after_failure(member: str, tally: Tally, attempt: RepairAttempt, outcome: Outcome) -> Tally:
     refusal = refusal_of(outcome, member)
     # A recheck that is refused again has tried nothing new.
     is_confirmation = refusal and tally.stands(attempt.evidence)
