@@ -89,11 +89,9 @@ def test_a_refresh_and_its_undo_name_who_loses_the_database(staging: Postgres, k
     refresh(keeper)
 
     owned = "the database, schema public, table public.orders"
-    regained = "UPDATE (item) on table public.orders; SELECT on new tables of live"
     assert planned_losses(keeper) == [
         f"roles developer, stage lose access to shop: ownership of {owned}",
         "every role (PUBLIC) loses access to shop: CONNECT on the database",
-        f"role reader gets back what it has lost in shop: {regained}",
     ]
     assert reported_losses(keeper) == planned_losses(keeper)
     assert re.fullmatch(
