@@ -35,7 +35,7 @@ PLAIN = Path("/var/tmp/hasteward-roots/bookworm-systemd")
 INCLUDE = "systemd,systemd-sysv,dbus,libpam-systemd,curl,cron,msmtp-mta"
 SETUP = f"""
 for venv in /opt/venv /opt/smtp; do
-  {sys.base_prefix}/bin/python3 -m venv --without-pip $venv
+  /opt/python/bin/python3 -m venv --without-pip $venv
   echo 'import site; site.addsitedir("{PACKAGES}")' >$venv/lib/python{VERSION}/site-packages/ours.pth
 done
 printf '#!/bin/sh\\nexec /opt/venv/bin/python -m hasteward "$@"\\n' >/usr/local/bin/hasteward
@@ -80,7 +80,7 @@ class Debian:
         restic = f"{os.path.realpath(shutil.which('restic'))}:/usr/local/bin/restic"
         alone = ["--private-network", "--register=no", "--link-journal=no", "--console=passive"]
         unit = [] if Path("/run/systemd/system").is_dir() else ["--keep-unit"]
-        binds = [f"--bind-ro={path}" for path in (ROOT, sys.base_prefix, PACKAGES, restic)]
+        binds = [f"--bind-ro={path}" for path in (ROOT, f"{sys.base_prefix}:/opt/python", PACKAGES, restic)]
         self._nspawn = subprocess.Popen(["systemd-nspawn", "-qbD", self.folder, *alone, *unit, *binds])
         children = Path(f"/proc/{self._nspawn.pid}/task/{self._nspawn.pid}/children")
         while not (booted := list(filter(self._is_init, children.read_text().split()))):
