@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
@@ -140,6 +141,9 @@ def serve(site: Lab, tool: Hasteward) -> None:
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:{port}/{path}", timeout=10):
                 return True
+        except urllib.error.HTTPError as error:
+            error.close()
+            return False
         except OSError:
             return False
 

@@ -51,7 +51,8 @@ class Client:
             with urllib.request.urlopen(request, context=self._tls, timeout=60) as answer:  # noqa: S310  https to our own server
                 return json.load(answer)
         except urllib.error.HTTPError as error:
-            message = error.read().decode(errors="replace")
+            with error:
+                message = error.read().decode(errors="replace")
             with contextlib.suppress(ValueError, KeyError, TypeError):
                 message = json.loads(message)["message"]
             raise LabError(message or str(error)) from None

@@ -150,7 +150,10 @@ class Crowd:
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:{self._health_port}/readyz", timeout=10) as answer:
                 return bool(answer.status == 200)
-        except urllib.error.URLError, OSError:
+        except urllib.error.HTTPError as error:
+            error.close()
+            return False
+        except OSError:
             return False
 
     def _read_server_line(self) -> str:
