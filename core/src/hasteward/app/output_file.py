@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import gzip
+import io
 import os
 import stat
 import sys
@@ -157,8 +158,9 @@ def _yield_writer(file: BinaryIO, name: str) -> Iterator[Writer]:
     try:
         yield _CheckedWriter(cast("BinaryIO", packer), name)
     except BaseException:
-        # its finalizer would write the end of a file that is being thrown away
-        packer.fileobj = None  # type: ignore[assignment]  # as its own close() does
+        # Its finalizer would write the trailer, which makes a cut stream look whole. So it ends elsewhere.
+        packer.fileobj = io.BytesIO()
+        packer.close()
         raise
     with _converting_errors(name):
         packer.close()
