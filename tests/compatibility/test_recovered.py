@@ -9,7 +9,6 @@ recovered snapshot of today. Their ``diff`` and ``get repositories`` do show it 
 from __future__ import annotations
 
 import json
-import subprocess
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -20,7 +19,7 @@ from own_machine import Machine
 from real_restic import PASSWORD, write_repository
 from toy_cli import CLUSTER
 
-from tests.compatibility.released_files import unpack
+from tests.compatibility.released_files import check_out, unpack
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
@@ -45,11 +44,7 @@ class Release:
 @pytest.fixture(scope="module", params=["4866807c", pytest.param("9cbf24b9", marks=pytest.mark.long)])
 def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Release:
     folder = tmp_path_factory.mktemp("release")
-    git = ["git", "-C", ROOT, "archive", request.param, "core/src"]
-    source = subprocess.run(git, capture_output=True, check=False)
-    if source.returncode:
-        pytest.skip(f"this checkout lacks the history with {request.param}")
-    subprocess.run(["tar", "-xC", folder], input=source.stdout, check=True)
+    check_out(request.param, folder)
     write_repository(folder / "first", PASSWORD)
     return Release(Machine(folder), folder)
 

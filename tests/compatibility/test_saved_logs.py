@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
@@ -24,7 +23,8 @@ from hasteward.domain.snapshots.log_pieces import (
     LogRange,
 )
 
-from tests.compatibility.test_recovered import ROOT, Release
+from tests.compatibility.released_files import check_out
+from tests.compatibility.test_recovered import Release
 
 TIME = datetime(2026, 3, 1, tzinfo=UTC)
 DIGEST = "ab" * 32
@@ -82,12 +82,7 @@ def test_a_release_without_saved_logs_neither_lists_nor_prunes_nor_copies_them(
     tmp_path: Path,
     open_at: Callable[..., ResticRepository],  # noqa: F811
 ) -> None:
-    source = subprocess.run(
-        ["git", "-C", ROOT, "archive", "a798272d", "core/src"], capture_output=True, check=False
-    )
-    if source.returncode:
-        pytest.skip("this checkout lacks the history with a798272d")
-    subprocess.run(["tar", "-xC", tmp_path], input=source.stdout, check=True)
+    check_out("a798272d", tmp_path)
     first, second = (open_at(write_repository(tmp_path / name, PASSWORD)) for name in ("first", "second"))
     release = Release(Machine(tmp_path), tmp_path)
     for days in (2, 1):
