@@ -52,7 +52,7 @@ try:
         os.setgroups([]), os.setgid(group), os.setuid(user)
     if not uri.startswith("file:"):
         sys.exit(not (os.access(uri, os.R_OK) and os.access(copy, os.X_OK)))
-    live = sqlite3.connect(uri, 10, uri=True)
+    live = sqlite3.connect(uri, timeout=10, uri=True)
     live.execute("BEGIN"), live.execute("SELECT count(*) FROM sqlite_master").fetchall()
     if copy:
         target = sqlite3.connect(copy)
