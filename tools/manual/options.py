@@ -6,13 +6,13 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from pieces import anchor, code, table
 
+from hasteward import Argument
 from hasteward.cli.catalog import Catalog, installed
 from hasteward.cli.command import WORK_CODES
 from hasteward.cli.inference.clusters import CLUSTER_SETTINGS
 from hasteward.cli.inference.repositories import REPOSITORY_SETTINGS
 from hasteward.cli.parsing import help_text
 from hasteward.cli.parsing.global_flags import unused_flags
-from hasteward.cli.parsing.parser import VerbCommand
 from hasteward.cli.shared import BASIC, CLUSTER, REPOSITORY
 from hasteward.config.setting import Kind, Setting, engine_settings
 from hasteward.domain.option import LARGEST_INTEGER
@@ -85,8 +85,7 @@ def command_section(name: str) -> Iterator[str]:
     """One command."""
     command = CATALOG[name]
     own, shared = help_text.split(command, CATALOG.settings_of(name))
-    parameters = VerbCommand(name, CATALOG).params
-    words = "".join(f" {one.metavar}" for one in parameters if one.param_type_name == "argument")
+    words = "".join(f" {_usage(argument)}" for argument in command.arguments)
     yield f"## hasteward {name}"
     yield ""
     yield f"`hasteward {name}{words}`: {command.help} {command.details}"
@@ -116,6 +115,13 @@ def options(settings: Iterable[Setting], notes: Mapping[str, str]) -> Iterator[s
         for one in settings
     ]
     yield from table(("option", "meaning", "environment", "default"), rows)
+
+
+def _usage(argument: Argument) -> str:
+    word = "|".join(argument.choices) or argument.name.upper()
+    if argument.several:
+        word += "..."
+    return word if argument.required else f"[{word}]"
 
 
 def flag_cell(setting: Setting) -> str:
