@@ -5,6 +5,8 @@ The first argument is the number of days by which its clock is behind.
 
 from __future__ import annotations
 
+import ctypes
+import os
 import sys
 from datetime import datetime, timedelta
 from types import SimpleNamespace
@@ -21,7 +23,16 @@ class PastClock(SystemClock):
         return super().now() - timedelta(days=int(sys.argv[1]))
 
 
+def add_system_calls() -> None:
+    """The oldest release needs two calls that conda-forge's Pythons lack."""
+    libc = ctypes.CDLL(None)
+    vars(os).setdefault("MFD_CLOEXEC", 1)
+    vars(os).setdefault("memfd_create", lambda name, flags=1: libc.memfd_create(name.encode(), flags))
+    vars(os).setdefault("pidfd_open", lambda pid: libc.pidfd_open(pid, 0))
+
+
 if __name__ == "__main__":
+    add_system_calls()
     engine = ToyEngine()
     toy = ToyWorld(engine=engine)
     if "--at" in sys.argv:
