@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+import sweeps
 
 from hasteward_lab.conformance import cheap_repository
 
@@ -26,6 +27,12 @@ CREATE TABLE orders (n INT PRIMARY KEY DEFAULT NEXTVAL(numbers),
 CREATE TRIGGER noted AFTER INSERT ON orders FOR EACH ROW INSERT INTO log VALUES (NEW.n);
 INSERT INTO orders (note) SELECT REPEAT('x', 5000) FROM seq_1_to_1100;
 """
+ITEMS = """
+CREATE TABLE app.items (n INT PRIMARY KEY REFERENCES orders (n) ON DELETE CASCADE);
+INSERT INTO app.items SELECT MIN(n) FROM app.orders;
+"""
+NEW_ORDER = "INSERT INTO app.orders (note) VALUES ('later')"
+TRIGGERS = "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'app'"
 EVENT = "CREATE EVENT {} ON SCHEDULE EVERY 1 DAY {} DO SELECT 1;"
 RESTORE = ("restore", "--database", "app", "--yes")
 
@@ -119,25 +126,32 @@ def test_without_the_word_of_all_members_a_sequence_goes_on_after_its_rows(site:
     assert (warning["code"], takes_orders(site)) == ("restore.sequence", True)
 
 
-def test_the_rows_of_a_table_are_replaced_while_every_member_writes(site: Site) -> None:
-    site.sql("db-0", "CREATE TABLE app.items (n INT PRIMARY KEY REFERENCES orders (n) ON DELETE CASCADE)")
-    site.sql("db-0", "INSERT INTO app.items SELECT MIN(n) FROM app.orders")
-    site.hasteward("backup", "--database", "app")
-    site.sql("db-1", f"{SYNCED} UPDATE orders SET note = 'spoilt' ORDER BY n LIMIT 5")
+@contextlib.contextmanager
+def written_everywhere(site: Site, statement: str) -> Iterator[None]:
+    """Run `statement` on every member about a hundred times a second, whatever errors it meets."""
     stop = threading.Event()
+    client = ["sh", "-c", "MYSQL_PWD=$MARIADB_ROOT_PASSWORD exec mariadb -uroot --force 2>/dev/null"]
 
     def write(pod: str) -> None:
-        batch = "INSERT INTO app.orders (note) VALUES ('later'); DO SLEEP(0.05);" * 20
-        while not stop.wait(0.1):
-            with contextlib.suppress(Exception):  # the barrier rejects some
-                site.sql(pod, batch)
+        while not stop.is_set():
+            site.lab.exec(pod, client, f"{statement};\nDO SLEEP(0.01);\n".encode() * 200)
 
     with ThreadPoolExecutor() as pool:
-        pool.map(write, MEMBERS)
+        writers = pool.map(write, MEMBERS)
         try:
-            (kept,) = site.hasteward(*RESTORE, "--table", "orders", "--force")["data"]["kept"]
+            yield
         finally:
             stop.set()
+        list(writers)
+
+
+def test_the_rows_of_a_table_are_replaced_while_every_member_writes(site: Site) -> None:
+    site.sql("db-0", ITEMS)
+    site.hasteward("backup", "--database", "app")
+    site.sql("db-1", f"{SYNCED} UPDATE orders SET note = 'spoilt' ORDER BY n LIMIT 5")
+
+    with written_everywhere(site, NEW_ORDER):
+        (kept,) = site.hasteward(*RESTORE, "--table", "orders", "--force")["data"]["kept"]
 
     spoilt = "SELECT SUM(note = 'spoilt'), (SELECT COUNT(*) FROM items) FROM orders"
     assert on_each(site, spoilt) == ["0", "1"] * 3
@@ -146,9 +160,34 @@ def test_the_rows_of_a_table_are_replaced_while_every_member_writes(site: Site) 
     assert len(live_or_kept) > 3 * 1103
     site.hasteward("undo", "--yes")
     assert on_each(site, spoilt) == ["5", "1"] * 3
-    triggers = "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'app'"
-    assert on_each(site, triggers) == ["noted"] * 3
+    assert on_each(site, TRIGGERS) == ["noted"] * 3
     site.settle()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3000)
+@pytest.mark.parametrize(
+    ("accident", "options"),
+    [
+        ("DO 1", ("--table", "orders", "--replace-table")),
+        ("DO 1", ()),
+        ("DROP DATABASE app", ()),
+        ("ALTER TABLE app.items DROP FOREIGN KEY items_ibfk_1; DROP TABLE app.items", ("--table", "items")),
+    ],
+    ids=["rows", "schema", "missing schema", "missing table"],
+)
+def test_under_writes_no_member_loses_a_trigger_or_keeps_a_barrier(
+    site: Site, accident: str, options: tuple[str, ...]
+) -> None:
+    site.sql("db-0", ITEMS)
+    site.hasteward("backup", "--database", "app")
+    unlogged = "SELECT COUNT(*) FROM orders LEFT JOIN log USING (n) WHERE log.n IS NULL"
+
+    with written_everywhere(site, NEW_ORDER):
+        for _ in range(sweeps.size(4, 20)):
+            site.sql("db-0", accident)
+            site.hasteward(*RESTORE, *options)
+            assert (on_each(site, TRIGGERS), on_each(site, unlogged)) == (["noted"] * 3, ["0"] * 3)
 
 
 def test_lost_rows_come_back_on_every_member_by_the_printed_command(site: Site, tmp_path: Path) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import shutil
 import subprocess
 import time
@@ -123,12 +124,12 @@ class Node:
         return rows["wsrep_cluster_state_uuid"], int(rows["wsrep_last_committed"])
 
     def content(self, *schemas: str) -> str:
-        """The mariadb-dump output of some schemas."""
+        """The mariadb-dump output of some schemas, without the quotes that RENAME puts into a trigger."""
         words = ["mariadb-dump", "--no-defaults", "-uroot", f"--socket={self.socket}", "--skip-dump-date"]
         words += ["--single-transaction", "--routines", "--events", "--triggers", "--databases", *schemas]
         done = subprocess.run(words, capture_output=True, text=True, check=False, timeout=60)
         assert done.returncode == 0, done.stderr
-        return done.stdout
+        return re.sub(r"ON `(\w+)` FOR EACH", r"ON \1 FOR EACH", done.stdout)
 
     def schemas(self) -> list[str]:
         return user_databases(self.sql("SHOW DATABASES"))

@@ -25,6 +25,7 @@ from tests.engines.sql.mysql.restore.test_concurrent_changes import reading, wat
 from tests.engines.sql.mysql.restore.test_replicas import started
 from tests.engines.sql.mysql.restore.test_schema_copies import NO_SUPER, become, oracle  # noqa: F401 - oracle is a fixture
 from tests.engines.sql.mysql.support.binlog_kit import logged_site, moment
+from tests.engines.sql.mysql.support.death_kit import CUT_OFF
 from tests.engines.sql.mysql.support.mysql_kit import PROGRAMS, MySQL, needs_mysql
 from tests.engines.standalone.support import standalone_kit
 
@@ -53,13 +54,6 @@ INSERT INTO plain SELECT * FROM orders; DROP TABLE far.items, orders; RENAME TAB
 """
 ACCIDENT = "USE s; DELETE FROM orders WHERE n = 3; INSERT orders (n) VALUES (50); UPDATE orders SET note = n;"
 SAVED, SPOILT = "1:canary,2:canary,3:three", "1:1,2:2,50:50"
-#: a client that is cut off when the number in the file `left` has been counted down by its changes
-CUT_OFF = """#!/bin/sh
-case "$*" in *--binary-mode*) ;; *) exec {client} "$@" ;; esac
-awk -v file={left} 'BEGIN {{ getline left <file; close(file) }} left {{ print }}
-  left && /{changes}/ {{ print --left >file; close(file) }}
-' | {client} "$@"
-"""
 CHANGES = (
     "^(CREATE|DROP|REPLACE|INSERT).*hasteward_old|^(CREATE|DROP) .*TRIGGER|^(DELETE|INSERT INTO `s`|COMMIT;$)"
 )

@@ -29,6 +29,13 @@ CREATE VIEW w AS SELECT 5 AS five; INSERT INTO a (n) VALUES (7);
 FORGET = "DROP DATABASE IF EXISTS hasteward_schema;"
 #: The number of commands from just before a restore's first durable change to its end.
 LAST_CALLS = 16
+#: a client that is cut off when the number in the file `left` has been counted down by its changes
+CUT_OFF = """#!/bin/sh
+case "$*" in *--binary-mode*) ;; *) exec {client} "$@" ;; esac
+awk -v file={left} 'BEGIN {{ getline left <file; close(file) }} left {{ print }}
+  left && /{changes}/ {{ print --left >file; close(file) }}
+' | {client} "$@"
+"""
 
 
 def die_everywhere(tiny: Any, steward: Any, calls: Callable[[int], Iterable[int]]) -> set[str]:

@@ -49,6 +49,8 @@ MOVING = "moving"
 ONLY_ROWS = "only_rows"
 #: row of such a schema until the replacement has ended
 REPLACING = "replacing"
+#: row that lists live tables while they have temporary names; see `parking`
+PARKED_LIVE = "parked_live"
 
 
 class Stage(StrEnum):
@@ -197,8 +199,8 @@ def kept_and_loading(marks: Mapping[str, Mapping[str, bytes]]) -> tuple[list[Kep
 def _parse_kept(name: str, rows: Mapping[str, bytes]) -> KeptSchema:
     """Return the undo entry for the schema `name`, which keeps replaced data, from its marker `rows`.
 
-    The run is `half` done if it has not finished swapping schemas, moving a table, or replacing a table's
-    rows.
+    The run is `half` done if it has not finished swapping schemas, moving a table, replacing a table's
+    rows, or giving parked tables their names.
     """
     return KeptSchema(
         name=name,
@@ -206,7 +208,7 @@ def _parse_kept(name: str, rows: Mapping[str, bytes]) -> KeptSchema:
         run=mark_text(rows, "run"),
         job=mark_text(rows, "job"),
         undo=mark_text(rows, "undo") == "1",
-        half=is_swap_unfinished(rows) or MOVING in rows or REPLACING in rows,
+        half=is_swap_unfinished(rows) or not {MOVING, REPLACING, PARKED_LIVE}.isdisjoint(rows),
         of=mark_text(rows, "of"),
         table=mark_text(rows, "table"),
         made="made" in rows,

@@ -21,6 +21,8 @@ from hasteward_sql.mysql.facts.quoting import encoded, literal
 PARKED_PREFIX = "hasteward_parked_"
 #: The name of a schema, and the name of a table in it.
 TableName = tuple[str, str]
+#: The source and the destination of a RENAME TABLE.
+Move = tuple[TableName, TableName]
 _COLUMNS = (
     "TABLE_SCHEMA",
     "TABLE_NAME",

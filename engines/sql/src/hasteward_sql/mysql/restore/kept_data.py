@@ -25,6 +25,7 @@ from hasteward_sql.mysql.collect.marks import interrupted_runs, mark_text, unmar
 from hasteward_sql.mysql.facts.quoting import identifier
 from hasteward_sql.mysql.restore.server.admission import admit_unforced
 from hasteward_sql.mysql.restore.server.cleanup import drop_ours
+from hasteward_sql.mysql.restore.server.parking import unpark
 from hasteward_sql.mysql.restore.server.write_barriers import has_barrier_triggers, remove_barriers
 
 _KEPT_NAME = re.compile(rf"{OLD_PREFIX}\d{{8}}T\d{{6}}Z_(?P<live>.+)", re.IGNORECASE)
@@ -99,7 +100,8 @@ def discard(
                 if has_barrier_triggers(survey.schemas[data.name]):
                     text = f"the tables of {data.name} are opened for writes, but may lack rows and triggers"
                     held.reporter.emit(Warned("restore.incomplete", text))
-                remove_barriers(held, server, [data.name])
+                unpark(held, server)
+                remove_barriers(held, server, {data.name: data.name})
                 server.run(held, *unmark_sql(data.name), what=f"removing the mark of {data.name}")
             else:
                 drop_ours(held, server, data.name)

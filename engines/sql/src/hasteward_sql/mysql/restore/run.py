@@ -368,7 +368,7 @@ class _Restore:
             try:
                 publish(context, server, waiting, triggered)
                 for name in fresh:
-                    if not activate(context, server, name, definitions[name], new=True):
+                    if not activate(context, server, name, definitions[name], journal=name, new=True):
                         pending_views[name] = definitions[name]["views"]
             finally:
                 finish_swaps(context, server, self._replacing, pending_views)
@@ -389,12 +389,12 @@ class _Restore:
         load, from `publish` (`published` has its tables, by schema), or from the dump itself, if the schema
         was backed up during an unfinished restore.
         """
-        closed = []
+        journals = {}
         for item in self.target.items:
             dumped_with_barriers = item.entry.get("incomplete") and not self.server.scratch
             if item.barriers or published.get(item.names.live) or dumped_with_barriers:
-                closed.append(item.names.live)
-        remove_barriers(self.context, self.server, closed)
+                journals[item.names.live] = item.names.live if item.names.fresh else item.names.old
+        remove_barriers(self.context, self.server, journals)
 
     def _failure(self, error: HastewardError, live: Sequence[str]) -> RunFailed:
         """Return an error that adds which schemas are already `live`, which are not, and what to do next."""

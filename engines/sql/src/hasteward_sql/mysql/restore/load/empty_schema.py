@@ -25,6 +25,7 @@ from hasteward_sql.mysql.facts.manifest import SchemaEntry, catalog_of
 from hasteward_sql.mysql.facts.privileges import TABLE_PRIVILEGES
 from hasteward_sql.mysql.facts.quoting import identifier, qualified, use
 from hasteward_sql.mysql.restore.server.blockers import session_sql
+from hasteward_sql.mysql.restore.server.parking import tied_tables
 from hasteward_sql.mysql.restore.server.write_barriers import barrier_name, close_parked_sql
 
 #: a table of another storage engine, such as MERGE or FEDERATED, may need a table of another schema
@@ -94,12 +95,14 @@ def publish(
     final_names: list[str] = []
     for live, new in loaded.items():
         statements += marked_sql(context, schemas, live, schema_options_sql(schemas[new]))
+        parked = tied_tables(context, server, [(new, table) for table in triggered[live]])
         for table in schemas[new].content:
             arriving = table
-            if table in triggered[live]:
+            if (new, table) in parked:
                 arriving = barrier_name(table)
-                barriers += close_parked_sql(live, table, arriving)
                 final_names.append(f"{qualified(live, arriving)} TO {qualified(live, table)}")
+            if table in triggered[live]:
+                barriers += close_parked_sql(live, table, arriving)
             moves.append(f"{qualified(new, table)} TO {qualified(live, arriving)}")
     if moves:
         statements.append(f"RENAME TABLE {', '.join(moves)}")

@@ -79,6 +79,7 @@ from hasteward_sql.mysql.restore.server.checks import (
     local_names,
 )
 from hasteward_sql.mysql.restore.server.cleanup import leftover_steps
+from hasteward_sql.mysql.restore.server.parking import require_unparked
 from hasteward_sql.mysql.restore.server.replication_group import check_replicated
 from hasteward_sql.mysql.restore.swap.schemas import SwapNames
 from hasteward_sql.mysql.restore.table import damaged_tables
@@ -127,7 +128,7 @@ def prepare(
     look = look_before_writing(context, server, grouped=grouped)
     require_idle(context, server)
     survey = read_survey(context, server)
-    notes = _admit(context, server, look, survey.schemas, options)
+    notes = _admit(context, server, look, survey, options)
     notes += check_space(context, server, entries, options)
     if grouped:
         notes += check_replicated(entries, options)
@@ -234,14 +235,16 @@ def _admit(
     context: EngineContext,
     server: Server,
     look: ServerLook,
-    schemas: Mapping[str, Schema],
+    survey: Survey,
     options: RestoreOptions,
 ) -> list[str]:
-    """Raise unless the state of the server, which has `schemas`, admits this restore. Return plan notes."""
+    """Raise unless the state of the server admits this restore. Return notes for the plan."""
+    schemas = survey.schemas
     names = local_names(server, options.databases)
     operation = DataOperation.RESTORE
     force = options.force
     if options.table:
+        require_unparked(survey.marks)
         operation = DataOperation.ADD_TABLE
         if names[0] in schemas and _replaces_table(server, schemas[names[0]], options):
             operation = DataOperation.REPLACE_TABLE
@@ -399,7 +402,7 @@ def preview(
     require_idle(context, server)
     blank = SchemaEntry(charset="", collation="", bytes=0, tables={options.table: ""}, counts=None)
     survey = read_survey(context, server)
-    notes = _admit(context, server, look, survey.schemas, options)
+    notes = _admit(context, server, look, survey, options)
     entries = dict.fromkeys(schemas, blank)
     items = _build_items(context, server, entries, survey.schemas, options, without_rows={}, in_place=False)
     check_schema_privileges(server, TABLE_PRIVILEGES, [item.names.live for item in items])

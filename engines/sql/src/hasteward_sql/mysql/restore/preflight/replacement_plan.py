@@ -31,6 +31,7 @@ from hasteward_sql.mysql.restore.preflight.non_superuser import (
 )
 from hasteward_sql.mysql.restore.server.blockers import is_blocked
 from hasteward_sql.mysql.restore.server.checks import local_names
+from hasteward_sql.mysql.restore.server.parking import plan_parking
 from hasteward_sql.mysql.restore.table.row_replacement.checks import check_fit, check_kind
 from hasteward_sql.mysql.restore.table.row_replacement.live_table import ReplacedTable, read_count, read_table
 from hasteward_sql.mysql.restore.table.row_replacement.statements import may_lock
@@ -78,6 +79,9 @@ def _plan(context: EngineContext, server: Server, table: ReplacedTable, old: str
     check_kind(server, table)
     notes = _check_privileges(context, server, table, old)
     notes.append(_availability(server, table))
+    parking = plan_parking(context, server, table.tables_to_close(server), journal=old)
+    if parking.tables:
+        notes.append(f"before and afterwards, these tables are missing for a moment: {parking}")
     if table.triggers:
         names = some_of(list(trigger_tables(table.triggers)))
         notes.append(f"these triggers are dropped and created again, so that they do not fire: {names}")

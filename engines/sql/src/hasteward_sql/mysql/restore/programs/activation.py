@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
+from contextlib import suppress
 from itertools import groupby
 from operator import itemgetter
 
@@ -24,6 +25,8 @@ from hasteward_sql.mysql.dump.definitions import (
     made_by_others,
     orphaned_triggers,
     replacing_triggers,
+    trigger_tables,
+    triggers_on,
     without,
 )
 from hasteward_sql.mysql.dump.section_writer import NO_PROGRAMS, NO_VIEWS, schema_options_sql
@@ -35,6 +38,7 @@ from hasteward_sql.mysql.facts.rejections import object_failed, rejection_in
 from hasteward_sql.mysql.facts.scanner import UnitKind, scan
 from hasteward_sql.mysql.restore.programs.events import live_definitions
 from hasteward_sql.mysql.restore.programs.invalid_views import create_invalid_views
+from hasteward_sql.mysql.restore.server.parking import parking_for
 
 #: no such table, column, schema or routine; invalid view; missing definer
 _MISSING_OBJECT = (
@@ -150,9 +154,10 @@ def _keeping_live_triggers(server: Server, programs: bytes, live: Schema) -> byt
     """Return `programs` in a form that can be loaded although `live` already has some of their triggers.
 
     Existing triggers are never dropped, because a write could bypass them meanwhile. In MySQL they are left
-    as they are. MariaDB has reworded them when it renamed the tables, so there they are replaced.
+    as they are. MariaDB has quoted the table's name in them when it renamed the tables, so there they are
+    replaced; but not in Galera, where that is unsafe on a live table (see `parking`).
     """
-    if server.flavour is Flavour.MYSQL:
+    if server.flavour is Flavour.MYSQL or server.galera:
         return loadable(server, without(programs, {("trigger", name) for name in live.triggers}))
     return replacing_triggers(loadable(server, programs)) if live.triggers else loadable(server, programs)
 
@@ -171,6 +176,7 @@ def activate(
     schema: str,
     marks: Mapping[str, bytes],
     *,
+    journal: str,
     like: str = "",
     spared: Collection[Title] = (),
     new: bool = False,
@@ -178,7 +184,7 @@ def activate(
     """Replace the stored programs and views of `schema` with the definitions in `marks`. Safe to repeat.
 
     The `spared` objects are left alone, as is every existing object of a `new` schema. The schema gets the
-    character set and comment of the schema `like`.
+    character set and comment of the schema `like`. The marker table of `journal` records the restore.
 
     Return False if a view refers to something that does not exist yet, perhaps in a schema that is restored
     later, or is rejected and may be skipped. The schema is then left without views, for `complete_views`.
@@ -197,15 +203,16 @@ def activate(
     clear = script(_clear_sql(live, spared) + alter)
     if nothing_to_create and not clear:
         return True
+    if server.galera:
+        live = _create_parked_triggers(context, server, live, programs, alter=alter, journal=journal)
     before_views = [clear, _keeping_live_triggers(server, programs, live), b"\n"]
     try:
         server.load(context, [*before_views, views], what=f"programs and views of {schema}", schema=schema)
     except RunFailed as error:
         remaining = _without_stale_trigger(context, schema, programs, error, lines_before=clear.count(b"\n"))
         if remaining:  # a trigger refers to a dropped column: try again without that trigger
-            return activate(
-                context, server, schema, {"programs": remaining, "views": views}, like=like, spared=spared
-            )
+            rest = {"programs": remaining, "views": views}
+            return activate(context, server, schema, rest, journal=journal, like=like, spared=spared)
         if not view_names_in(views) or not _is_missing_object(error):
             _tolerate_rejected_view(
                 server, schema, views, error, lines_before=b"".join(before_views).count(b"\n")
@@ -214,8 +221,30 @@ def activate(
         create_invalid_views(context, server, schema, invalid_views_in(views))
         return True
     # A view has failed. Start again with the programs alone, which also drops the views created so far.
-    activate(context, server, schema, {"programs": programs}, spared=spared)
+    activate(context, server, schema, {"programs": programs}, journal=journal, spared=spared)
     return False
+
+
+def _create_parked_triggers(
+    context: EngineContext, server: Server, live: Schema, programs: bytes, *, alter: list[str], journal: str
+) -> Schema:
+    """Create the triggers of `programs` that `live` lacks while their tables are parked. Return the schema.
+
+    `alter` first sets the schema's collation, which a trigger inherits. If a trigger is rejected, `activate`
+    tries it again under the table's real name, and reports why it fails.
+    """
+    missing = loadable(server, without(programs, {("trigger", name) for name in live.triggers}))
+    places = {
+        table: (live.name, table.lower() if server.lower_case else table)
+        for table in trigger_tables(missing).values()
+    }
+    if not places:
+        return live
+    with suppress(RunFailed), parking_for(context, server, places.values(), journal=journal) as parking:
+        triggers = triggers_on(missing, {table: parking.name_of(place) for table, place in places.items()})
+        sql = parking.around(script([use(live.name), *alter]) + triggers + b"\n")
+        server.load(context, [sql], what=f"triggers of {live.name}", short=True)
+    return read_schemas(context, server, live.name)[live.name]
 
 
 def _titles_of(schema: Schema) -> set[Title]:

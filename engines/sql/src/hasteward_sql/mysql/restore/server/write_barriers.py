@@ -12,13 +12,13 @@ cannot create triggers, it gives way to a lock, which the loading session holds 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 from operator import itemgetter
 
 from hasteward import EngineContext, some_of
-from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, Schema
+from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, Schema, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
 from hasteward_sql.mysql.facts.quoting import (
     batches,
@@ -41,6 +41,7 @@ from hasteward_sql.mysql.facts.scanner import (
 )
 from hasteward_sql.mysql.facts.table_filter import begins_table, ends_tables
 from hasteward_sql.mysql.restore.server.blockers import LockRetry
+from hasteward_sql.mysql.restore.server.parking import parking_for
 
 _EVENTS = ("INSERT", "UPDATE", "DELETE")
 _REASON = "'hasteward has not finished restoring this table'"
@@ -92,14 +93,14 @@ def _live_triggers(table: str) -> dict[str, str]:
     return {event: f"{_trigger_name(table, event)}_rows" for event in _EVENTS}
 
 
-def close_live_sql(schema: str, table: str) -> bytes:
+def close_live_sql(schema: str, table: str, parked: str) -> bytes:
     """Return the script whose triggers reject writes to a live table while its rows are replaced.
 
-    Our own sessions get through by running `PASS_BARRIERS`.
+    `parked` is the table's name at that moment. Our own sessions get through by running `PASS_BARRIERS`.
     """
     triggers = ""
     for event, name in _live_triggers(table).items():
-        triggers += f"CREATE TRIGGER {name} BEFORE {event} ON {identifier(table)}"
+        triggers += f"CREATE TRIGGER {name} BEFORE {event} ON {identifier(parked)}"
         triggers += f" FOR EACH ROW {_REFUSE_OTHERS};;\n"
     return script([use(schema)]) + encoded(f"DELIMITER ;;\n{triggers}DELIMITER ;\n")
 
@@ -237,13 +238,33 @@ def has_barrier_triggers(schema: Schema) -> bool:
     return any(name.startswith(BARRIER_PREFIX) for name in schema.triggers)
 
 
-def remove_barriers(context: EngineContext, server: Server, schemas: Sequence[str]) -> None:
-    """Drop the triggers and checks that blocked writes to `schemas` during a restore. Safe to repeat."""
+def remove_barriers(context: EngineContext, server: Server, journals: Mapping[str, str]) -> None:
+    """Drop the triggers and checks that blocked writes to live schemas during a restore. Safe to repeat.
+
+    `journals` maps each of these schemas to the schema whose marker table records the restore.
+    """
+    schemas = list(journals)
     patience = LockRetry(context, server, schemas)
+    if server.galera and schemas:
+        for name, schema in read_schemas(context, server, *schemas).items():
+            _drop_parked_triggers(context, server, schema, journals[name], patience)
     # Each attempt looks again, so that it locks no table that is open already.
     while drops := _drop_sql(context, server, schemas):
         if patience.attempt(script(drops), what=f"opening the tables of {some_of(schemas)} for writes"):
             return
+
+
+def _drop_parked_triggers(
+    context: EngineContext, server: Server, schema: Schema, journal: str, patience: LockRetry
+) -> None:
+    """Drop the barrier triggers of a schema while their tables are parked."""
+    barriers = [name for name in schema.triggers if name.startswith(BARRIER_PREFIX)]
+    if not barriers:
+        return
+    tables = {(schema.name, schema.trigger_tables[name]) for name in barriers}
+    drops = script(f"DROP TRIGGER IF EXISTS {qualified(schema.name, name)}" for name in barriers)
+    with parking_for(context, server, tables, journal=journal) as parking:
+        patience.load(parking.around(drops), what=f"opening the tables of {schema.name} for writes")
 
 
 def _drop_sql(context: EngineContext, server: Server, schemas: Sequence[str]) -> list[str]:

@@ -66,6 +66,7 @@ from hasteward_sql.mysql.restore.programs.routine_grants import (
 )
 from hasteward_sql.mysql.restore.server.blockers import LockRetry, is_blocked
 from hasteward_sql.mysql.restore.server.cleanup import remove_leftovers
+from hasteward_sql.mysql.restore.server.parking import unpark
 from hasteward_sql.mysql.restore.server.write_barriers import has_barrier_triggers, remove_barriers
 from hasteward_sql.mysql.restore.swap.table_exchange import SchemaMove, exchange, finish_exchange
 from hasteward_sql.mysql.restore.table.row_replacement import journal
@@ -259,21 +260,23 @@ def _activate_restored(
                 context, server, live, stored, outgoing[names], altered=True
             )
         is_needed = needs_activation(live, marks, like=schemas.get(names.new))
-        if is_needed and not activate(context, server, names.live, marks, like=names.new, spared=spared):
+        if is_needed and not activate(
+            context, server, names.live, marks, journal=names.old, like=names.new, spared=spared
+        ):
             pending_views[names.live] = marks.get("views", b"")
         add_keys(context, server, [(stored, OWN_KEYS), (outgoing[names], INCOMING_KEYS)])
         restore_routine_grants(context, server, stored, outgoing[names])
-        _allow_writes(context, server, live)
+        _allow_writes(context, server, live, names.old)
     return pending_views
 
 
-def _allow_writes(context: EngineContext, server: Server, live: Schema) -> None:
+def _allow_writes(context: EngineContext, server: Server, live: Schema, old: str) -> None:
     """Remove the write barriers from tables that became live before they had their triggers.
 
-    An incomplete schema that an undo brings back keeps its barriers.
+    `old` records the swap. An incomplete schema that an undo brings back keeps its barriers.
     """
     if has_barrier_triggers(live) and not live.loading:
-        remove_barriers(context, server, [live.name])
+        remove_barriers(context, server, {live.name: old})
 
 
 def finish_swaps(
@@ -408,11 +411,11 @@ def _activate_replaced(
         marks, spared = spare_changed_objects(
             context, server, schemas[names.live], stored, restored, altered=altered
         )
-        if not activate(context, server, names.live, marks, like=names.old, spared=spared):
+        if not activate(context, server, names.live, marks, journal=names.old, like=names.old, spared=spared):
             pending_views[names.live] = marks.get("views", b"")
         add_keys(context, server, [(stored, OWN_KEYS), (stored, INCOMING_KEYS)])
         restore_routine_grants(context, server, stored)
-        _allow_writes(context, server, schemas[names.live])
+        _allow_writes(context, server, schemas[names.live], names.old)
     complete_views(context, server, pending_views)
 
 
@@ -422,13 +425,13 @@ def finish_interrupted(context: EngineContext, server: Server, restored: Collect
     The caller holds the Lease or the server's lock, so none of these runs is still alive. Runs of other
     clusters are left alone, unless they have worked on a schema that is being `restored` now.
     """
+    messages = unpark(context, server)
     spared: set[str] = set()
     if not context.share.is_whole:
         spared = read_survey(context, server).of_other_clusters(restored)
     schemas = read_schemas(context, server)
     old_schemas = [name for name in schemas if name.startswith(OLD_PREFIX) and name not in spared]
     by_remedy: dict[Remedy, dict[SwapNames, _Marks]] = {kind: {} for kind in Remedy}
-    messages = []
     for old, marks in read_marks_of(context, server, old_schemas).items():
         names = SwapNames(mark_text(marks, "live"), mark_text(marks, "new"), old, vacate="vacate" in marks)
         messages += _finish_interrupted_table(context, server, names, marks)

@@ -26,7 +26,7 @@ from hasteward_sql.mysql.collect.foreign_keys import (
 )
 from hasteward_sql.mysql.collect.lacks import report_lack
 from hasteward_sql.mysql.collect.marks import MOVING, KeptSchema, create_marker_sql, record_sql, set_mark_sql
-from hasteward_sql.mysql.collect.parked_tables import TableName, parked_name, read_links
+from hasteward_sql.mysql.collect.parked_tables import Move, TableName, parked_name, read_links
 from hasteward_sql.mysql.dump.definitions import only_triggers, trigger_tables, triggers_on
 from hasteward_sql.mysql.dump.section_writer import read_definitions
 from hasteward_sql.mysql.facts.quoting import identifier, qualified, script, use
@@ -34,6 +34,7 @@ from hasteward_sql.mysql.facts.scanner import tokens, unquoted
 from hasteward_sql.mysql.facts.table_filter import FOREIGN_KEY
 from hasteward_sql.mysql.restore.programs.activation import loadable
 from hasteward_sql.mysql.restore.server.blockers import LockRetry, is_blocked, session_sql
+from hasteward_sql.mysql.restore.server.parking import ordering_moves
 from hasteward_sql.mysql.restore.swap.schemas import SwapNames, finish_interrupted
 from hasteward_sql.mysql.restore.table.dropped_table import (
     TableAttachments,
@@ -42,8 +43,6 @@ from hasteward_sql.mysql.restore.table.dropped_table import (
 )
 from hasteward_sql.mysql.restore.table.unparking import unpark_table
 
-#: The source and the destination of a RENAME TABLE.
-_Move = tuple[TableName, TableName]
 _ERROR = re.compile(r"ERROR (\d+) \(\w+\) at line (\d+): (.*)", re.DOTALL)
 #: errors that a second try would have too
 _PERMANENT_ERRORS = {
@@ -92,7 +91,7 @@ def add_table(
         preparation += _sequences_sql(context, server, names, belongings)
     move = ((names.new, loaded), (names.live, name))
     parts = _as_parts(preparation)
-    parts += _move_in_parts(server, move, belongings or TableAttachments(), marker_moves)
+    parts += _move_in_parts(context, server, move, belongings or TableAttachments(), marker_moves)
     parts += _drop_schema_parts(names.new)
     _run_script(context, server, parts, [names.live])
     if belongings:
@@ -139,7 +138,8 @@ def move_back(context: EngineContext, server: Server, kept: KeptSchema, new: str
         preparation += [set_mark_sql(new, part, body) for part, body in triggers_and_keys.items()]
         # Triggers and keys are dropped under a temporary name, before the table leaves its schema.
         destination = (kept.live, parked_name(old)) if triggers_and_keys else (old, kept.table)
-        move_out = _rename_sql((live_table, destination), *marker_moves)
+        ordering = ordering_moves(context, server, live_table)
+        move_out = _rename_sql((live_table, destination), *marker_moves, *ordering)
         _run_script(context, server, _as_parts([*preparation, move_out]) + clean_up, [kept.live])
         if triggers_and_keys:
             unpark_table(context, server, old, read_marks(context, server, old))
@@ -151,7 +151,7 @@ def move_back(context: EngineContext, server: Server, kept: KeptSchema, new: str
         preparation.append(set_mark_sql(kept.name, MOVING, b"1"))
     belongings = TableAttachments.stored_in(stored)
     parts = _as_parts(preparation)
-    parts += _move_in_parts(server, ((kept.name, kept.table), live_table), belongings, marker_moves)
+    parts += _move_in_parts(context, server, ((kept.name, kept.table), live_table), belongings, marker_moves)
     _run_script(context, server, parts + clean_up, [kept.live, kept.name])
     report_orphans(context, server, live_table)
 
@@ -179,7 +179,11 @@ def _read_triggers_and_keys(context: EngineContext, server: Server, table: Table
 
 
 def _move_in_parts(
-    server: Server, move: _Move, belongings: TableAttachments, marker_moves: Sequence[_Move]
+    context: EngineContext,
+    server: Server,
+    move: Move,
+    belongings: TableAttachments,
+    marker_moves: Sequence[Move],
 ) -> Iterator[_Part]:
     """Yield the script that moves a table into the live schema, with its keys, triggers and grants.
 
@@ -193,11 +197,7 @@ def _move_in_parts(
     if belongings.keys or belongings.triggers:
         yield _Part(script([_rename_sql((source, (live, parked)))]))
         source = (live, parked)
-    for clause in belongings.keys:
-        add = b"ALTER TABLE %b ADD %b;\n" % (parked.encode(), _key_for_parked_table(clause, name, parked))
-        _constraint, _space, key_name, *_ = tokens(clause)
-        key = ForeignKeyDefinition(live, name, unquoted(key_name), clause.decode(errors="replace"))
-        yield _Part(use_live + add, key.title, f"{use(live)}; {key.add}")
+    # The triggers come first, because in Galera they must not change on a table with a live parent.
     late_triggers = []
     for trigger, table in trigger_tables(belongings.triggers).items():
         title = f"trigger {trigger} in {live}"
@@ -207,12 +207,28 @@ def _move_in_parts(
             yield _Part(use_live + create_on_parked, title, _FROM_EXPORT)
         else:  # The RENAME would garble this trigger, so it is created afterwards.
             late_triggers.append(_Part(use_live + create, title, _FROM_EXPORT))
-    yield _Part(use_live + script([_rename_sql((source, (live, name)), *marker_moves)]))
+    for clause in belongings.keys:
+        add = b"ALTER TABLE %b ADD %b;\n" % (parked.encode(), _key_for_parked_table(clause, name, parked))
+        _constraint, _space, key_name, *_ = tokens(clause)
+        key = ForeignKeyDefinition(live, name, unquoted(key_name), clause.decode(errors="replace"))
+        yield _Part(use_live + add, key.title, f"{use(live)}; {key.add}")
+    parents = [(live, parent) for parent in map(_parent_in_own_schema, belongings.keys) if parent]
+    ordering = ordering_moves(context, server, (live, name), parents)
+    yield _Part(use_live + script([_rename_sql((source, (live, name)), *marker_moves, *ordering)]))
     yield from late_triggers
     for grant in belongings.grants:
         yield _Part(
             use_live + script([grant_mode_sql(server), grant]), grant, "run it as an account that may"
         )
+
+
+def _parent_in_own_schema(clause: bytes) -> str:
+    """Return the table that a foreign key clause refers to, or "" if that is in another schema."""
+    key = FOREIGN_KEY.match(clause)
+    if key is None:
+        return ""
+    parent_schema, parent, _column = key.groups()
+    return "" if parent_schema else unquoted(parent)
 
 
 def _key_for_parked_table(clause: bytes, name: str, parked: str) -> bytes:
@@ -221,10 +237,7 @@ def _key_for_parked_table(clause: bytes, name: str, parked: str) -> bytes:
     Only a key that refers to the table itself changes: it must refer to `parked`.
     """
     key = FOREIGN_KEY.match(clause)
-    if key is None:
-        return clause
-    parent_schema, parent, _column = key.groups()
-    if parent_schema or unquoted(parent) != name:
+    if key is None or _parent_in_own_schema(clause) != name:
         return clause
     parent_start, parent_end = key.span(2)
     return clause[:parent_start] + parked.encode() + clause[parent_end:]
@@ -234,7 +247,7 @@ def _create_schema_sql(schema: str) -> str:
     return f"CREATE DATABASE {identifier(schema)}"
 
 
-def _rename_sql(*moves: _Move) -> str:
+def _rename_sql(*moves: Move) -> str:
     return "RENAME TABLE " + ", ".join(f"{qualified(*old)} TO {qualified(*new)}" for old, new in moves)
 
 

@@ -35,6 +35,7 @@ from hasteward_sql.mysql.dump.definitions import trigger_tables, triggers_on
 from hasteward_sql.mysql.facts.quoting import qualified, script, use
 from hasteward_sql.mysql.restore.programs.activation import alter_like_sql, loadable
 from hasteward_sql.mysql.restore.server.blockers import session_sql
+from hasteward_sql.mysql.restore.server.parking import tied_tables
 from hasteward_sql.mysql.restore.server.write_barriers import close_parked_sql
 
 #: row of the marker table that lists the parked tables
@@ -70,7 +71,7 @@ class _Parking:
     outgoing: dict[str, str]
     #: these are parked in their own schema first, where nobody can hold them up any more
     incoming: dict[str, str]
-    #: the incoming tables that get triggers
+    #: the incoming tables that get triggers, and in Galera those that foreign keys tie to them
     triggered: dict[str, str]
 
 
@@ -101,7 +102,7 @@ def _drop_triggers_sql(schema: Schema, tables: Iterable[str]) -> list[str]:
 
 
 def _move_script(
-    server: Server, move: SchemaMove, schemas: Mapping[str, Schema], *, park_all: bool
+    context: EngineContext, server: Server, move: SchemaMove, schemas: Mapping[str, Schema], *, park_all: bool
 ) -> _MoveScript:
     """Build the SQL for one schema's swap.
 
@@ -115,7 +116,8 @@ def _move_script(
     local_names = {
         name: name.lower() if server.lower_case else name for name in trigger_tables(programs).values()
     }
-    parking = _choose_parked(live, source, set(local_names.values()), park_all=park_all)
+    tied = tied_tables(context, server, [(source.name, name) for name in local_names.values()])
+    parking = _choose_parked(live, source, {name for _, name in tied}, park_all=park_all)
 
     second_renames = [
         _rename_clause(live.name, temporary, move.target, name)
@@ -226,7 +228,7 @@ def exchange(
     probes = _lock_probes_sql({move.live for move in moves}, crossings)
     what = f"the swap of {', '.join(move.live for move in moves)}"
     for park_all in (False, True):
-        parts = [_move_script(server, move, schemas, park_all=park_all) for move in moves]
+        parts = [_move_script(context, server, move, schemas, park_all=park_all) for move in moves]
         records = [part.record_parked for part in parts]
         preparation = script([session_sql(context, seconds), *records, *probes])
         first_rename = _rename_sql(list(chain.from_iterable(part.first_renames for part in parts)))

@@ -30,8 +30,9 @@ def unpark_table(context: EngineContext, server: Server, home: str, marks: Mappi
         triggers = [trigger for trigger, table in schema.trigger_tables.items() if table == parked]
         links = read_links(context, server, (live, parked))
         patience = LockRetry(context, server, [live] + [link.schema for link in links])
-        statements = [f"DROP TRIGGER {qualified(live, trigger)}" for trigger in triggers]
-        statements += [ForeignKeyDefinition(link.schema, link.table, link.key, "").drop for link in links]
+        # The keys go first, because in Galera triggers must not change on a table with a live parent.
+        statements = [ForeignKeyDefinition(link.schema, link.table, link.key, "").drop for link in links]
+        statements += [f"DROP TRIGGER {qualified(live, trigger)}" for trigger in triggers]
         destination = qualified(home, mark_text(marks, "table"))
         statements.append(f"RENAME TABLE {qualified(live, parked)} TO {destination}")
         for statement in statements:

@@ -19,12 +19,12 @@ from hasteward_sql.mysql.collect.marks import (
     unmark_sql,
 )
 from hasteward_sql.mysql.collect.parked_tables import TableName
-from hasteward_sql.mysql.dump.definitions import only_triggers, trigger_tables, triggers_on
+from hasteward_sql.mysql.dump.definitions import only_triggers, trigger_tables
 from hasteward_sql.mysql.dump.section_writer import schema_options_sql
 from hasteward_sql.mysql.facts.quoting import identifier, qualified, script
-from hasteward_sql.mysql.restore.programs.activation import loadable
 from hasteward_sql.mysql.restore.server.blockers import LockRetry, longest_attempt, session_sql
 from hasteward_sql.mysql.restore.server.cleanup import drop_ours
+from hasteward_sql.mysql.restore.server.parking import parking_for, unpark
 from hasteward_sql.mysql.restore.server.write_barriers import closed_live_table, open_live_sql
 from hasteward_sql.mysql.restore.table.row_replacement.live_table import ReplacedTable, read_table
 from hasteward_sql.mysql.restore.table.row_replacement.statements import (
@@ -88,14 +88,17 @@ def settle(context: EngineContext, server: Server, old: str) -> bool:
     stage = ReplacementStage(mark_text(marks, REPLACING))
     if stage is ReplacementStage.PENDING:
         stage = _abandon(context, server, old, patience)
+    unpark(context, server)
     schemas = read_schemas(context, server)
     if live in schemas:
         if stage is ReplacementStage.COPIED:  # a table without transactions may be half filled
             stage = _copy_back(context, server, schemas[live], (old, name))
-        _create_missing_triggers(server, schemas[live], marks, patience)
+        _create_missing_triggers(context, server, schemas[live], marks, old=old, patience=patience)
     for schema, table in closed:
-        if schema in schemas and closed_live_table(schemas[schema], table):
-            patience.run(*open_live_sql(schema, table), what=f"opening {schema}.{table} for writes")
+        if schema in schemas and (present_name := closed_live_table(schemas[schema], table)):
+            with parking_for(context, server, [(schema, present_name)], journal=old) as parking:
+                sql = parking.around(script(open_live_sql(schema, table)))
+                patience.load(sql, what=f"opening {schema}.{table} for writes")
     if stage is ReplacementStage.ABANDONED:
         _drop_copy(context, server, schemas[old], name)
         return False
@@ -144,22 +147,29 @@ def _copy_back(context: EngineContext, server: Server, live: Schema, kept: Table
 
 
 def _create_missing_triggers(
-    server: Server, live: Schema, marks: Mapping[str, bytes], patience: LockRetry
+    context: EngineContext,
+    server: Server,
+    live: Schema,
+    marks: Mapping[str, bytes],
+    *,
+    old: str,
+    patience: LockRetry,
 ) -> None:
-    """Recreate the triggers that the replacement dropped, from their definitions in the marker table."""
+    """Recreate the triggers that the replacement dropped, from their definitions in the `marks` of `old`."""
     name = mark_text(marks, "table")
     # If the table was renamed since, its barrier has followed it.
     present_name = closed_live_table(live, name) or name
     if present_name not in live.tables:
         return
-    for trigger, table in trigger_tables(marks[_TRIGGERS]).items():
+    place = (live.name, present_name)
+    for trigger in trigger_tables(marks[_TRIGGERS]):
         if trigger in live.triggers:
             continue
         create = only_triggers(marks[_TRIGGERS], [trigger])
-        if present_name != name:
-            create = triggers_on(loadable(server, create), {table: present_name})
-        sql = create_triggers_sql(server, live.name, create)
-        patience.load(sql, what=f"creating trigger {trigger} of {live.name}.{present_name} again")
+        with parking_for(context, server, [place], journal=old) as parking:
+            sql = create_triggers_sql(server, live.name, create, name=name, now=parking.name_of(place))
+            what = f"creating trigger {trigger} of {live.name}.{present_name} again"
+            patience.load(parking.around(sql), what=what)
 
 
 def _drop_copy(context: EngineContext, server: Server, schema: Schema, table: str) -> None:

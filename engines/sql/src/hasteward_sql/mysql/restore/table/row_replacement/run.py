@@ -12,6 +12,7 @@ from hasteward_sql.mysql.dump.definitions import trigger_tables
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite
 from hasteward_sql.mysql.facts.quoting import qualified, script
 from hasteward_sql.mysql.restore.server.blockers import LockRetry, is_blocked
+from hasteward_sql.mysql.restore.server.parking import plan_parking
 from hasteward_sql.mysql.restore.table.row_replacement import journal
 from hasteward_sql.mysql.restore.table.row_replacement.checks import check_fit, check_kind
 from hasteward_sql.mysql.restore.table.row_replacement.live_table import ReplacedTable, read_table
@@ -59,7 +60,10 @@ def replace_rows(
             patience.schemas.update(schema for schema, _ in table.relatives)
             check_kind(server, table)
             check_fit(context, server, table, incoming)
-            sql = replacement_script(server, table, source=incoming, old=old, seconds=patience.seconds)
+            parking = plan_parking(context, server, table.tables_to_close(server), journal=old)
+            sql = replacement_script(
+                server, table, parking, source=incoming, old=old, seconds=patience.seconds
+            )
             _attempt(context, server, table, sql, source=source, old=old, rows=rows)
         except RunFailed as error:
             if error.code == "restore.partly":
@@ -128,7 +132,8 @@ def _rehearse_triggers(context: EngineContext, server: Server, table: ReplacedTa
     if not table.triggers:
         return
     rewrite = Rewrite(old=table.schema.name, new=old, ignore_case=bool(server.lower_case))
-    create = create_triggers_sql(server, old, rewrite.apply(table.triggers).text)
+    triggers = rewrite.apply(table.triggers).text
+    create = create_triggers_sql(server, old, triggers, name=table.name, now=table.name)
     drop = script(f"DROP TRIGGER {qualified(old, trigger)}" for trigger in trigger_tables(table.triggers))
     try:
         server.load(context, [create, drop], what="trying them on a copy", short=True)

@@ -10,9 +10,10 @@ from hasteward_sql.mysql.collect.catalog import MARKER_TABLE
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.marks import REPLACING, set_mark_sql
 from hasteward_sql.mysql.collect.parked_tables import ForeignKeyLink, TableName
-from hasteward_sql.mysql.dump.definitions import trigger_tables
+from hasteward_sql.mysql.dump.definitions import trigger_tables, triggers_on
 from hasteward_sql.mysql.facts.quoting import identifier, qualified, script, use
 from hasteward_sql.mysql.restore.programs.activation import loadable
+from hasteward_sql.mysql.restore.server.parking import Parking
 from hasteward_sql.mysql.restore.server.write_barriers import PASS_BARRIERS, close_live_sql, open_live_sql
 from hasteward_sql.mysql.restore.table.row_replacement.live_table import ReplacedTable, fingerprint_sql
 
@@ -55,7 +56,7 @@ def may_lock(server: Server, table: ReplacedTable, *own_schemas: str) -> bool:
 
 
 def replacement_script(
-    server: Server, table: ReplacedTable, *, source: TableName, old: str, seconds: int
+    server: Server, table: ReplacedTable, parking: Parking, *, source: TableName, old: str, seconds: int
 ) -> bytes:
     """Return the script that moves the live rows into the schema `old`, and copies the rows of `source` in.
 
@@ -65,20 +66,27 @@ def replacement_script(
     closed = table.tables_to_close(server)
     sql = script([*copying_session_sql(server, table, seconds), *_lock_sql(server, table, source, old)])
     sql += script(_require_pending_sql(old))
-    for place in closed:
-        sql += close_live_sql(*place)
-    statements = [use(table.schema.name), _require_unaltered(table)]
+
+    close = b"".join(close_live_sql(*place, parking.name_of(place)) for place in closed)
+    check = script([use(table.schema.name), _require_unaltered(table)])
     # Last first: creating the missing triggers then always restores their order.
     triggers = reversed(trigger_tables(table.triggers))
-    statements += [f"DROP TRIGGER {identifier(trigger)}" for trigger in triggers]
-    if table.is_transactional:
-        statements += _transaction_sql(server, table, source, old)
+    drop = script([use(table.schema.name), *(f"DROP TRIGGER {identifier(name)}" for name in triggers)])
+    if parking.tables:  # the check needs the table's real name
+        sql += check + parking.around(close + drop)
     else:
-        statements += _stepwise_sql(server, table, source, old)
-    sql += script(statements) + create_triggers_sql(server, table.schema.name, table.triggers)
-    for place in closed:
-        sql += script(open_live_sql(*place))
-    return sql
+        sql += close + check + drop
+
+    if table.is_transactional:
+        replacement = _transaction_sql(server, table, source, old)
+    else:
+        replacement = _stepwise_sql(server, table, source, old)
+    sql += script([use(table.schema.name), *replacement])
+
+    parked = parking.name_of(table.place)
+    create = create_triggers_sql(server, table.schema.name, table.triggers, name=table.name, now=parked)
+    reopen = b"".join(script(open_live_sql(*place)) for place in closed)
+    return sql + parking.around(create + reopen)
 
 
 def copying_session_sql(server: Server, table: ReplacedTable, seconds: int) -> list[str]:
@@ -101,9 +109,12 @@ def copying_session_sql(server: Server, table: ReplacedTable, seconds: int) -> l
     return statements
 
 
-def create_triggers_sql(server: Server, schema: str, triggers: bytes) -> bytes:
-    """Return the script that creates dumped triggers in `schema`."""
-    return script([use(schema)]) + loadable(server, triggers) + b"\n" + script(["SET NAMES utf8mb4"])
+def create_triggers_sql(server: Server, schema: str, triggers: bytes, *, name: str, now: str) -> bytes:
+    """Return the script that creates the dumped triggers of the table `name`, whose present name is `now`."""
+    create = loadable(server, triggers)
+    if now != name:
+        create = triggers_on(create, dict.fromkeys(trigger_tables(create).values(), now))
+    return script([use(schema)]) + create + b"\n" + script(["SET NAMES utf8mb4"])
 
 
 def refill_sql(table: ReplacedTable, source: TableName, *checks: str) -> list[str]:

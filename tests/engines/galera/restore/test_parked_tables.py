@@ -1,0 +1,204 @@
+"""In Galera, a trigger is created or dropped only while no application can open its table or a relative."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import re
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import sweeps
+
+from hasteward.domain.errors import Refused
+from hasteward.pipelines.undo.run import undo
+from hasteward.testing.faults import Killed
+
+from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE
+from tests.engines.galera.support.galera_real import Node, Steward
+from tests.engines.sql.mysql.support.death_kit import CUT_OFF
+
+pytestmark = pytest.mark.servers
+
+SHOP = """
+CREATE DATABASE shop; USE shop; CREATE TABLE log (n INT PRIMARY KEY);
+CREATE TABLE products (n INT PRIMARY KEY); CREATE TABLE orders (n INT PRIMARY KEY, note TEXT);
+CREATE TABLE items (n INT PRIMARY KEY REFERENCES orders (n), product INT REFERENCES products (n));
+CREATE TRIGGER noted AFTER INSERT ON orders FOR EACH ROW INSERT INTO log VALUES (NEW.n);
+CREATE TRIGGER trimmed BEFORE UPDATE ON orders FOR EACH ROW SET NEW.note = TRIM(NEW.note);
+INSERT INTO orders VALUES (1, 'saved'); INSERT INTO products VALUES (7); INSERT INTO items VALUES (1, 7);
+"""
+TIED = {"orders", "items", "products"}
+SPOIL = "UPDATE shop.orders SET note = 'spoilt'"
+ROWS = {"table": "orders", "replace_table": True}
+LOGGED = re.compile(r"(\d+) (Query|Init DB)\t(.*)")
+TRIGGER_CHANGE = re.compile(r"(CREATE|DROP) (\S+ )*?TRIGGER ")
+MOVE = re.compile(r"`(\w+)`\.`(\w+)` TO `(\w+)`\.`(\w+)`")
+
+
+@pytest.fixture
+def shop(galera: Node) -> Iterator[Node]:
+    galera.sql(f"DROP DATABASE IF EXISTS hasteward_schema; {SHOP}")
+    yield galera
+    galera.sql(
+        "SET foreign_key_checks = 0;" + "".join(f"DROP DATABASE `{name}`;" for name in galera.schemas())
+    )
+
+
+@pytest.fixture
+def steward(shop: Node) -> Steward:
+    steward = Steward(shop)
+    steward.backup()
+    return steward
+
+
+@contextlib.contextmanager
+def reachable_at_trigger_changes(node: Node) -> Iterator[list[set[str]]]:
+    """Yield a list that afterwards has, for each change of a trigger in `shop`, the tied tables then live."""
+    live = set(
+        node.sql("SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'shop'").split()
+    )
+    log = node.folder / "general.log"
+    log.unlink(missing_ok=True)
+    node.sql(f"SET GLOBAL general_log_file = '{log}', GLOBAL general_log = ON")
+    reachable: list[set[str]] = []
+    try:
+        yield reachable
+    finally:
+        node.sql("SET GLOBAL general_log = OFF")
+    in_use = {}
+    for session, kind, text in LOGGED.findall(log.read_text(errors="replace")):
+        if kind == "Init DB" or text.startswith("USE "):
+            in_use[session] = text.removeprefix("USE ").strip("`")
+        elif text.startswith("RENAME TABLE"):
+            live -= {name for schema, name, _, _ in MOVE.findall(text) if schema == "shop"}
+            live |= {name for _, _, schema, name in MOVE.findall(text) if schema == "shop"}
+        elif TRIGGER_CHANGE.match(text) and not in_use.get(session, "").startswith("hasteward_"):
+            reachable.append(live & TIED)
+
+
+@contextlib.contextmanager
+def cut_off(steward: Steward, folder: Path, count: int) -> Iterator[Path]:
+    """End the run and its client after `count` changes of triggers or names. Yields the countdown."""
+    left = folder / "left"
+    left.write_text(f"{count}\n")
+    changes = "^(CREATE|DROP) .*TRIGGER|^RENAME TABLE IF"
+    client = folder / "mariadb"
+    client.write_text(CUT_OFF.format(client=shutil.which("mariadb"), left=left, changes=changes))
+    client.chmod(0o755)
+
+    def die(call: str) -> None:
+        if left.read_text() == "0\n":
+            raise Killed(call)
+
+    steward.on_call = die
+    with pytest.MonkeyPatch.context() as patch, contextlib.suppress(Killed):
+        patch.setenv("PATH", f"{folder}:{os.environ['PATH']}")
+        yield left
+    steward.on_call = None
+
+
+def put_back(steward: Steward) -> None:
+    undo(ENGINE, steward.context(), CLUSTER, "")
+
+
+def test_rows_are_replaced_and_put_back_with_their_relatives_parked(shop: Node, steward: Steward) -> None:
+    saved = shop.content("shop")
+    shop.sql(SPOIL)
+    spoilt = shop.content("shop")
+
+    with reachable_at_trigger_changes(shop) as reachable:
+        steward.restore("shop", **ROWS)
+        assert shop.content("shop") == saved
+        note = "before and afterwards, these tables are missing for a moment: "
+        assert f"{note}shop.items, shop.orders, shop.products" in steward.approval.plans[-1].notes
+        put_back(steward)
+
+    # twice: three barriers on each of two tables, and the trigger for INSERT, come and go
+    assert (shop.content("shop"), reachable) == (spoilt, [set()] * 28)
+
+
+@pytest.mark.parametrize("accident", [SPOIL, "DROP DATABASE shop"], ids=["replaced", "missing"])
+def test_a_schema_gets_its_triggers_while_its_tied_tables_are_parked(
+    shop: Node, steward: Steward, accident: str
+) -> None:
+    saved = shop.content("shop")
+    shop.sql(accident)
+
+    with reachable_at_trigger_changes(shop) as reachable:
+        steward.restore("shop")
+
+    assert shop.content("shop") == saved
+    assert reachable
+    assert not any(reachable)
+
+
+def test_a_table_whose_trigger_a_rename_would_garble_keeps_its_name(shop: Node, steward: Steward) -> None:
+    shop.sql("SET NAMES utf8mb4; CREATE TABLE shop.`größe` (n INT PRIMARY KEY REFERENCES orders (n))")
+    trigger = "CREATE TRIGGER shop.sized BEFORE UPDATE ON shop.`größe` FOR EACH ROW DO 1"
+    shop.sql(f"SET NAMES latin1; EXECUTE IMMEDIATE _latin1 x'{trigger.encode('latin1').hex()}'")
+    definition = "SET NAMES utf8mb4; SHOW CREATE TRIGGER shop.sized"
+    before = shop.sql(definition)
+
+    steward.restore("shop", **ROWS)
+
+    assert shop.sql(definition) == before
+
+
+def test_tables_that_a_crash_leaves_parked_stop_other_runs_until_an_undo(
+    shop: Node, steward: Steward, tmp_path: Path
+) -> None:
+    shop.sql(SPOIL)
+    spoilt = shop.content("shop")
+    with cut_off(steward, tmp_path, 6):
+        steward.restore("shop", **ROWS)
+    assert TIED.isdisjoint(shop.sql("SHOW TABLES FROM shop").split())
+
+    with pytest.raises(Refused, match=r"under temporary names: shop\.items, shop\.orders, shop\.products"):
+        steward.restore("shop", **ROWS)
+    with pytest.raises(Refused, match="interrupted"):
+        steward.backup()
+    put_back(steward)
+
+    assert shop.content("shop") == spoilt
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3000)
+def test_after_a_crash_at_any_change_one_undo_brings_the_rows_back(
+    shop: Node, steward: Steward, tmp_path: Path
+) -> None:
+    shop.sql(SPOIL)
+    spoilt = shop.content("shop")
+    for count in itertools.count(1, sweeps.stride(2)):
+        with cut_off(steward, tmp_path, count) as left:
+            steward.restore("shop", **ROWS)
+
+        put_back(steward)
+
+        assert shop.content("shop") == spoilt, count
+        if left.read_text() != "0\n":
+            break
+    assert count > 18
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3000)
+def test_after_a_crash_at_any_change_a_missing_schema_is_restored_again(
+    shop: Node, steward: Steward, tmp_path: Path
+) -> None:
+    saved = shop.content("shop")
+    for count in itertools.count(1, sweeps.stride(2)):
+        shop.sql("DROP DATABASE shop")
+        with cut_off(steward, tmp_path, count) as left:
+            steward.restore("shop")
+
+        steward.restore("shop")
+
+        assert shop.content("shop") == saved, count
+        if left.read_text() != "0\n":
+            break
+    assert count > 9
