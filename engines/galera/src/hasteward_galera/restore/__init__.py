@@ -88,12 +88,17 @@ class _Members:
         """
         catalog = read_schemas(context, self.server)
         sequences = []
-        everything = []
+        tables = []
         for schema in schemas:
-            sequences += [qualified(schema, name) for name in catalog[schema].sequences]
-            everything += [qualified(schema, name) for name in sorted(catalog[schema].content)]
-        tables = mysql.batches(name for name in everything if name not in sequences)
-        sums = self._query_all(context, (f"CHECKSUM TABLE {', '.join(batch)}" for batch in tables))
+            loaded = catalog[schema]
+            tables += [
+                qualified(schema, name) for name in sorted(loaded.content) if name not in loaded.sequences
+            ]
+            # Under its own name, even a write that is rejected draws from a sequence, on its member alone.
+            if not loaded.loading:
+                sequences += [qualified(schema, name) for name in loaded.sequences]
+        checksum_queries = (f"CHECKSUM TABLE {', '.join(batch)}" for batch in mysql.batches(tables))
+        sums = self._query_all(context, checksum_queries)
         sequence_queries = mysql.batches(_SEQUENCE_QUERY + name for name in sequences)
         states = self._query_all(context, ("; ".join(batch) for batch in sequence_queries))
         first = self.target.member
