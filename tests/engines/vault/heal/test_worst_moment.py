@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 
 import pytest
 from worst_moment import Point, play, points, sweep
 
 from tests.engines.vault.support.vault_busy import REPAIRS, Busy, broken
+from tests.engines.vault.support.vault_kit import CREATE_POD
 
 
 @pytest.mark.parametrize(
@@ -35,6 +37,14 @@ def test_a_repair_that_cannot_be_finished_is_planned_anew(point: Point) -> None:
 
     assert walk is not None
     assert "the repair of bao-2 is given up" in "".join(walk.transcript)
+
+
+@pytest.mark.parametrize("moment", ["before capture-bao-2", "in alone"])
+def test_an_evicted_survivor_gets_its_pod_back_by_the_printed_command(moment: str) -> None:
+    walk = play(partial(broken, "bootstrap"), Point("evict the target", moment))
+
+    assert walk is not None
+    assert len([command for command in walk.commands if re.search(CREATE_POD, command)]) == 1
 
 
 @pytest.mark.long

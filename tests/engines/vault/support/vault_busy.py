@@ -14,7 +14,7 @@ from hasteward_lab.walker import Patient
 from hasteward_vault.plugin import plugin
 from hasteward_vault.resources import STATEFUL_SETS
 
-from tests.engines.vault.support.vault_kit import CLUSTER, World
+from tests.engines.vault.support.vault_kit import CLUSTER, CREATE_POD, World
 
 
 def _stuck(truth: World) -> None:
@@ -55,9 +55,14 @@ class Busy:
             {"row"},
             held=lambda: {name: {"row"} if one.initialized else None for name, one in self.servers.items()},
             captured=lambda _ordinal: set(),
-            by_hand={"operator unseal$": self.unseal},
+            by_hand={
+                "operator unseal$": self.unseal,
+                CREATE_POD: partial(self.truth.create_out_of_turn, self.api),
+            },
             patience=6,
             clock=world.clock,
+            # Without the survivor's pod, a run can neither go on nor remove raft/peers.json.
+            fails_until=CREATE_POD,
         )
         moves: dict[str, Callable[[], bool | None]] = {
             "evict the target": self.evict,

@@ -6,6 +6,7 @@ import base64
 import hashlib
 import io
 import json
+import shlex
 import tarfile
 import zlib
 from collections.abc import Sequence
@@ -31,6 +32,7 @@ from hasteward_vault.resources import STATEFUL_SETS
 
 from tests.engines.vault.support.vault_files import BLANK, log, store
 
+CREATE_POD = "^kubectl patch statefulset .* --dry-run=client .* kubectl create "
 CLUSTER = ClusterRef("vault", "vault", "bao")
 TOKEN = "s.canary0123456789"
 START = datetime(2026, 11, 25, 3, 0, tzinfo=UTC)
@@ -402,6 +404,12 @@ class World:
             self._starts_alone(name)
         server.follows = next((s.name for s in self.servers.values() if s.active), "")
         api.add(PODS, self._pod(server, f"pod-{name}-new"))
+
+    def create_out_of_turn(self, api: FakeKubernetes, command: str) -> None:
+        """Do what a printed command that matches `CREATE_POD` does."""
+        words = shlex.split(command)
+        patch = json.loads(words[words.index("-p") + 1])
+        self.create_pod(api, patch["spec"]["template"]["metadata"]["name"])
 
     def _may(self, _server: Server, _words: list[str], _stdin: bytes) -> Result:
         rights = {"read": "save", "update": "restore"}

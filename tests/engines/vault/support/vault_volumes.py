@@ -6,6 +6,7 @@ import json
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import partial
 
 from way_out import in_this_process
 
@@ -16,7 +17,7 @@ from hasteward_lab.walker import Patient
 from hasteward_vault.plugin import plugin
 
 from tests.engines.vault.support.vault_files import BLANK, log, store
-from tests.engines.vault.support.vault_kit import CLUSTER, Server, World, _claim
+from tests.engines.vault.support.vault_kit import CLUSTER, CREATE_POD, Server, World, _claim
 
 _STORE = store(dict.fromkeys(("bao-0", "bao-1", "bao-2"), True), 3, 50)
 _LOG = log(3, 50)
@@ -133,11 +134,6 @@ class DamagedWorld(World):
         assert command.endswith(f" https://{leader}:8200")
         self.servers[shlex.split(command)[2]].initialized = True
 
-    def _create_out_of_turn(self, command: str) -> None:
-        words = shlex.split(command)
-        patch = json.loads(words[words.index("-p") + 1])
-        self.create_pod(self.api, patch["spec"]["template"]["metadata"]["name"])
-
     def _enlarge(self, command: str) -> None:
         server = self.servers[shlex.split(command)[3].removeprefix("data-")]
         server.free = 900
@@ -165,7 +161,7 @@ class DamagedWorld(World):
             by_hand={
                 "operator unseal$": self._unseal,
                 "operator raft join ": self._join,
-                "^kubectl patch statefulset .* --dry-run=client .* kubectl create ": self._create_out_of_turn,
+                CREATE_POD: partial(self.create_out_of_turn, self.api),
                 "kill -QUIT": lambda command: self.restart(self.servers[command.split()[2]]),
                 "operator step-down$": self._step_down,
                 "^kubectl patch pvc": self._enlarge,

@@ -47,7 +47,8 @@ class Patient:
 
     Rows are identified by marks: `acknowledged` were committed by clients, `held` reads those of each member,
     and `captured` those in a member's capture (by ordinal). `by_hand` performs the manual step for a command
-    that matches a pattern, such as entering a key. `patience` is the settling time in seconds.
+    that matches a pattern, such as entering a key. `patience` is the settling time in seconds. A command may
+    fail only if the first command that it advises matches `fails_until`, if that is set.
     """
 
     hasteward: Hasteward
@@ -58,6 +59,7 @@ class Patient:
     by_hand: Mapping[str, Callable[[str], None]] = field(default_factory=dict)
     patience: float = 120.0
     clock: _Clock = time
+    fails_until: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -210,13 +212,18 @@ class Walk:
         answer = " --yes" if _FORCED_REPAIR.match(command) and " --yes" not in command else ""
         done = self.patient.hasteward.shell(command + answer)
         self.transcript.append(f"$ {command}\n{done.stdout}[exit status {done.returncode}]")
-        if done.returncode not in _EXPECTED_STATUSES:
+        if done.returncode not in _EXPECTED_STATUSES and not self._is_expected_failure(done.stdout):
             raise self.dead_end(f"it does not run as printed: {command}")
         only_asks = "confirmation required" in done.stdout
         if done.returncode == _REFUSED and not self.allows_refusals and not only_asks:
             raise self.dead_end(f"it is advised, but refused: {command}")
         self._asked_for_force = done.returncode == _REFUSED and "only you can decide" in done.stdout
         return done.stdout
+
+    def _is_expected_failure(self, output: str) -> bool:
+        """Return whether a command that has failed advises the step that `Patient.fails_until` names."""
+        pattern, advised = self.patient.fails_until, advice_in(output).commands
+        return bool(pattern and advised and re.search(pattern, advised[0]))
 
     def _report(self) -> dict[str, Any]:
         """Run triage and return its JSON report, without adding to the transcript."""

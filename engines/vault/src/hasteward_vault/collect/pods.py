@@ -17,6 +17,7 @@ from hasteward import (
     Mount,
     PodRef,
     RunFailed,
+    Suggestion,
     helper_like,
     helper_pod,
     helper_pods,
@@ -57,7 +58,11 @@ def at_files(
         return
     pod = list_pods(context, cluster, stateful_set).get(member)
     if pod is None or not stateful_set.claim:
-        raise RunFailed(f"{member} has no pod with a PVC that a helper pod could mount", code="vault.files")
+        raise RunFailed(
+            f"{member} has no pod with a PVC that a helper pod could mount",
+            hint=Suggestion("triage", cluster.flags),
+            code="vault.files",
+        )
     with helper_pod(context, cluster.namespace, _helper(context, cluster, stateful_set, pod)) as place:
         yield place
 
