@@ -164,6 +164,21 @@ def test_the_rows_of_a_table_are_replaced_while_every_member_writes(site: Site) 
     site.settle()
 
 
+def test_an_undo_gives_all_members_the_same_triggers_after_a_statement_was_killed_on_one(site: Site) -> None:
+    site.hasteward("backup", "--database", "app")
+    (kept,) = site.hasteward(*RESTORE, "--table", "orders", "--replace-table")["data"]["kept"]
+    # On the member that restores, the creation of a barrier and the drop of `noted` have not happened.
+    site.sql(site.lab.primary, f"INSERT INTO {kept}.hasteward_kept VALUES ('replacing', 'pending')")
+    barrier = "hasteward_closed_1c168adb00d2_update_rows"
+    for pod in set(MEMBERS) - {site.lab.primary}:
+        create = f"CREATE TRIGGER {barrier} BEFORE UPDATE ON orders FOR EACH ROW DO 1"
+        site.sql(pod, f"{SYNCED} SET wsrep_on = OFF; {create}; DROP TRIGGER noted")
+
+    site.hasteward("undo", "--yes")
+
+    assert (on_each(site, TRIGGERS), takes_orders(site)) == (["noted"] * 3, True)
+
+
 @pytest.mark.long
 @pytest.mark.timeout(3000)
 @pytest.mark.parametrize(

@@ -1,3 +1,4 @@
+# ruff: noqa: S608 - statements of a test
 """In Galera, a trigger is created or dropped only while no application can open its table or a relative."""
 
 from __future__ import annotations
@@ -7,13 +8,14 @@ import itertools
 import os
 import re
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 import sweeps
 
-from hasteward.domain.errors import Refused
+from hasteward.domain.errors import Refused, RunFailed
 from hasteward.pipelines.undo.run import undo
 from hasteward.testing.faults import Killed
 
@@ -81,8 +83,13 @@ def reachable_at_trigger_changes(node: Node) -> Iterator[list[set[str]]]:
 
 
 @contextlib.contextmanager
-def cut_off(steward: Steward, folder: Path, count: int) -> Iterator[Path]:
-    """End the run and its client after `count` changes of triggers or names. Yields the countdown."""
+def cut_off(
+    steward: Steward, folder: Path, count: int, *, lose: Callable[[str], BaseException] = Killed
+) -> Iterator[Path]:
+    """End the run and its client after `count` changes of triggers or names. Yields the countdown.
+
+    Every later call of the API raises `lose`.
+    """
     left = folder / "left"
     left.write_text(f"{count}\n")
     changes = "^(CREATE|DROP) .*TRIGGER|^RENAME TABLE IF"
@@ -92,13 +99,15 @@ def cut_off(steward: Steward, folder: Path, count: int) -> Iterator[Path]:
 
     def die(call: str) -> None:
         if left.read_text() == "0\n":
-            raise Killed(call)
+            raise lose(call)
 
     steward.on_call = die
-    with pytest.MonkeyPatch.context() as patch, contextlib.suppress(Killed):
-        patch.setenv("PATH", f"{folder}:{os.environ['PATH']}")
-        yield left
-    steward.on_call = None
+    try:
+        with pytest.MonkeyPatch.context() as patch, contextlib.suppress(Killed):
+            patch.setenv("PATH", f"{folder}:{os.environ['PATH']}")
+            yield left
+    finally:
+        steward.on_call = None
 
 
 def put_back(steward: Steward) -> None:
@@ -163,6 +172,40 @@ def test_tables_that_a_crash_leaves_parked_stop_other_runs_until_an_undo(
         steward.backup()
     put_back(steward)
 
+    assert shop.content("shop") == spoilt
+
+
+@pytest.mark.parametrize(("options", "count"), [(ROWS, 6), ({}, 3)], ids=["rows", "schema"])
+def test_a_table_that_takes_a_parked_name_is_named_with_the_statement_that_moves_it(
+    shop: Node, steward: Steward, tmp_path: Path, options: dict[str, Any], count: int
+) -> None:
+    shop.sql(SPOIL)
+    with cut_off(steward, tmp_path, count):
+        steward.restore("shop", **options)
+    shop.sql("CREATE TABLE shop.orders (n INT PRIMARY KEY); INSERT INTO shop.orders VALUES (9)")
+
+    with pytest.raises(Refused, match=r"left shop\.orders under a temporary name") as refusal:
+        put_back(steward)
+    shop.sql(refusal.value.hint.partition(": ")[2])
+    put_back(steward)
+
+    assert shop.sql("SELECT * FROM shop.orders") == "1\tspoilt\n"
+    newcomers = "SELECT TABLE_SCHEMA FROM information_schema.TABLES WHERE TABLE_NAME = 'orders_new'"
+    assert shop.sql(f"SELECT n FROM {shop.sql(newcomers).strip()}.orders_new") == "9\n"
+
+
+def test_a_swap_that_loses_its_server_names_the_undo(shop: Node, steward: Steward, tmp_path: Path) -> None:
+    shop.sql(SPOIL)
+    spoilt = shop.content("shop")
+
+    with (
+        pytest.raises(RunFailed, match="tables may be missing") as failure,
+        cut_off(steward, tmp_path, 3, lose=RunFailed),
+    ):
+        steward.restore("shop")
+
+    assert "hasteward undo 0000000000000002" in failure.value.hint
+    put_back(steward)
     assert shop.content("shop") == spoilt
 
 

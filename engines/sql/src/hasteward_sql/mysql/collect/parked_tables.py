@@ -22,7 +22,7 @@ PARKED_PREFIX = "hasteward_parked_"
 #: The name of a schema, and the name of a table in it.
 TableName = tuple[str, str]
 #: The source and the destination of a RENAME TABLE.
-Move = tuple[TableName, TableName]
+TableMove = tuple[TableName, TableName]
 _COLUMNS = (
     "TABLE_SCHEMA",
     "TABLE_NAME",

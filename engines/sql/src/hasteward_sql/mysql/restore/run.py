@@ -378,7 +378,7 @@ class _Restore:
             if swapped:
                 with contextlib.suppress(HastewardError):
                     self._grant(loading)
-            elif error.code == "restore.filled_meanwhile":
+            elif error.code in {"restore.filled_meanwhile", "restore.partly"}:
                 raise
             raise self._failure(error, swapped) from error
 

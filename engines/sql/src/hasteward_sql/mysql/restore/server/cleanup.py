@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from hasteward import EngineContext, Reversal, Step, outdated
+from hasteward import EngineContext, Hint, Reversal, Step, Suggestion, outdated
 from hasteward_sql.mysql.collect.accounts import drop_accounts_sql, pending_accounts, untouched_accounts
 from hasteward_sql.mysql.collect.capacity import end_statements
 from hasteward_sql.mysql.collect.catalog import (
@@ -49,6 +49,11 @@ def leftover_steps(survey: Survey, restored: Collection[str] = ()) -> list[Step]
         more = f", and those of its new accounts that have no grants: {accounts}" if accounts else ""
         steps.append(Step(f"drop {name} of an unfinished restore{more}", Reversal.FORWARD_ONLY))
     return steps
+
+
+def unfinished_hint(run: str) -> Hint:
+    """Return the hint for a change of live data that could be neither finished nor reverted."""
+    return Hint(Suggestion("undo", arguments=[run]), "   # with the same options; or repeat this command")
 
 
 def survey_again(context: EngineContext, server: Server, planned: Survey) -> Survey:

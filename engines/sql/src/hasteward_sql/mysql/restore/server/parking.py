@@ -22,11 +22,17 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from hasteward import EngineContext, HastewardError, Refused, Suggestion, some_of
-from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, read_all_marks, read_schemas
+from hasteward_sql.mysql.collect.catalog import (
+    MARKER_TABLE,
+    NAME_CHARACTERS,
+    Schema,
+    read_all_marks,
+    read_schemas,
+)
 from hasteward_sql.mysql.collect.client import Server, as_hex
 from hasteward_sql.mysql.collect.foreign_keys import read_parents
 from hasteward_sql.mysql.collect.marks import PARKED_LIVE, mark_text, set_mark_sql
-from hasteward_sql.mysql.collect.parked_tables import Move, TableName, parked_name
+from hasteward_sql.mysql.collect.parked_tables import TableMove, TableName, parked_name
 from hasteward_sql.mysql.facts.quoting import qualified, script, use
 
 _NOT_IN_UTF8 = (
@@ -47,15 +53,15 @@ class Parking:
 
     def name_of(self, table: TableName) -> str:
         """Return the name that `table` has in the script that is given to `around`."""
-        return parked_name(qualified(*table)) if table in self.tables else table[1]
+        return _temporary_name(table) if table in self.tables else table[1]
 
     @property
-    def moves_away(self) -> list[Move]:
+    def moves_away(self) -> list[TableMove]:
         """The moves that give the tables their temporary names."""
-        return [((schema, name), (schema, self.name_of((schema, name)))) for schema, name in self.tables]
+        return [((schema, name), (schema, _temporary_name((schema, name)))) for schema, name in self.tables]
 
     @property
-    def moves_back(self) -> list[Move]:
+    def moves_back(self) -> list[TableMove]:
         """The moves that give the tables their real names."""
         return [(temporary, real) for real, temporary in self.moves_away]
 
@@ -75,11 +81,18 @@ class Parking:
         forget = f"DELETE FROM {qualified(self.journal, MARKER_TABLE)} WHERE part = '{PARKED_LIVE}'"
         return [*self._rename_sql(self.moves_back), forget]
 
-    def _rename_sql(self, moves: Iterable[Move]) -> list[str]:
-        clauses = ", ".join(f"{qualified(*old)} TO {qualified(*new)}" for old, new in moves)
+    def _rename_sql(self, moves: Iterable[TableMove]) -> list[str]:
         schema, _ = self.tables[0]
-        # USE lets a replica with replicate-do-db follow. A key may refer to a parent that does not exist.
-        return [use(schema), f"RENAME TABLE IF EXISTS {clauses}"]
+        # USE lets a replica with replicate-do-db follow.
+        return [use(schema), f"RENAME TABLE IF EXISTS {_clauses(moves)}"]
+
+
+def _clauses(moves: Iterable[TableMove]) -> str:
+    return ", ".join(f"{qualified(*old)} TO {qualified(*new)}" for old, new in moves)
+
+
+def _temporary_name(table: TableName) -> str:
+    return parked_name(qualified(*table))
 
 
 def tied_tables(context: EngineContext, server: Server, tables: Collection[TableName]) -> set[TableName]:
@@ -107,7 +120,9 @@ def plan_parking(
     """Return what must be parked while the triggers of the live `tables` change."""
     if not (server.galera and tables):
         return Parking(journal, ())
-    tied = tied_tables(context, server, tables)
+    schemas = read_schemas(context, server, *{schema for schema, _ in tables})
+    existing = {(schema.name, name) for schema in schemas.values() for name in schema.tables}
+    tied = tied_tables(context, server, tables) & existing  # a key may refer to a missing table
     # RENAME writes a table's name into its triggers in UTF-8, which would garble these.
     for schema, name in server.rows(context, _NOT_IN_UTF8):
         if not str(name).isascii():
@@ -117,18 +132,14 @@ def plan_parking(
 
 def ordering_moves(
     context: EngineContext, server: Server, table: TableName, parents: Collection[TableName] = ()
-) -> list[Move]:
+) -> list[TableMove]:
     """Return moves that make Galera order a RENAME of `table` against the writes to its relatives.
 
     They take these tables away and back within that RENAME, so nobody misses them. `parents` are the tables
     that `table` is about to refer to.
     """
-    if not server.galera:
-        return []
-    schema, _ = table
-    existing = {(schema, name) for name in read_schemas(context, server, schema)[schema].tables}
     tied = plan_parking(context, server, [table, *parents], journal="").tables
-    relatives = Parking("", tuple(other for other in tied if other != table and other in existing))
+    relatives = Parking("", tuple(other for other in tied if other != table))
     return relatives.moves_away + relatives.moves_back
 
 
@@ -149,13 +160,32 @@ def unpark(context: EngineContext, server: Server) -> list[str]:
     if not server.galera:
         return []
     messages = []
-    for journal, marks in read_all_marks(context, server, read_schemas(context, server)).items():
+    schemas = read_schemas(context, server)
+    for journal, marks in read_all_marks(context, server, schemas).items():
         parking = _recorded(journal, marks)
         if parking.tables:
+            require_free_names(schemas, parking.moves_back)
             context.check_lease()
             server.run(context, *parking.unpark_sql(), what="giving parked tables their names")
             messages.append(f"these tables have their names again: {parking}")
     return messages
+
+
+def require_free_names(schemas: Mapping[str, Schema], moves: Iterable[TableMove]) -> None:
+    """Raise Refused if somebody has taken the real name of a parked table. `moves` give the names back."""
+    existing = {
+        (schema.name, name) for schema in schemas.values() for name in (*schema.tables, *schema.views)
+    }
+    taken = [real for temporary, real in moves if temporary in existing and real in existing]
+    if not taken:
+        return
+    names = some_of([".".join(table) for table in taken])
+    aside = [((schema, name), (schema, f"{name[: NAME_CHARACTERS - 4]}_new")) for schema, name in taken]
+    raise Refused(
+        f"an interrupted run has left {names} under a temporary name, and the real name is taken now",
+        hint=f"move the newcomer aside, then run the same command again: RENAME TABLE {_clauses(aside)}",
+        code="restore.partly",
+    )
 
 
 def require_unparked(marks_by_schema: Mapping[str, Mapping[str, bytes]]) -> None:

@@ -93,14 +93,14 @@ def _live_triggers(table: str) -> dict[str, str]:
     return {event: f"{_trigger_name(table, event)}_rows" for event in _EVENTS}
 
 
-def close_live_sql(schema: str, table: str, parked: str) -> bytes:
+def close_live_sql(schema: str, table: str, parked: str, *, verb: str = "CREATE") -> bytes:
     """Return the script whose triggers reject writes to a live table while its rows are replaced.
 
     `parked` is the table's name at that moment. Our own sessions get through by running `PASS_BARRIERS`.
     """
     triggers = ""
     for event, name in _live_triggers(table).items():
-        triggers += f"CREATE TRIGGER {name} BEFORE {event} ON {identifier(parked)}"
+        triggers += f"{verb} TRIGGER {name} BEFORE {event} ON {identifier(parked)}"
         triggers += f" FOR EACH ROW {_REFUSE_OTHERS};;\n"
     return script([use(schema)]) + encoded(f"DELIMITER ;;\n{triggers}DELIMITER ;\n")
 

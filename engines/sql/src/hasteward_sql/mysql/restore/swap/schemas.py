@@ -65,7 +65,7 @@ from hasteward_sql.mysql.restore.programs.routine_grants import (
     restore_routine_grants,
 )
 from hasteward_sql.mysql.restore.server.blockers import LockRetry, is_blocked
-from hasteward_sql.mysql.restore.server.cleanup import remove_leftovers
+from hasteward_sql.mysql.restore.server.cleanup import remove_leftovers, unfinished_hint
 from hasteward_sql.mysql.restore.server.parking import unpark
 from hasteward_sql.mysql.restore.server.write_barriers import has_barrier_triggers, remove_barriers
 from hasteward_sql.mysql.restore.swap.table_exchange import SchemaMove, exchange, finish_exchange
@@ -109,7 +109,7 @@ def swap(
 
     The swap is retried while other sessions lock the tables. `announce` is called just before the first
     attempt, and `rows` are added to the marker table of `old`. After an error everything is as before, unless
-    a warning says otherwise.
+    a warning or the code ``restore.partly`` says otherwise.
 
     Return, for `finish_swaps`, the SQL of the views that refer to something that does not exist yet, by
     schema.
@@ -140,9 +140,15 @@ def swap(
             else:
                 break
         return _activate_restored(context, server, incoming, before)
-    except BaseException:
-        revert_swaps(context, server, swaps)
-        raise
+    except BaseException as error:
+        is_reverted = _revert_swaps(context, server, swaps)
+        if is_reverted or not isinstance(error, RunFailed):
+            raise
+        raise RunFailed(
+            f"the swap of {_live_names(swaps)} is unfinished, and tables may be missing: {error.message}",
+            hint=unfinished_hint(rows.get("of", context.run.id)),
+            code="restore.partly",
+        ) from error
 
 
 def _forward_move(names: SwapNames, programs: bytes = b"") -> SchemaMove:
@@ -331,10 +337,10 @@ def _drop_unused_old_schema(context: EngineContext, server: Server, name: str) -
     server.run(context, *statements, what="removing an empty schema")
 
 
-def revert_swaps(context: EngineContext, server: Server, swaps: Sequence[SwapNames]) -> None:
+def _revert_swaps(context: EngineContext, server: Server, swaps: Sequence[SwapNames]) -> bool:
     """Revert failed swaps: move the original tables back, and recreate their stored programs.
 
-    If that fails too, only warn. The next run then finishes or reverts the swaps.
+    If that fails too, only warn, and return False. The next run then finishes or reverts the swaps.
     """
     try:
         schemas = read_schemas(context, server)
@@ -350,6 +356,8 @@ def revert_swaps(context: EngineContext, server: Server, swaps: Sequence[SwapNam
         live = ", ".join(names.live for names in swaps)
         text = f"the swap of {live} could not be reverted: {error.message}; run the same command again"
         context.reporter.emit(Warned("restore.half_swapped", text))
+        return False
+    return True
 
 
 def _move_back(context: EngineContext, server: Server, begun: Mapping[SwapNames, _Marks]) -> None:

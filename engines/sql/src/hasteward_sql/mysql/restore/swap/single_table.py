@@ -26,7 +26,7 @@ from hasteward_sql.mysql.collect.foreign_keys import (
 )
 from hasteward_sql.mysql.collect.lacks import report_lack
 from hasteward_sql.mysql.collect.marks import MOVING, KeptSchema, create_marker_sql, record_sql, set_mark_sql
-from hasteward_sql.mysql.collect.parked_tables import Move, TableName, parked_name, read_links
+from hasteward_sql.mysql.collect.parked_tables import TableMove, TableName, parked_name, read_links
 from hasteward_sql.mysql.dump.definitions import only_triggers, trigger_tables, triggers_on
 from hasteward_sql.mysql.dump.section_writer import read_definitions
 from hasteward_sql.mysql.facts.quoting import identifier, qualified, script, use
@@ -181,9 +181,9 @@ def _read_triggers_and_keys(context: EngineContext, server: Server, table: Table
 def _move_in_parts(
     context: EngineContext,
     server: Server,
-    move: Move,
+    move: TableMove,
     belongings: TableAttachments,
-    marker_moves: Sequence[Move],
+    marker_moves: Sequence[TableMove],
 ) -> Iterator[_Part]:
     """Yield the script that moves a table into the live schema, with its keys, triggers and grants.
 
@@ -247,7 +247,7 @@ def _create_schema_sql(schema: str) -> str:
     return f"CREATE DATABASE {identifier(schema)}"
 
 
-def _rename_sql(*moves: Move) -> str:
+def _rename_sql(*moves: TableMove) -> str:
     return "RENAME TABLE " + ", ".join(f"{qualified(*old)} TO {qualified(*new)}" for old, new in moves)
 
 

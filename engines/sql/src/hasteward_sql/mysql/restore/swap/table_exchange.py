@@ -35,7 +35,7 @@ from hasteward_sql.mysql.dump.definitions import trigger_tables, triggers_on
 from hasteward_sql.mysql.facts.quoting import qualified, script, use
 from hasteward_sql.mysql.restore.programs.activation import alter_like_sql, loadable
 from hasteward_sql.mysql.restore.server.blockers import session_sql
-from hasteward_sql.mysql.restore.server.parking import tied_tables
+from hasteward_sql.mysql.restore.server.parking import require_free_names, tied_tables
 from hasteward_sql.mysql.restore.server.write_barriers import close_parked_sql
 
 #: row of the marker table that lists the parked tables
@@ -295,7 +295,7 @@ def _finish_parked_sql(
 ) -> list[str]:
     """Return the statements that finish an interrupted swap for the tables that still have temporary names.
 
-    If somebody has taken the real name of a parked table, the RENAME fails, and both tables stay.
+    Raise Refused if somebody has taken the real name of a parked table.
     """
     if PARKED not in marks:
         return []
@@ -307,12 +307,17 @@ def _finish_parked_sql(
     moves = [_rename_clause(live.name, temporary, move.target, name) for temporary, name in outgoing.items()]
     barriers = []
     final_names = []
+    waiting = []
     for temporary, name in incoming.items():
         if temporary in source.tables:
             moves.append(_rename_clause(source.name, temporary, live.name))
         if temporary in source.tables or temporary in live.tables:
             barriers += close_parked_sql(live.name, name, temporary)  # it may lack triggers until `activate`
             final_names.append(_rename_clause(live.name, temporary, live.name, name))
+            waiting.append(
+                ((source.name if temporary in source.tables else live.name, temporary), (live.name, name))
+            )
+    require_free_names(schemas, waiting)
     drops = _drop_triggers_sql(live, outgoing)
     # a trigger that was added in our schema at the last moment would keep its table out for good
     drops += _drop_triggers_sql(source, incoming)

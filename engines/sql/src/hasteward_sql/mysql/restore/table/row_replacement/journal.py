@@ -25,7 +25,7 @@ from hasteward_sql.mysql.facts.quoting import identifier, qualified, script
 from hasteward_sql.mysql.restore.server.blockers import LockRetry, longest_attempt, session_sql
 from hasteward_sql.mysql.restore.server.cleanup import drop_ours
 from hasteward_sql.mysql.restore.server.parking import parking_for, unpark
-from hasteward_sql.mysql.restore.server.write_barriers import closed_live_table, open_live_sql
+from hasteward_sql.mysql.restore.server.write_barriers import close_live_sql, closed_live_table, open_live_sql
 from hasteward_sql.mysql.restore.table.row_replacement.live_table import ReplacedTable, read_table
 from hasteward_sql.mysql.restore.table.row_replacement.statements import (
     ReplacementStage,
@@ -73,11 +73,12 @@ def begin(
     )
 
 
-def settle(context: EngineContext, server: Server, old: str) -> bool:
+def settle(context: EngineContext, server: Server, old: str, *, was_cut: bool = True) -> bool:
     """Finish or roll back the replacement of rows that the kept schema `old` records. Safe to repeat.
 
     Wherever the script has stopped, the table gets its triggers back and accepts writes again. Return whether
-    its rows are replaced. If it has its original rows, `old` is dropped.
+    its rows are replaced. If it has its original rows, `old` is dropped. `was_cut` is False if the script is
+    known to have run whole, or not at all.
     """
     marks = read_marks(context, server, old)
     if REPLACING not in marks:
@@ -90,15 +91,13 @@ def settle(context: EngineContext, server: Server, old: str) -> bool:
         stage = _abandon(context, server, old, patience)
     unpark(context, server)
     schemas = read_schemas(context, server)
-    if live in schemas:
-        if stage is ReplacementStage.COPIED:  # a table without transactions may be half filled
-            stage = _copy_back(context, server, schemas[live], (old, name))
-        _create_missing_triggers(context, server, schemas[live], marks, old=old, patience=patience)
-    for schema, table in closed:
-        if schema in schemas and (present_name := closed_live_table(schemas[schema], table)):
-            with parking_for(context, server, [(schema, present_name)], journal=old) as parking:
-                sql = parking.around(script(open_live_sql(schema, table)))
-                patience.load(sql, what=f"opening {schema}.{table} for writes")
+    # A table without transactions may be half filled.
+    if live in schemas and stage is ReplacementStage.COPIED:
+        stage = _copy_back(context, server, schemas[live], (old, name))
+    if not server.galera:
+        _reopen(server, schemas, marks, patience)
+    elif was_cut:
+        _reopen_on_all_members(context, server, schemas, marks, old=old, patience=patience)
     if stage is ReplacementStage.ABANDONED:
         _drop_copy(context, server, schemas[old], name)
         return False
@@ -146,30 +145,70 @@ def _copy_back(context: EngineContext, server: Server, live: Schema, kept: Table
     return ReplacementStage.ABANDONED
 
 
-def _create_missing_triggers(
+def _closed_tables(schemas: Mapping[str, Schema], marks: Mapping[str, bytes]) -> dict[TableName, TableName]:
+    """Map the tables that were to get barriers to their present names. Dropped tables are left out.
+
+    If a table was renamed since, its barrier has followed it.
+    """
+    present = {}
+    for schema, table in json.loads(marks[_CLOSED]):
+        if schema in schemas:
+            name = closed_live_table(schemas[schema], table) or table
+            if name in schemas[schema].tables:
+                present[schema, table] = (schema, name)
+    return present
+
+
+def _missing_triggers(live: Schema, marks: Mapping[str, bytes]) -> list[str]:
+    return [trigger for trigger in trigger_tables(marks[_TRIGGERS]) if trigger not in live.triggers]
+
+
+def _reopen(
+    server: Server, schemas: Mapping[str, Schema], marks: Mapping[str, bytes], patience: LockRetry
+) -> None:
+    """Recreate the triggers that the replacement dropped, from the marker table. Then drop the barriers."""
+    live, name = mark_text(marks, "live"), mark_text(marks, "table")
+    closed = _closed_tables(schemas, marks)
+    if (live, name) in closed:
+        _, now = closed[live, name]
+        for trigger in _missing_triggers(schemas[live], marks):
+            create = only_triggers(marks[_TRIGGERS], [trigger])
+            sql = create_triggers_sql(server, live, create, name=name, now=now)
+            patience.load(sql, what=f"creating trigger {trigger} of {live}.{now} again")
+    for schema, table in closed:
+        if closed_live_table(schemas[schema], table):
+            patience.run(*open_live_sql(schema, table), what=f"opening {schema}.{table} for writes")
+
+
+def _reopen_on_all_members(
     context: EngineContext,
     server: Server,
-    live: Schema,
+    schemas: Mapping[str, Schema],
     marks: Mapping[str, bytes],
     *,
     old: str,
     patience: LockRetry,
 ) -> None:
-    """Recreate the triggers that the replacement dropped, from their definitions in the `marks` of `old`."""
-    name = mark_text(marks, "table")
-    # If the table was renamed since, its barrier has followed it.
-    present_name = closed_live_table(live, name) or name
-    if present_name not in live.tables:
-        return
-    place = (live.name, present_name)
-    for trigger in trigger_tables(marks[_TRIGGERS]):
-        if trigger in live.triggers:
-            continue
-        create = only_triggers(marks[_TRIGGERS], [trigger])
-        with parking_for(context, server, [place], journal=old) as parking:
-            sql = create_triggers_sql(server, live.name, create, name=name, now=parking.name_of(place))
-            what = f"creating trigger {trigger} of {live.name}.{present_name} again"
-            patience.load(parking.around(sql), what=what)
+    """Do what `_reopen` does, in a Galera cluster whose members may have different triggers.
+
+    A statement that is killed on this member still runs on the others. So every trigger is created anew,
+    also a barrier: Galera does not replicate the DROP of a trigger that this member lacks.
+    """
+    live, name = mark_text(marks, "live"), mark_text(marks, "table")
+    closed = _closed_tables(schemas, marks)
+    with parking_for(context, server, closed.values(), journal=old) as parking:
+        sql = b""
+        for table, present in closed.items():
+            sql += close_live_sql(*table, parking.name_of(present), verb="CREATE OR REPLACE")
+        if (live, name) in closed:
+            present = closed[live, name]
+            parked = parking.name_of(present)
+            existing = read_table(context, server, present).triggers
+            missing = only_triggers(marks[_TRIGGERS], _missing_triggers(schemas[live], marks))
+            sql += create_triggers_sql(server, live, existing, name=present[1], now=parked, replace=True)
+            sql += create_triggers_sql(server, live, missing, name=name, now=parked, replace=True)
+        sql += b"".join(script(open_live_sql(*table)) for table in closed)
+        patience.load(parking.around(sql), what=f"opening {live}.{name} for writes")
 
 
 def _drop_copy(context: EngineContext, server: Server, schema: Schema, table: str) -> None:

@@ -5,13 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from hasteward import EngineContext, HastewardError, Hint, Refused, RunFailed, Suggestion, outdated
+from hasteward import EngineContext, HastewardError, Refused, RunFailed, outdated
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.parked_tables import TableName
 from hasteward_sql.mysql.dump.definitions import trigger_tables
+from hasteward_sql.mysql.facts.damage import has_lost_connection
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite
 from hasteward_sql.mysql.facts.quoting import qualified, script
 from hasteward_sql.mysql.restore.server.blockers import LockRetry, is_blocked
+from hasteward_sql.mysql.restore.server.cleanup import unfinished_hint
 from hasteward_sql.mysql.restore.server.parking import plan_parking
 from hasteward_sql.mysql.restore.table.row_replacement import journal
 from hasteward_sql.mysql.restore.table.row_replacement.checks import check_fit, check_kind
@@ -94,32 +96,35 @@ def _attempt(
     """
     run_to_undo = rows.get("of", context.run.id)  # in an undo, "of" is the run that it reverts
     failure: HastewardError = RunFailed(f"the client has ended before it replaced the rows of {table}")
+    was_cut = False
     try:
         journal.begin(context, server, table, source=source, old=old, rows=rows)
         _rehearse_triggers(context, server, table, old)
         context.check_lease()
+        was_cut = True
         server.load(context, [sql], what=f"replacing the rows of {table}", silent=True, short=True)
+        was_cut = False
     except RunFailed as error:
         failure = _without_values(error, table)
     finally:
-        is_replaced = _settle(context, server, table, old, run_to_undo)
+        is_replaced = _settle(context, server, table, old, run_to_undo, was_cut=was_cut)
     if not is_replaced:
         raise failure
 
 
-def _settle(context: EngineContext, server: Server, table: ReplacedTable, old: str, run: str) -> bool:
+def _settle(
+    context: EngineContext, server: Server, table: ReplacedTable, old: str, run: str, *, was_cut: bool
+) -> bool:
     """Finish or roll back the replacement, and return whether the rows were replaced.
 
     If that fails, raise ``restore.partly`` with the hint to undo `run`.
     """
     try:
-        return journal.settle(context, server, old)
+        return journal.settle(context, server, old, was_cut=was_cut)
     except HastewardError as error:
         raise RunFailed(
             f"the replacement of {table} is unfinished, and the table may reject writes: {error.message}",
-            hint=Hint(
-                Suggestion("undo", arguments=[run]), "   # with the same options; or repeat this command"
-            ),
+            hint=unfinished_hint(run),
             code="restore.partly",
         ) from error
 
@@ -138,7 +143,7 @@ def _rehearse_triggers(context: EngineContext, server: Server, table: ReplacedTa
     try:
         server.load(context, [create, drop], what="trying them on a copy", short=True)
     except RunFailed as error:
-        if is_blocked(error):
+        if is_blocked(error) or has_lost_connection(error.message):
             raise
         raise Refused(
             f"the triggers of {table} could not be created again, so nothing was changed: {error.message}",

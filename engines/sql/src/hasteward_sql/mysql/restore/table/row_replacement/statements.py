@@ -10,7 +10,7 @@ from hasteward_sql.mysql.collect.catalog import MARKER_TABLE
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.marks import REPLACING, set_mark_sql
 from hasteward_sql.mysql.collect.parked_tables import ForeignKeyLink, TableName
-from hasteward_sql.mysql.dump.definitions import trigger_tables, triggers_on
+from hasteward_sql.mysql.dump.definitions import replacing_triggers, trigger_tables, triggers_on
 from hasteward_sql.mysql.facts.quoting import identifier, qualified, script, use
 from hasteward_sql.mysql.restore.programs.activation import loadable
 from hasteward_sql.mysql.restore.server.parking import Parking
@@ -109,11 +109,15 @@ def copying_session_sql(server: Server, table: ReplacedTable, seconds: int) -> l
     return statements
 
 
-def create_triggers_sql(server: Server, schema: str, triggers: bytes, *, name: str, now: str) -> bytes:
+def create_triggers_sql(
+    server: Server, schema: str, triggers: bytes, *, name: str, now: str, replace: bool = False
+) -> bytes:
     """Return the script that creates the dumped triggers of the table `name`, whose present name is `now`."""
     create = loadable(server, triggers)
     if now != name:
         create = triggers_on(create, dict.fromkeys(trigger_tables(create).values(), now))
+    if replace:
+        create = replacing_triggers(create)
     return script([use(schema)]) + create + b"\n" + script(["SET NAMES utf8mb4"])
 
 
