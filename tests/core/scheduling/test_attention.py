@@ -121,6 +121,16 @@ def test_what_is_missing_is_a_reason_before_it_is_late(was_made: bool, summary: 
     assert [late.code for late in attention_reasons([fact], NOW + GRACE)] == ["task.unrecorded"]
 
 
+def test_a_first_backup_that_waits_for_a_restore_says_until_when() -> None:
+    due = NOW + timedelta(hours=1)
+    fact = Promised(Promise(TaskKind.BACKUP, "near"), PromiseRecord(due), RUN, missing=True)
+
+    (reason,) = attention_reasons([fact], NOW)
+
+    remedy = f"if it was created again after a loss, restore it before its backup at {due:%Y-%m-%d %H:%M} UTC"
+    assert reason.text == f"no backup to near is known yet; {remedy}"
+
+
 def test_a_broken_archive_that_a_job_has_found_is_one_reason() -> None:
     of_job = replace(FAILED, command="native-verify")
     remembered = replace(of_job, repository="")

@@ -84,6 +84,34 @@ def test_a_deleted_cluster_is_reported_once_until_the_printed_command_accepts_th
     assert (alarms(site), site.condition("Kept")["status"]) == ([], "True")
 
 
+@pytest.mark.parametrize("loss", [delete, delete_while_down])
+@pytest.mark.parametrize(("exclude", "expected"), [(None, ["cluster.gone"]), ("true", [])])
+def test_a_cluster_that_has_lost_its_annotation_is_missed_unless_it_was_excluded(
+    loss: Callable[[FastOperator], None], exclude: str | None, expected: list[str]
+) -> None:
+    site = protected()
+    site.annotate(policy=None)
+    site.wait(1)
+    site.annotate(exclude=exclude)
+    site.wait(1)
+
+    loss(site)
+    site.wait(3)
+
+    assert alarms(site) == expected
+
+
+def test_without_a_known_backup_the_report_says_where_to_look() -> None:
+    site = FastOperator(backupSchedule="0 2 * * *", fate=lambda _kind, _job: Fate(status=ExitCode.FAILED))
+    site.wait(10)
+
+    delete(site)
+    site.wait(3)
+
+    (reason,) = site.status().reasons
+    assert ("older ones may exist" in reason.message, reason.next) == (True, f"hasteward get backups {FLAGS}")
+
+
 def test_the_report_ends_when_the_cluster_is_back() -> None:
     site = protected()
     delete(site)

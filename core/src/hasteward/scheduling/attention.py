@@ -525,19 +525,24 @@ def _missing_backup_reason(fact: Promised, now: datetime) -> Reason:
 
     ``get status`` shows it at once. Nobody is notified unless the operator's run fails or is late.
     """
-    promise = fact.promise
+    promise, due = fact.promise, fact.record.due
+    remedy = "the operator makes one without waiting for the schedule"
     if fact.record.missing:
         summary = f"last {promise.kind} is gone"
         text = f"the last {promise} is not there any more"
     else:
         summary = f"no {promise} yet"
         text = f"no {promise} is known yet"
+        if promise.kind is TaskKind.BACKUP and due and due > now:
+            remedy = (
+                f"if it was created again after a loss, restore it before its backup at {utc_minute(due)}"
+            )
     return Reason(
         about=promise.kind.value,
         repository=promise.target or promise.repository,
         since=now,
         code=f"{promise.kind}.missing",
-        text=f"{text}; the operator makes one without waiting for the schedule",
+        text=f"{text}; {remedy}",
         summary=summary,
         next=fact.next,
         retrying=True,

@@ -162,11 +162,13 @@ class Clusters:
 
         An engine's last list outlasts a failure of the API server, but not the loss of our right to list.
         """
-        protected = {
+        policy_names = {
             cluster: managed.policy.policy
             for cluster, managed in self._managed.items()
-            if managed.policy.policy and managed.policy.mode is not Mode.DISABLED
+            if managed.policy.mode is not Mode.DISABLED
         }
+        protected = {cluster: name for cluster, name in policy_names.items() if name}
+        unassigned = policy_names.keys() - protected.keys()
         unseen = {
             engine: why
             for engine, why in self.unlisted.items()
@@ -174,7 +176,7 @@ class Clusters:
         }
         present = {discovered.cluster for _, discovered in chain.from_iterable(self._by_engine.values())}
         engines = {engine.info.name for engine in self._engines}
-        return Sighting(protected, present, unseen, engines, self.unseen())
+        return Sighting(protected, present, unseen, engines, self.unseen(), unassigned)
 
     def uncovered(self) -> list[FoundCluster]:
         """Return the clusters that have no policy and are not excluded; none while an engine cannot list."""

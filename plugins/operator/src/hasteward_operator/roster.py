@@ -18,6 +18,7 @@ from hasteward_operator.policies.missing_clusters import (
     PROTECTED_FIELD,
     FinalBackup,
     MissingCluster,
+    first_repository,
     missing_of,
     protected_by,
 )
@@ -35,7 +36,7 @@ class Sighting:
 
     `protected` has the policy that each cluster names. `present` are all listed clusters. `unseen` says
     for each engine why its clusters cannot be listed. `had_tasks` are clusters of these engines that earlier
-    leaders have worked for.
+    leaders have worked for. `unassigned` are clusters that have lost the annotation with their policy.
     """
 
     protected: Mapping[ClusterRef, str]
@@ -43,6 +44,7 @@ class Sighting:
     unseen: Mapping[str, str]
     engines: Collection[str]
     had_tasks: Collection[ClusterRef] = ()
+    unassigned: Collection[ClusterRef] = ()
 
     def why_unseen(self, cluster: ClusterRef) -> str:
         """Return why the listing says nothing about a cluster; "" if it does."""
@@ -87,7 +89,7 @@ class Roster:
                 self._policy_names[cluster] = policy
                 since = now.replace(microsecond=0)
                 self._note_missing(MissingCluster(cluster, policy, since, unseen, lost_policy=lost_policy))
-            elif cluster in sighting.protected:
+            elif cluster in sighting.protected or (policy and cluster in sighting.unassigned):
                 self._policy_names[cluster] = policy
                 self._end_report(cluster)
             else:
@@ -161,7 +163,11 @@ class Roster:
         for cluster, awaited in tuple(self._awaited.items()):
             if now - awaited.since >= _GRACE:
                 del self._awaited[cluster]
-                self.missing[cluster] = replace(awaited, last_backup=self._last_backups.get(cluster))
+                self.missing[cluster] = replace(
+                    awaited,
+                    last_backup=self._last_backups.get(cluster),
+                    policy_repository=first_repository(self._policies.get(awaited.policy, {})),
+                )
                 self._changed.add(cluster)
         changed = self._changed
         self._changed = set()

@@ -93,6 +93,15 @@ def test_an_unhealthy_and_an_unreadable_cluster_do_not_stop_the_others(cli: Any)
     assert "Look at it: hasteward triage -e toy -c box -n db\n" in cli("get", "status").out
 
 
+def test_the_table_has_the_first_reason_with_its_whole_parenthesis(cli: Any) -> None:
+    cli.toy.clusters = clusters("db/away", "db/box")
+    troubled(cli, away=RunFailed("no answer (no pod; no PVC); nor from the others"))
+
+    row = cli("get", "status").out.splitlines()[1]
+
+    assert row.endswith("  no answer (no pod; no PVC)")
+
+
 def test_a_namespace_limits_the_list_and_all_namespaces_do_not(
     cli: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

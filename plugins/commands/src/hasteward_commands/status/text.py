@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import astuple
 from datetime import datetime
@@ -175,8 +176,8 @@ def _status_cells(
         TriageState.UNTRIAGED: paint.dim,
     }
     mark = marks.get(row.state, paint.warn)
-    # `triage` shows all the reasons.
-    first_reason = row.reason.partition("; ")[0]
+    # `triage` shows all the reasons. A semicolon in parentheses ends none.
+    first_reason, *_ = re.split(r"; (?![^()]*\))", row.reason)
     return mark(row.state), first_reason
 
 

@@ -50,7 +50,8 @@ class MissingCluster:
     """A cluster of `policy` that has been missing `since`.
 
     `unseen` says why it cannot be listed, so that it may still exist; "" if it is known to be gone.
-    With `lost_policy`, the BackupPolicy was deleted too.
+    With `lost_policy`, the BackupPolicy was deleted too. `policy_repository` is where to look if no
+    `last_backup` is known.
     """
 
     cluster: ClusterRef
@@ -59,6 +60,7 @@ class MissingCluster:
     unseen: str = ""
     last_backup: FinalBackup | None = None
     lost_policy: bool = False
+    policy_repository: str = ""
 
     @property
     def id(self) -> str:
@@ -100,23 +102,31 @@ class MissingCluster:
             f"its object or its namespace was deleted, as noticed at {utc_minute(self.since)};"
             f" {self._about_backup()}; {ending}"
         )
-        if self.last_backup and self.last_backup.repository:
+        if self._repository:
             command = Suggestion("get backups", self._flags())
         return Obstacle(POLICY, GONE, "database is gone", text, command, since=self.since)
 
     def _about_backup(self) -> str:
         backup = self.last_backup
         if backup is None:
-            return "no backup of it is known"
+            return "the operator knows of no backup since it was created, but older ones may exist"
         if not backup.repository:
             return f"its last backup is of {utc_minute(backup.time)}, and was made by the database's operator"
         text = f"its last backup is of {utc_minute(backup.time)}, in {backup.repository}"
         restore = Suggestion("restore", self._flags(), original_is_gone=True)
         return f"{text}; if it is lost, create it again, and then: {restore}"
 
+    @property
+    def _repository(self) -> str:
+        return self.last_backup.repository if self.last_backup else self.policy_repository
+
     def _flags(self) -> Flags:
-        repository = self.last_backup.repository if self.last_backup else ""
-        return Flags(self.cluster.flags, backups_path=location_of(repository))
+        return Flags(self.cluster.flags, backups_path=location_of(self._repository))
+
+
+def first_repository(policy: Json) -> str:
+    """Return the first repository of a BackupPolicy; "" if it has none."""
+    return next(iter((policy.get("spec") or {}).get("repositories") or ()), "")
 
 
 def protected_by(policy: Json) -> Iterator[ClusterRef]:
@@ -139,6 +149,7 @@ def missing_of(policy: Json) -> Iterator[MissingCluster]:
                 since=datetime.fromisoformat(row["since"]),
                 unseen=row.get("unseen", ""),
                 last_backup=backup,
+                policy_repository=first_repository(policy),
             )
 
 
