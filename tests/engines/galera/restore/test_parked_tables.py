@@ -145,16 +145,28 @@ def test_a_schema_gets_its_triggers_while_its_tied_tables_are_parked(
     assert not any(reachable)
 
 
-def test_a_table_whose_trigger_a_rename_would_garble_keeps_its_name(shop: Node, steward: Steward) -> None:
+def test_a_table_whose_trigger_a_rename_would_garble_keeps_its_name(
+    shop: Node, steward: Steward, tmp_path: Path
+) -> None:
     shop.sql("SET NAMES utf8mb4; CREATE TABLE shop.`größe` (n INT PRIMARY KEY REFERENCES orders (n))")
-    trigger = "CREATE TRIGGER shop.sized BEFORE UPDATE ON shop.`größe` FOR EACH ROW DO 1"
+    trigger = "CREATE TRIGGER shop.sized BEFORE INSERT ON shop.`größe` FOR EACH ROW DO 1"
     shop.sql(f"SET NAMES latin1; EXECUTE IMMEDIATE _latin1 x'{trigger.encode('latin1').hex()}'")
-    definition = "SET NAMES utf8mb4; SHOW CREATE TRIGGER shop.sized"
-    before = shop.sql(definition)
+    steward.backup()
+
+    def definition() -> list[str]:
+        return shop.sql("SET NAMES utf8mb4; SHOW CREATE TRIGGER shop.sized").split("\t")[
+            :-1
+        ]  # without its time
+
+    before = definition()
 
     steward.restore("shop", **ROWS)
-
-    assert shop.sql(definition) == before
+    assert definition() == before
+    with cut_off(steward, tmp_path, 10):
+        steward.restore("shop", table="größe", replace_table=True)
+    assert "sized" not in shop.sql("SHOW TRIGGERS FROM shop")
+    put_back(steward)
+    assert definition() == before
 
 
 def test_tables_that_a_crash_leaves_parked_stop_other_runs_until_an_undo(

@@ -166,7 +166,17 @@ def _missing_triggers(live: Schema, marks: Mapping[str, bytes]) -> list[str]:
 def _reopen(
     server: Server, schemas: Mapping[str, Schema], marks: Mapping[str, bytes], patience: LockRetry
 ) -> None:
-    """Recreate the triggers that the replacement dropped, from the marker table. Then drop the barriers."""
+    """Recreate the triggers that the replacement dropped, and then drop the barriers."""
+    _create_missing_triggers(server, schemas, marks, patience)
+    for schema, table in _closed_tables(schemas, marks):
+        if closed_live_table(schemas[schema], table):
+            patience.run(*open_live_sql(schema, table), what=f"opening {schema}.{table} for writes")
+
+
+def _create_missing_triggers(
+    server: Server, schemas: Mapping[str, Schema], marks: Mapping[str, bytes], patience: LockRetry
+) -> None:
+    """Recreate the triggers that the replacement dropped, from their definitions in the marker table."""
     live, name = mark_text(marks, "live"), mark_text(marks, "table")
     closed = _closed_tables(schemas, marks)
     if (live, name) in closed:
@@ -175,9 +185,6 @@ def _reopen(
             create = only_triggers(marks[_TRIGGERS], [trigger])
             sql = create_triggers_sql(server, live, create, name=name, now=now)
             patience.load(sql, what=f"creating trigger {trigger} of {live}.{now} again")
-    for schema, table in closed:
-        if closed_live_table(schemas[schema], table):
-            patience.run(*open_live_sql(schema, table), what=f"opening {schema}.{table} for writes")
 
 
 def _reopen_on_all_members(
@@ -195,6 +202,10 @@ def _reopen_on_all_members(
     also a barrier: Galera does not replicate the DROP of a trigger that this member lacks.
     """
     live, name = mark_text(marks, "live"), mark_text(marks, "table")
+    if not name.isascii():
+        # Whether such a table can be parked depends on its triggers, so they must be there first.
+        _create_missing_triggers(server, schemas, marks, patience)
+        schemas = read_schemas(context, server)
     closed = _closed_tables(schemas, marks)
     with parking_for(context, server, closed.values(), journal=old) as parking:
         sql = b""
