@@ -70,6 +70,8 @@ def test_sequences_pass_the_numbers_that_they_would_repeat(server: Any, steward:
         "CREATE TRIGGER c AFTER INSERT ON bills FOR EACH ROW INSERT INTO log VALUES (NEXTVAL(logged))"
     )
     expected = {name: number for name, (*_, number) in SEQUENCES.items()} | {"far.cached": 13, "logged": 3}
+    if copy:  # It lacks the trigger that names another schema, and changes nothing there.
+        expected["far.cached"] = 2
     steward.backup()
 
     steward.restore("tiny", rename=copy)
