@@ -180,6 +180,17 @@ def test_a_view_of_a_schema_that_is_gone_is_lacking_until_its_statement_runs(
     assert server.sql("".join(lack.remedy for lack in lacks) + "SELECT c FROM w") == "2\n"
 
 
+def test_a_view_of_a_schema_that_is_gone_does_not_stop_a_backup(server: Any, steward: Any) -> None:
+    rows = server.sql("SELECT * FROM s.t")
+    server.sql("DROP DATABASE far")
+
+    steward.backup()
+
+    server.sql("DROP DATABASE s")
+    steward.restore("s")
+    assert server.sql("SELECT * FROM s.t") == rows
+
+
 def test_a_copy_takes_numbers_from_its_own_sequence(mariadb: Any, steward: Any) -> None:
     mariadb.sql(
         "CREATE DATABASE q; USE q; CREATE SEQUENCE n NOCACHE; CREATE TABLE t (n INT DEFAULT NEXTVAL(n))"

@@ -46,6 +46,7 @@ _IN_COMMENTS = re.compile(
 _MISSING_DEFINER = ("ERROR 1449", "ERROR 1356")
 _INVALID_REFERENCE = "ERROR 1356"
 _SYNTAX_ERROR = "ERROR 1064"
+_UNKNOWN_SCHEMA = "ERROR 1049"
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,8 +138,8 @@ def _show_views(
     """Run the SHOW CREATE VIEW queries in `name_by_query`, and return the views.
 
     A server can store a definition that it cannot parse, and shows no view of a table that it cannot open.
-    After such an error the queries are run one by one, and that view is read from information_schema and
-    marked as invalid.
+    MySQL shows none that uses a dropped schema. After such an error the queries are run one by one, and that
+    view is read from information_schema and marked as invalid.
     """
     try:
         rows = server.table(context, f"{use(schema.name)}; {'; '.join(name_by_query)}")
@@ -148,6 +149,8 @@ def _show_views(
             reason = "the server does not understand its own definition"
         elif schema.unread and _INVALID_REFERENCE in error.message:
             reason = "it uses a table that the server cannot open"
+        elif _UNKNOWN_SCHEMA in error.message and f"database '{schema.name}'" not in error.message:
+            reason = "it uses a schema that does not exist"
         if not reason:
             raise
     else:
