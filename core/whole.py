@@ -33,6 +33,7 @@ import uv_build
 CORE = Path(__file__).resolve().parent
 #: A source distribution has the plugins inside core.
 ROOT = CORE if (CORE / "PKG-INFO").exists() else CORE.parent
+ESSENTIAL_PLUGINS = ("commands",)
 OPTIONAL_PLUGINS = ("hosts", "notices", "operator", "s3")
 _CAN_BE_LEFT_OUT = sorted(("kubernetes", *OPTIONAL_PLUGINS))
 #: the lines of the metadata that ``without=kubernetes`` removes
@@ -72,7 +73,10 @@ def build_editable(
     name, files = _merged(config_settings)
     metadata = {path: content for path, content in files.items() if ".dist-info/" in path}
     sources = "".join(f"{project / 'src'}\n" for project in projects)
-    _write(Path(wheel_directory, name), {"hasteward.pth": sources.encode()} | metadata)
+    _write(
+        Path(wheel_directory, name),
+        {"hasteward.pth": sources.encode()} | metadata | _declarations(config_settings),
+    )
     return name
 
 
@@ -104,10 +108,12 @@ def _is_root() -> bool:
 def _projects(settings: Settings) -> list[Path]:
     """Return the folders of core and of what goes into its wheel."""
     left_out = _names(settings, "without", _CAN_BE_LEFT_OUT)
-    plugins = [ROOT / "plugins" / name for name in ("commands", *OPTIONAL_PLUGINS) if name not in left_out]
-    for plugin in plugins:
+    for name in (*ESSENTIAL_PLUGINS, *OPTIONAL_PLUGINS):
+        plugin = ROOT / "plugins" / name
         if not (plugin / "pyproject.toml").exists():
             raise SystemExit(f"{plugin} is missing: build core in a whole checkout, beside its plugins")
+    wanted = [name for name in OPTIONAL_PLUGINS if name not in left_out]
+    plugins = [ROOT / "plugins" / name for name in (*ESSENTIAL_PLUGINS, *wanted)]
     if not _is_root():
         return [CORE, *plugins]
     parts = _with_requirements(_names(settings, "only", PARTS) or PARTS)
@@ -139,9 +145,6 @@ def _merged(settings: Settings) -> tuple[str, Files]:
     """Return the name and the files of core's wheel, with the other projects merged into it."""
     projects = _projects(settings)
     name, files = _built(projects[0])
-    if "kubernetes" in _names(settings, "without", _CAN_BE_LEFT_OUT):
-        metadata = f"{_distribution(name)}.dist-info/METADATA"
-        files[metadata] = _OF_KUBERNETES.sub(b"", files[metadata])
     others = [_built(project)[1] for project in projects[1:]]
     for file, merge in (("METADATA", _metadata_of), ("entry_points.txt", _entry_points_of)):
         texts = [
@@ -151,8 +154,35 @@ def _merged(settings: Settings) -> tuple[str, Files]:
             if path.endswith(f".dist-info/{file}")
         ]
         files[f"{_distribution(name)}.dist-info/{file}"] = merge(texts).encode()
+    if "kubernetes" in _names(settings, "without", _CAN_BE_LEFT_OUT):
+        metadata = f"{_distribution(name)}.dist-info/METADATA"
+        files[metadata] = _OF_KUBERNETES.sub(b"", files[metadata])
     modules = {path: text for wheel in others for path, text in wheel.items() if ".dist-info/" not in path}
-    return name, modules | files
+    return name, modules | files | _declarations(settings)
+
+
+def _declarations(settings: Settings) -> Files:
+    """Return what the wheel keeps of each plugin that is left out: its declarations, and a mark.
+
+    Without them, a variable such as ``HASTEWARD_PRE_HOOK`` would be ignored silently.
+    """
+    files: Files = {}
+    for name in set(_names(settings, "without", _CAN_BE_LEFT_OUT)) & set(OPTIONAL_PLUGINS):
+        files |= declarations_of(ROOT / "plugins" / name / "src" / f"hasteward_{name}")
+    return files
+
+
+def declarations_of(package: Path) -> Files:
+    """Return the list of a project's plugins, the modules with their hooks, and the mark ``left-out``."""
+    listing = package / "plugins.txt"
+    paths = [listing, package / "__init__.py"]
+    for module in re.findall(r"^\d+ (\S+)$", listing.read_text(encoding="utf-8"), re.MULTILINE):
+        stem = package.parent.joinpath(*module.split("."))
+        paths += [stem / "__init__.py", stem.with_suffix(".py")]
+    files = {
+        path.relative_to(package.parent).as_posix(): path.read_bytes() for path in paths if path.exists()
+    }
+    return files | {f"{package.name}/left-out": b""}
 
 
 def _distribution(wheel: str) -> str:

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import ast
-import importlib
 import inspect
 import pkgutil
 
-from hasteward.plugins.bundled import DEFAULT_PLUGINS
+from hasteward.plugins.bundled import bundle
 
 
 def test_no_function_of_a_built_in_plugin_is_named_like_one_of_its_modules() -> None:
     clashes = []
-    for plugin in map(importlib.import_module, DEFAULT_PLUGINS):
+    for plugin in (entry.load() for entry in bundle().entry_points):
         modules = {module.name for module in pkgutil.iter_modules(getattr(plugin, "__path__", []))}
         statements = ast.parse(inspect.getsource(plugin)).body
         functions = {statement.name for statement in statements if isinstance(statement, ast.FunctionDef)}

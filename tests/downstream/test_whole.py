@@ -127,7 +127,11 @@ def test_core_brings_the_plugins_that_were_not_left_out_and_only_their_libraries
     (core,) = metadata.distributions(path=[str(site)])
 
     modules = sorted(path.parent.name for path in site.glob("*/__init__.py"))
-    assert modules == ["hasteward", "hasteward_commands", "hasteward_hosts"]
+    left_out = sorted(path.parent.name for path in site.glob("*/left-out"))
+    assert modules == sorted(["hasteward", *PLUGINS])
+    assert left_out == ["hasteward_notices", "hasteward_operator", "hasteward_s3"]
+    kept = {path.name for package in left_out for path in (site / package).rglob("*.py")}
+    assert kept == {"__init__.py", "mail.py"}  # only declarations
     assert {line.name for line in required(core)} & {"tomlkit", "botocore", "apprise"} == {"tomlkit"}
     assert "hasteward-cnpg==0.2.* ; extra == 'cnpg'" in (core.requires or ())
 

@@ -15,6 +15,14 @@ import sys
 _EXPORT = re.compile(r"^from (\S+) import (\w+) as \2$", re.MULTILINE)
 
 
+def is_installed(package: str) -> bool:
+    """Return whether a package is there, and not only what a build keeps of a plugin that it leaves out."""
+    spec = importlib.util.find_spec(package)
+    if spec is None or spec.origin is None:
+        return False
+    return not os.path.exists(f"{os.path.dirname(spec.origin)}/left-out")  # noqa: PTH110, PTH120 - pathlib is slow to import
+
+
 class Facade:
     """The public names of `module`, whose source is `file`. Each is imported when it is first used.
 
@@ -30,7 +38,7 @@ class Facade:
     def names(self) -> list[str]:
         """Return the names for ``__all__``, without those of plugins that are not installed."""
         packages = {name: home.partition(".")[0] for name, home in self._homes.items()}
-        absent = {name for name in set(packages.values()) if name and not importlib.util.find_spec(name)}
+        absent = {name for name in set(packages.values()) if name and not is_installed(name)}
         return sorted(name for name, package in packages.items() if package not in absent)
 
     def load(self, name: str) -> object:

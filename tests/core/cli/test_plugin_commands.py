@@ -34,6 +34,7 @@ from hasteward.app.world import PinnedRepository
 from hasteward.cli.command import Answer
 from hasteward.hookspecs import PLUGIN_GROUP
 from hasteward.plugins import load, registry
+from hasteward.plugins.bundled import Bundle, bundle
 from hasteward.ports.request import PasswordText
 from hasteward.testing.repository import FakeRepository
 
@@ -211,8 +212,8 @@ def test_a_plugin_has_options_and_observers_and_names_repositories(
 def test_without_the_plugin_prune_everything_else_works(
     cli: Any, there: tuple[str, ...], store: tuple[str, ...], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    others = tuple(name for name in registry.DEFAULT_PLUGINS if name != "hasteward_commands.prune")
-    monkeypatch.setattr(registry, "DEFAULT_PLUGINS", others)
+    others = Bundle(tuple(entry for entry in bundle().entry_points if entry.name != "prune"))
+    monkeypatch.setattr(registry, "bundle", lambda: others)
     for module in [name for name in sys.modules if name.startswith("hasteward_commands.prune")]:
         monkeypatch.setitem(sys.modules, module, None)  # importing it now fails
     config = tmp_path / "config.toml"
@@ -236,10 +237,11 @@ def test_without_the_plugin_prune_everything_else_works(
 
 
 def test_the_hooks_of_the_built_ins_are_still_there_when_all_their_modules_were_imported() -> None:
-    for package in {name.partition(".")[0] for name in registry.DEFAULT_PLUGINS}:
+    modules = [entry.value for entry in bundle().entry_points]
+    for package in {name.partition(".")[0] for name in modules}:
         for module in pkgutil.walk_packages(importlib.import_module(package).__path__, f"{package}."):
             importlib.import_module(module.name)
-    entries = [Entry(name, PLUGIN_GROUP, sys.modules[name]) for name in registry.DEFAULT_PLUGINS]
+    entries = [Entry(name, PLUGIN_GROUP, sys.modules[name]) for name in modules]
 
     hooks = {one.name.rpartition(".")[2]: one.hooks for one in load(entries).loaded}
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import runpy
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
-from types import SimpleNamespace
+from types import ModuleType, SimpleNamespace
 from typing import Any
 
 import pytest
@@ -17,13 +18,15 @@ from hasteward import Message, NamedCluster, OptionSpec, hookimpl
 from hasteward.cli import catalog
 from hasteward.hookspecs import ENGINE_GROUP, PLUGIN_GROUP
 from hasteward.plugins import registry
-from hasteward.plugins.bundled import STAND_INS, StandIn
+from hasteward.plugins.bundled import BuiltInEntryPoint, Bundle, absent_groups, bundle
 
 ALL = "operator,hosts,s3,notices"
 LIBRARIES = ("botocore", "boto3", "apprise", "prometheus_client", "cronsim")
 BACKUP = ("backup", *CLUSTER, *STORE)
 JOB = 'engine = "toy"\nnamespace = "db"\ncluster = "box"\nbackups_path = "/r"\n[jobs.backup]\n'
 Setter = Callable[[str], None]
+Replacer = Callable[[str, Mapping[str, bytes]], None]
+ROOT = Path(__file__).parents[3]
 
 
 @pytest.fixture
@@ -234,8 +237,8 @@ def test_a_guard_of_our_own_is_not_lost_with_its_plugin(
     cli: Any, config: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     config.write_text(f"{JOB}[jobs.prune]\nkeep_last = 100")
-    damaged = [module.replace("hosts.jobs", "hosts.deleted.jobs") for module in registry.DEFAULT_PLUGINS]
-    monkeypatch.setattr(registry, "DEFAULT_PLUGINS", tuple(damaged))
+    modules = [entry.value.replace("hosts.jobs", "hosts.deleted.jobs") for entry in bundle().entry_points]
+    monkeypatch.setattr(registry, "bundle", lambda: Bundle(tuple(map(BuiltInEntryPoint, modules))))
     # plugins are cached by what is switched off, and no other test must get these
     monkeypatch.setenv("HASTEWARD_DISABLE_PLUGINS", "mount,diff")
 
@@ -247,22 +250,51 @@ def test_a_guard_of_our_own_is_not_lost_with_its_plugin(
 
 
 @pytest.fixture
-def leave_out(cli: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Setter]:
-    """Make an optional group unimportable, as after a build with ``without=``."""
-    caches = (registry.absent_groups, registry._load_built_in, catalog._installed)
+def replace_project(cli: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Replacer]:
+    """Put other files in the place of a bundled project."""
+    caches = (bundle, absent_groups, registry._load_built_in, catalog._installed)
+    originals: dict[str, ModuleType] = {}
+    packages = set()
 
-    def forget_plugins() -> None:
+    def forget_plugins() -> dict[str, ModuleType]:
         for cache in caches:
             cache.cache_clear()
+        modules = [module for module in sys.modules if module.partition(".")[0] in packages]
+        return {module: sys.modules.pop(module) for module in modules}
 
-    def leave_out(group: str) -> None:
-        for module in [f"hasteward_{group}", *sys.modules]:
-            if module.partition(".")[0] == f"hasteward_{group}":
-                monkeypatch.setitem(sys.modules, module, None)
-        forget_plugins()
+    def replace_project(project: str, files: Mapping[str, bytes]) -> None:
+        site = tmp_path / "site"
+        for path, content in files.items():
+            (site / path).parent.mkdir(parents=True, exist_ok=True)
+            (site / path).write_bytes(content)
+        monkeypatch.syspath_prepend(site)
+        packages.add(f"hasteward_{project}")
+        originals.update(forget_plugins())
 
-    yield leave_out
+    yield replace_project
     forget_plugins()
+    sys.modules.update(originals)
+
+
+@pytest.fixture
+def leave_out(replace_project: Replacer) -> Setter:
+    """Leave of an optional group what a build with ``without=`` does."""
+    declarations_of = runpy.run_path(str(ROOT / "core" / "whole.py"))["declarations_of"]
+    return lambda group: replace_project(
+        group, declarations_of(ROOT / "plugins" / group / "src" / f"hasteward_{group}")
+    )
+
+
+def test_a_guard_of_our_own_is_not_lost_with_the_list_of_its_project(
+    cli: Any, replace_project: Replacer, config: Path
+) -> None:
+    config.write_text(f"{JOB}[jobs.prune]\nkeep_last = 100")
+    replace_project("hosts", {"hasteward_hosts/__init__.py": b""})
+
+    prune = cli("prune", "--dry-run")
+
+    assert prune.code == 3
+    assert "needs the plugin jobs, which cannot be loaded: FileNotFoundError" in prune.err
 
 
 @pytest.mark.parametrize(
@@ -296,15 +328,3 @@ def test_a_variable_of_a_plugin_that_is_not_installed_is_not_ignored(
     monkeypatch.setenv("HASTEWARD_PRE_HOOK", "false")
 
     assert "HASTEWARD_PRE_HOOK) needs the plugin notices" in cli(*BACKUP).err
-
-
-def test_the_stand_ins_declare_what_the_optional_plugins_do() -> None:
-    for plugin in registry.built_in().loaded:
-        if plugin.origin.startswith("hasteward_commands."):
-            continue
-        stand_in = STAND_INS.get(plugin.name, StandIn())
-        commands = {spec.name: spec.observed for spec in plugin.commands}
-        acting_options = {option.name: option.kind for option in plugin.options if not option.default}
-
-        assert {spec.name: spec.observed for spec in stand_in.commands()} == commands
-        assert dict(stand_in.option_kinds) == acting_options

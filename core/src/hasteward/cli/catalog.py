@@ -198,9 +198,8 @@ class Catalog:
         dormant = self.plugins().dormant()
         settings = self.every_setting()
         for plugin in dormant.loaded:
-            for spec in plugin.commands:
-                # The command of a plugin that is not installed has no target.
-                if spec.target and (command := self._load_command(spec)):
+            for spec in plugin.commands if plugin.is_installed else ():
+                if command := self._load_command(spec):
                     settings.extend(setting for setting in command.settings if setting.in_file)
         return settings + plugin_settings(dormant)
 

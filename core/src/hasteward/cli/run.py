@@ -41,7 +41,7 @@ from hasteward.config.resolve import Settings, resolve, resolve_job
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.domain.events import StepDone
 from hasteward.plugins import DISABLE_VARIABLE, built_in, switched_off
-from hasteward.plugins.registry import absent_groups
+from hasteward.plugins.bundled import absent_groups
 from hasteward.ports.optional import provides
 
 if TYPE_CHECKING:

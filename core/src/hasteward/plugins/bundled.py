@@ -1,107 +1,86 @@
-"""The plugins that come with hasteward. Core loads them by name, which is quicker than by entry points.
+"""Find the plugins that come with hasteward.
 
-The packages other than ``hasteward_commands`` are optional groups. A group can be switched off in
-``HASTEWARD_DISABLE_PLUGINS``, or left out of the build, which counts the same.
+A search for entry points takes longer than a quick command. So each bundled project lists its plugins in its
+file ``plugins.txt``, and core knows only the names of the projects.
 """
 
 from __future__ import annotations
 
+import functools
+import importlib
+import importlib.util
 from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
 
-from hasteward.domain.option import Kind, OptionSpec
-from hasteward.hookspecs import CommandSpec, hookimpl
+from hasteward.facade import is_installed
+from hasteward.hookspecs import PLUGIN_GROUP
 
-#: loaded before the installed plugins; ``hasteward --help`` lists the commands of a section in this order
-DEFAULT_PLUGINS = (
-    "hasteward_commands.triage",
-    "hasteward_commands.capture",
-    "hasteward_commands.repair",
-    "hasteward_commands.undo",
-    "hasteward_commands.backup",
-    "hasteward_commands.restore",
-    "hasteward_commands.verify",
-    "hasteward_commands.export",
-    "hasteward_commands.accept",
-    "hasteward_commands.status",
-    "hasteward_commands.backups",
-    "hasteward_commands.kept",
-    "hasteward_commands.changes",
-    "hasteward_operator.policies",
-    "hasteward_hosts.containers",
-    "hasteward_commands.repositories",
-    "hasteward_commands.runs",
-    "hasteward_commands.ls",
-    "hasteward_commands.stats",
-    "hasteward_commands.diff",
-    "hasteward_commands.mount",
-    "hasteward_commands.init",
-    "hasteward_commands.prune",
-    "hasteward_commands.check",
-    "hasteward_commands.copy",
-    "hasteward_commands.fleet",
-    "hasteward_commands.keys",
-    "hasteward_s3",
-    "hasteward_commands.restic",
-    "hasteward_hosts.first_config",
-    "hasteward_hosts.jobs",
-    "hasteward_hosts.timer",
-    "hasteward_operator.claims",
-    "hasteward_operator",
-    "hasteward_hosts.serve",
-    "hasteward_notices",
-    "hasteward_notices.mail",
-    "hasteward_commands.doctor",
-    "hasteward_commands.engines",
-    "hasteward_commands.install_restic",
-    "hasteward_commands.about",
-)
+ESSENTIAL_PROJECTS = ("commands",)
+#: Each is a group that ``HASTEWARD_DISABLE_PLUGINS`` can switch off. A build without one keeps only the
+#: modules that declare its commands and options, so that their use is refused by name.
+OPTIONAL_PROJECTS = ("hosts", "notices", "operator", "s3")
 
 
-@dataclass(frozen=True)
-class StandIn:
-    """Declares the commands and options of a plugin that is not installed, so that their use is refused by
-    name. Otherwise a variable such as ``HASTEWARD_PRE_HOOK`` would be ignored silently.
-    """
+@dataclass(frozen=True, slots=True)
+class BuiltInEntryPoint:
+    """The `EntryPoint` of a built-in plugin. `value` is the full name of its module."""
 
-    plain_commands: tuple[str, ...] = ()
-    observed_commands: tuple[str, ...] = ()
-    option_kinds: tuple[tuple[str, Kind], ...] = ()
+    value: str
+    group = PLUGIN_GROUP
 
-    @hookimpl
-    def commands(self) -> tuple[CommandSpec, ...]:
-        """Return the commands, without a target."""
-        names = self.plain_commands + self.observed_commands
-        return tuple(CommandSpec(name, "", "", observed=name in self.observed_commands) for name in names)
+    @property
+    def name(self) -> str:
+        """The last component of the module's name, without the prefix ``hasteward_``."""
+        return self.value.rpartition(".")[2].removeprefix("hasteward_")
 
-    @hookimpl
-    def options(self) -> tuple[OptionSpec, ...]:
-        """Return the options that make the plugin act."""
-        return tuple(
-            OptionSpec(name, "Not installed.", kind, has_flag=False, secret=True)
-            for name, kind in self.option_kinds
-        )
+    @property
+    def project(self) -> str:
+        """The project that has the plugin, such as ``commands`` or ``operator``."""
+        return self.value.partition(".")[0].removeprefix("hasteward_")
+
+    @property
+    def is_installed(self) -> bool:
+        """False if the plugin's project was left out of the build."""
+        return self.project not in absent_groups()
+
+    def load(self) -> Any:
+        """Import the plugin's module."""
+        return importlib.import_module(self.value)
 
 
-#: by the name of the plugin
-STAND_INS = {
-    "operator": StandIn(("serve",)),
-    "policies": StandIn(("get policies",)),
-    "claims": StandIn(("worker",)),
-    "containers": StandIn(("get containers",)),
-    "first_config": StandIn(("config init",)),
-    "jobs": StandIn(("get jobs",), observed_commands=("run",)),
-    "timer": StandIn(("timer install", "timer status", "timer remove")),
-    "serve": StandIn(("serve",)),
-    "s3": StandIn(observed_commands=("recover",)),
-    "notices": StandIn(
-        ("notify test",),
-        option_kinds=(
-            ("pre_hook", Kind.COMMAND),
-            ("post_hook", Kind.COMMAND),
-            ("error_hook", Kind.COMMAND),
-            ("ping_url", Kind.TEXT),
-            ("notice_url", Kind.TEXT),
-            ("notify", Kind.LIST),
-        ),
-    ),
-}
+@dataclass(frozen=True, slots=True)
+class Bundle:
+    """The built-in plugins in their order. `damaged` has the reason for each project whose list is lost."""
+
+    entry_points: tuple[BuiltInEntryPoint, ...]
+    damaged: tuple[tuple[str, str], ...] = ()
+
+
+@functools.cache
+def bundle() -> Bundle:
+    """Read the lists of all bundled projects, without importing anything of them."""
+    numbered: list[tuple[int, str]] = []
+    damaged = []
+    for project in (*ESSENTIAL_PROJECTS, *OPTIONAL_PROJECTS):
+        try:
+            numbered += _listed_plugins(f"hasteward_{project}")
+        except (ImportError, OSError, ValueError) as error:
+            damaged.append((project, f"{type(error).__name__}: {error}"))
+    return Bundle(tuple(BuiltInEntryPoint(module) for _, module in sorted(numbered)), tuple(damaged))
+
+
+def _listed_plugins(package: str) -> list[tuple[int, str]]:
+    """Return the number and the module of each plugin in the package's list."""
+    spec = importlib.util.find_spec(package)
+    if spec is None or spec.origin is None:
+        raise ModuleNotFoundError(f"No module named {package!r}")
+    lines = Path(spec.origin).with_name("plugins.txt").read_text(encoding="utf-8").splitlines()
+    rows = [line.split() for line in lines if line and not line.startswith("#")]
+    return [(int(number), module) for number, module in rows]
+
+
+@functools.cache
+def absent_groups() -> frozenset[str]:
+    """Return the optional projects that were left out of the build."""
+    return frozenset(project for project in OPTIONAL_PROJECTS if not is_installed(f"hasteward_{project}"))

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import importlib
-import importlib.util
 import os
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Any, Protocol
 
 from hasteward.hookspecs import (
     ENGINE_GROUP,
     PLUGIN_GROUP,
 )
-from hasteward.plugins.bundled import STAND_INS, StandIn
+from hasteward.plugins.bundled import OPTIONAL_PROJECTS, BuiltInEntryPoint
 
 DISABLE_VARIABLE = "HASTEWARD_DISABLE_PLUGINS"
 
@@ -51,35 +48,6 @@ def installed_entry_points() -> Iterable[EntryPoint]:
     return list(distinct.values())
 
 
-@dataclass(frozen=True, slots=True)
-class BuiltInEntryPoint:
-    """The `EntryPoint` of a built-in plugin. `value` is the full name of its module."""
-
-    value: str
-    group = PLUGIN_GROUP
-
-    @property
-    def name(self) -> str:
-        """The last component of the module's name, without the prefix ``hasteward_``."""
-        return self.value.rpartition(".")[2].removeprefix("hasteward_")
-
-    @property
-    def project(self) -> str:
-        """The project that has the plugin: ``commands``, or an optional group such as ``operator``."""
-        return self.value.partition(".")[0].removeprefix("hasteward_")
-
-    @property
-    def is_installed(self) -> bool:
-        """False if the plugin's project was left out of the build."""
-        return importlib.util.find_spec(f"hasteward_{self.project}") is not None
-
-    def load(self) -> Any:
-        """Import the plugin's module. Return its stand-in if it is not installed."""
-        if not self.is_installed:
-            return STAND_INS.get(self.name, StandIn())
-        return importlib.import_module(self.value)
-
-
 def switched_off() -> frozenset[str]:
     """Return the names of the plugins and groups in ``HASTEWARD_DISABLE_PLUGINS``."""
     return frozenset(os.environ.get(DISABLE_VARIABLE, "").lower().replace(",", " ").split())
@@ -88,8 +56,8 @@ def switched_off() -> frozenset[str]:
 def plugin_and_group_names(entry: EntryPoint) -> set[str]:
     """Return the names by which a plugin can be switched off: its own name, and the name of its group.
 
-    Only built-in plugins have a group. ``hasteward_operator.policies`` is in the group ``operator``.
+    Only optional built-in plugins have one. ``hasteward_operator.policies`` is in the group ``operator``.
     """
-    if isinstance(entry, BuiltInEntryPoint) and entry.project != "commands":
+    if isinstance(entry, BuiltInEntryPoint) and entry.project in OPTIONAL_PROJECTS:
         return {entry.name, entry.project}
     return {entry.name.lower()}

@@ -14,7 +14,8 @@ from hasteward.hookspecs import (
     CommandSpec,
     ObserverSpec,
 )
-from hasteward.plugins.entry_points import BuiltInEntryPoint, EntryPoint
+from hasteward.plugins.bundled import BuiltInEntryPoint
+from hasteward.plugins.entry_points import EntryPoint
 from hasteward.plugins.manager import call_hook, implements_hook, new_manager
 
 if TYPE_CHECKING:
@@ -30,12 +31,13 @@ OBSERVER_SECONDS = 10.0
 
 @dataclass(frozen=True, slots=True)
 class Broken:
-    """A plugin that could not be loaded, and the reason."""
+    """A plugin that could not be loaded, and the reason. `is_project` stands for a whole bundled project."""
 
     name: str
     origin: str
     reason: str
     is_engine: bool = False
+    is_project: bool = False
 
 
 class Observer:
@@ -73,6 +75,8 @@ class Plugin:
         self.origin = entry.value
         self.is_engine = entry.group == ENGINE_GROUP
         self.is_built_in = isinstance(entry, BuiltInEntryPoint)
+        #: False for a plugin of which the build has kept only the declarations
+        self.is_installed = not isinstance(entry, BuiltInEntryPoint) or entry.is_installed
         self._manager = manager
         callers = manager.get_hookcallers(manager.get_plugin(entry.name)) or ()
         #: the names of the hooks that the plugin implements

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from hasteward.domain.errors import InvalidInput
@@ -14,16 +14,10 @@ from hasteward.hookspecs import (
     ENGINE_GROUP,
     CommandSpec,
 )
-from hasteward.plugins.bundled import DEFAULT_PLUGINS
+from hasteward.plugins.bundled import OPTIONAL_PROJECTS, BuiltInEntryPoint, Bundle, absent_groups, bundle
 from hasteward.plugins.conflicts import distinct_commands, initial_reservations, reserve_options
 from hasteward.plugins.engine import Engine, new_engine
-from hasteward.plugins.entry_points import (
-    DISABLE_VARIABLE,
-    BuiltInEntryPoint,
-    EntryPoint,
-    plugin_and_group_names,
-    switched_off,
-)
+from hasteward.plugins.entry_points import DISABLE_VARIABLE, EntryPoint, plugin_and_group_names, switched_off
 from hasteward.plugins.manager import register
 from hasteward.plugins.plugin import Broken, Observer, Plugin
 
@@ -64,7 +58,10 @@ class Plugins:
         """Return why the plugin `name` could not be loaded, or None if it has not failed."""
         if any(plugin.name == name for plugin in self.loaded):
             return None  # Any failure belongs to another plugin with the same name.
-        return next((broken for broken in self.broken if broken.name == name), None)
+        failures = [broken for broken in self.broken if broken.name == name]
+        # Nobody knows which plugins a damaged project has, so any of them may be the one that is needed.
+        failures += [broken for broken in self.broken if broken.is_project]
+        return next(iter(failures), None)
 
     def require(self, name: str, what: str) -> None:
         """Raise InvalidInput if the plugin is switched off or could not be loaded.
@@ -122,7 +119,7 @@ class Plugins:
 
     def require_known(self) -> None:
         """Raise InvalidInput if a name in ``HASTEWARD_DISABLE_PLUGINS`` matches no plugin and no group."""
-        unknown = switched_off()
+        unknown = switched_off() - frozenset(OPTIONAL_PROJECTS)
         for entry in self.off:
             unknown -= plugin_and_group_names(entry)
         if unknown:
@@ -137,8 +134,8 @@ class Plugins:
 
         An error can then name the plugin to switch on. Other switched-off plugins are never imported.
         """
-        modules = tuple(entry.value for entry in self.off if isinstance(entry, BuiltInEntryPoint))
-        return _load_built_in(modules, frozenset())
+        entry_points = tuple(entry for entry in self.off if isinstance(entry, BuiltInEntryPoint))
+        return _load_built_in(Bundle(entry_points), frozenset())
 
     def command(self, name: str) -> CommandSpec | None:
         """Return the command called `name`, or None."""
@@ -182,21 +179,18 @@ def built_in() -> Plugins:
 
     They need no search for entry points, which takes longer than a quick command.
     """
-    return _load_built_in(DEFAULT_PLUGINS, switched_off() | absent_groups())
+    return _load_built_in(bundle(), switched_off() | absent_groups())
 
 
 @functools.cache
-def absent_groups() -> frozenset[str]:
-    """Return the optional groups that were left out of the build."""
-    entries = {entry.project: entry for entry in map(BuiltInEntryPoint, DEFAULT_PLUGINS)}
-    return frozenset(project for project, entry in entries.items() if not entry.is_installed)
-
-
-@functools.cache
-def _load_built_in(modules: tuple[str, ...], disabled: frozenset[str]) -> Plugins:
-    """Load the built-in plugins in `modules`, except the `disabled` plugins and groups."""
+def _load_built_in(plugins: Bundle, disabled: frozenset[str]) -> Plugins:
+    """Load built-in plugins, except the `disabled` plugins and groups."""
+    damaged = tuple(
+        Broken(project, f"hasteward_{project}", reason, is_project=True)
+        for project, reason in plugins.damaged
+    )
     return _load(
-        [BuiltInEntryPoint(module) for module in modules], reserved=(), after=NO_PLUGINS, disabled=disabled
+        plugins.entry_points, reserved=(), after=replace(NO_PLUGINS, broken=damaged), disabled=disabled
     )
 
 

@@ -73,7 +73,8 @@ import sys
 from hasteward.cli.main import main
 code = main(sys.argv[1:])
 heavy = {"pydantic", "rich", "kubernetes", "websocket", "yaml", "hasteward.pipelines", "hasteward.app.run"}
-others = set(sys.modules) - set(getattr(sys.modules.get("hasteward.plugins.bundled"), "DEFAULT_PLUGINS", ()))
+bundled = sys.modules.get("hasteward.plugins.bundled")
+others = set(sys.modules) - {entry.value for entry in (bundled.bundle().entry_points if bundled else ())}
 projects = tuple(f"hasteward_{name}." for name in ("commands", "operator", "hosts", "s3", "notices"))
 inside = [name.removeprefix("hasteward_commands.") for name in others if name.startswith(projects)]
 verbs = {name.partition(".")[0].removeprefix("hasteward_") for name in inside if "." in name}
