@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from hasteward.testing import EngineConformance
-from hasteward.testing.conformance import (
+from hasteward_testing.conformance import (
     ElsewhereConformance,
     ExtractConformance,
     NativeConformance,

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from hasteward.testing.conformance import TriageConformance
+from hasteward_testing.conformance import TriageConformance
 
 ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "docs" / "developers" / "engines.md"

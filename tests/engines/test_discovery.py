@@ -18,13 +18,13 @@ from hasteward import (
     Resource,
 )
 from hasteward.testing import HEALTHY, FakeKubernetes, Result, World
-from hasteward.testing.conformance import DiscoverConformance
 from hasteward_cnpg.plugin import plugin as cnpg
 from hasteward_cnpg.resources import CLUSTERS
 from hasteward_galera.plugin import plugin as galera
 from hasteward_galera.resources import MARIADBS
 from hasteward_standalone.collect.discovery.kubernetes import DATABASES
 from hasteward_standalone.plugin import plugin as standalone
+from hasteward_testing.conformance import DiscoverConformance
 from hasteward_vault.plugin import plugin as vault
 from hasteward_vault.resources import STATEFUL_SETS
 

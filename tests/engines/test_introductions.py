@@ -6,10 +6,10 @@ from types import MappingProxyType
 
 from command_lines import BY_NAME
 
-from hasteward.testing.conformance import InfoConformance
 from hasteward_cnpg.plugin import plugin as cnpg
 from hasteward_galera.plugin import plugin as galera
 from hasteward_standalone.plugin import plugin as standalone
+from hasteward_testing.conformance import InfoConformance
 from hasteward_vault.plugin import plugin as vault
 
 

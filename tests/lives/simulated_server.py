@@ -10,8 +10,8 @@ from enum import Enum, auto
 
 from hasteward import BranchPosition, Identity, Known, Selection
 from hasteward.domain.snapshots.log_pieces import LogPosition
-from hasteward.testing.clock import VirtualClock
 from hasteward_sql.mysql.facts.branch import mariadb_branch, mysql_branch
+from hasteward_testing.clock import VirtualClock
 
 from .moves import Variant
 from .sites import DATABASES, WIKI, Commit

@@ -38,7 +38,6 @@ from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, Run
 from hasteward.scheduling.attention import attention_reasons
 from hasteward.testing import FakeRepository, ToyWorld
-from hasteward.testing.clock import VirtualClock
 from hasteward_commands.copy.log_rules import missing_logs
 from hasteward_commands.copy.rules import missing_backups
 from hasteward_commands.fleet.rules import assess_backups
@@ -46,6 +45,7 @@ from hasteward_commands.fleet.saved_logs import assess_logs
 from hasteward_commands.prune.leftovers import leftovers
 from hasteward_commands.prune.log_rules import decide_logs
 from hasteward_commands.prune.rules import decide, keep_bases, snapshots_of
+from hasteward_testing.clock import VirtualClock
 
 from .moves import Variant
 from .simulated_engine import DUMP_FILE, Contents, Dump, SimulatedEngine

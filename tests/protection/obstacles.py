@@ -17,9 +17,9 @@ from hasteward.domain.errors import ExitCode
 from hasteward.ports.kubernetes import ApiForbidden
 from hasteward.scheduling.census import encode_census
 from hasteward.testing import ToyEngine
-from hasteward.testing.entry import FakeEntryPoint
-from hasteward.testing.toy.engine import BOXES
-from hasteward.testing.toy.world import CLUSTER
+from hasteward_testing.entry import FakeEntryPoint
+from hasteward_testing.toy.engine import BOXES
+from hasteward_testing.toy.world import CLUSTER
 
 from .host import Host
 

@@ -19,7 +19,7 @@ from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.plugins import installed_entry_points
 from hasteward.plugins import load as load_plugins
 from hasteward.ports.context import EngineContext, Run
-from hasteward.testing.reporter import Approval, RecordingReporter
+from hasteward_testing.reporter import Approval, RecordingReporter
 
 
 def main() -> None:

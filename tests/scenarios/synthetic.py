@@ -24,7 +24,7 @@ from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, EngineContext, Run
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.proof import Algorithm
-from hasteward.testing.reporter import Approval
+from hasteward_testing.reporter import Approval
 
 
 class Quiet:

@@ -17,7 +17,7 @@ from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.wrapper import READ_MARK, download_argv
-from hasteward.testing.reporter import Approval, RecordingReporter
+from hasteward_testing.reporter import Approval, RecordingReporter
 
 pytestmark = pytest.mark.servers
 POD = "pg-3"

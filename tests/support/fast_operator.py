@@ -29,12 +29,6 @@ from hasteward.ports.kubernetes import EVENTS, PODS, Json, Resource
 from hasteward.ports.request import Confirmation
 from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.tasks import TaskKind
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.entry import FakeEntryPoint
-from hasteward.testing.reporter import RecordingReporter
-from hasteward.testing.toy import ToyWorld
-from hasteward.testing.toy.engine import BOXES
-from hasteward.testing.toy.world import CLUSTER
 from hasteward_commands.status.request import StatusRequest
 from hasteward_commands.status.results import StatusData
 from hasteward_operator.clusters import Clusters
@@ -53,6 +47,12 @@ from hasteward_operator.schedules.repository_status import Repositories
 from hasteward_operator.task_commands import TaskCommands
 from hasteward_operator.watch.cache import ObjectKey
 from hasteward_operator.watch.changes import Changes
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.entry import FakeEntryPoint
+from hasteward_testing.reporter import RecordingReporter
+from hasteward_testing.toy import ToyWorld
+from hasteward_testing.toy.engine import BOXES
+from hasteward_testing.toy.world import CLUSTER
 
 ALERTS = Path(__file__).parents[2] / "deploy" / "monitoring" / "alerts.yaml"
 START = datetime(2026, 3, 1, 12, tzinfo=UTC)

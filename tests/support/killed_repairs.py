@@ -11,10 +11,10 @@ from hasteward import ClusterRef, EngineContext, FoundCluster, Known, Reading, R
 from hasteward.kit.kubernetes.lease import lease_name
 from hasteward.ports.kubernetes import LEASES
 from hasteward.testing import ToyEngine, ToyWorld
-from hasteward.testing.entry import FakeEntryPoint
-from hasteward.testing.faults import Killed
-from hasteward.testing.toy.engine import BOXES
-from hasteward.testing.toy.world import CLUSTER
+from hasteward_testing.entry import FakeEntryPoint
+from hasteward_testing.faults import Killed
+from hasteward_testing.toy.engine import BOXES
+from hasteward_testing.toy.world import CLUSTER
 
 
 class PausingToy(ToyEngine):

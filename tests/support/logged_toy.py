@@ -19,8 +19,8 @@ from hasteward.pipelines.restore.run import RestoreParameters
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
 from hasteward.testing import FakeRepository, ToyWorld
-from hasteward.testing.toy.logging_engine import LoggingToyEngine
-from hasteward.testing.toy.servers import END
+from hasteward_testing.toy.logging_engine import LoggingToyEngine
+from hasteward_testing.toy.servers import END
 
 #: about three events
 PIECE_BYTES = 80

@@ -20,9 +20,9 @@ from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.backup.gaps import record_acceptance
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.testing import ToyWorld
-from hasteward.testing.toy.engine import ToyEngine
 from hasteward_commands.prune.leftovers import leftovers, spent_pins
 from hasteward_commands.prune.rules import decide
+from hasteward_testing.toy.engine import ToyEngine
 
 ROW_BYTES = 50
 LIVE = Gap("toy.live", "a file was read while it was written", "app.db")

@@ -6,7 +6,7 @@ from typing import Any
 
 from hasteward import hookimpl, plugins
 from hasteward.domain.repair import Act, RepairPlan
-from hasteward.testing.entry import FakeEntryPoint
+from hasteward_testing.entry import FakeEntryPoint
 
 
 class Planner:

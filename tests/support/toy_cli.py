@@ -20,10 +20,10 @@ from hasteward.domain.events import Progress, Warned
 from hasteward.domain.reading import Known
 from hasteward.hookspecs import ENGINE_GROUP, PLUGIN_GROUP
 from hasteward.testing import FakeKubernetes, FakeRepository, ToyEngine, ToyWorld, VirtualClock
-from hasteward.testing.toy.engine import HEAD
-from hasteward.testing.toy.log_files import ToyLogs
-from hasteward.testing.toy.servers import END
 from hasteward_lab.conformance.printed_commands import check_printed_commands
+from hasteward_testing.toy.engine import HEAD
+from hasteward_testing.toy.log_files import ToyLogs
+from hasteward_testing.toy.servers import END
 
 DUMP = HEAD + b"row\n" * 3000 + END
 

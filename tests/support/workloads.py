@@ -7,8 +7,8 @@ from collections.abc import Callable
 from datetime import timedelta
 
 from hasteward import PODS, Json
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.kubernetes import FakeKubernetes
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.kubernetes import FakeKubernetes
 
 NOW = VirtualClock().now()
 

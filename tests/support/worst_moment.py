@@ -29,10 +29,10 @@ from hasteward.app.front import World
 from hasteward.cli.main import main
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES
-from hasteward.testing.faults import Killed
 from hasteward_lab.conformance.commandline import Hasteward
 from hasteward_lab.conformance.printed_commands import check_printed_commands
 from hasteward_lab.walker import DeadEnd, Patient, Walk
+from hasteward_testing.faults import Killed
 
 _RECORDS = TypeAdapter(tuple[Record, ...])
 #: the exit statuses of a repair that has not failed: the cluster is healthy, or not yet healthy

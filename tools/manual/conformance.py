@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator
 
 from pieces import prose, table
 
-from hasteward.testing import conformance as fakes
 from hasteward_lab import conformance as lab
+from hasteward_testing import conformance as fakes
 
 TIERS = {
     "On fakes: `hasteward.testing`": (

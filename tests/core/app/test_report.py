@@ -12,7 +12,7 @@ import pytest
 
 from hasteward.cli.render.schema import events_schema, report_schema
 from hasteward.domain.errors import RunFailed
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.repository import FakeRepository
 
 Env = pytest.MonkeyPatch
 

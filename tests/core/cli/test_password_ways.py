@@ -18,8 +18,8 @@ from hasteward.config.password import WAYS, password_source
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
 from hasteward.plugins import built_in
 from hasteward.ports.kubernetes import SECRETS, ApiForbidden
-from hasteward.testing.kubernetes import FakeKubernetes
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.kubernetes import FakeKubernetes
+from hasteward_testing.repository import FakeRepository
 
 HUSH = "hush-hush"
 ENV = {

@@ -36,7 +36,7 @@ from hasteward.hookspecs import PLUGIN_GROUP
 from hasteward.plugins import load, registry
 from hasteward.plugins.bundled import Bundle, bundle
 from hasteward.ports.request import PasswordText
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.repository import FakeRepository
 
 WEIGHTS = Path(__file__).parents[2] / "downstream" / "hasteward-weights" / "src"
 

@@ -23,7 +23,7 @@ from hasteward.cli.render.progress import LineMeter, format_progress
 from hasteward.cli.render.schema import schema, with_schema
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.events import Progress
-from hasteward.testing.clock import VirtualClock
+from hasteward_testing.clock import VirtualClock
 
 pytestmark = pytest.mark.no_cover
 

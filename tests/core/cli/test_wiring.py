@@ -17,7 +17,7 @@ from hasteward.cli.session import Session
 from hasteward.cli.shared import BASIC, REPOSITORY
 from hasteward.domain.errors import InvalidInput, Refused, WrongPassword
 from hasteward.ports.kubernetes import ApiForbidden, ApiUnavailable
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.repository import FakeRepository
 
 NAMES = [one.name for one in (*BASIC, *REPOSITORY)]
 

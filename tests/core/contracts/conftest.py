@@ -16,8 +16,8 @@ from hasteward.adapters.system import SystemClock
 from hasteward.ports.context import Clock
 from hasteward.ports.kubernetes import PODS, Kubernetes, PodRef
 from hasteward.testing import FakeKubernetes, Loss, Result, StreamFault, VirtualClock
-from hasteward.testing.faults import Failure
 from hasteward_lab.lab import Lab
+from hasteward_testing.faults import Failure
 
 NAMESPACE = "db"
 POD = PodRef(NAMESPACE, "pg-1", "postgres")

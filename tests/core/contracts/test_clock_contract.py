@@ -6,7 +6,7 @@ import pytest
 
 from hasteward.adapters.system import SystemClock
 from hasteward.ports.context import Clock
-from hasteward.testing.clock import VirtualClock
+from hasteward_testing.clock import VirtualClock
 
 
 @pytest.fixture(params=[SystemClock, VirtualClock])

@@ -19,7 +19,7 @@ from hasteward.ports.kubernetes import (
     ApiUnavailable,
     Json,
 )
-from hasteward.testing.faults import Failure, away, conflict, forbidden, unauthorized
+from hasteward_testing.faults import Failure, away, conflict, forbidden, unauthorized
 
 
 @pytest.fixture

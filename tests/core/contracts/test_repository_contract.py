@@ -16,7 +16,7 @@ from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import InvalidInput, RepositoryMissing, RunFailed
 from hasteward.domain.snapshots.listing import PROOF, SnapshotTags
 from hasteward.ports.repository import Repository
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.repository import FakeRepository
 
 TOOLS = Path(__file__).parents[3] / ".tools" / "bin"
 WHEN = datetime(2026, 3, 29, 1, 30, tzinfo=UTC)

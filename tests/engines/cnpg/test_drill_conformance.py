@@ -12,9 +12,9 @@ from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, PodRef
 from hasteward.testing import HEALTHY, FakeKubernetes, Result, ScratchPods, World
-from hasteward.testing.conformance import DrillConformance
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS
+from hasteward_testing.conformance import DrillConformance
 
 from tests.engines.cnpg.support import cnpg_kit as kit
 from tests.engines.cnpg.support.cnpg_kit import Server

@@ -9,15 +9,15 @@ from hasteward import testing
 from hasteward.domain.errors import Refused
 from hasteward.plugins import Engine
 from hasteward.testing import HEALTHY
-from hasteward.testing.conformance import (
+from hasteward_galera.plugin import plugin
+from hasteward_testing.conformance import (
     DumpConformance,
     RestoreConformance,
     SequenceConformance,
     TriageConformance,
 )
-from hasteward.testing.conformance.base import kills
-from hasteward.testing.faults import Killed, KillNth
-from hasteward_galera.plugin import plugin
+from hasteward_testing.conformance.base import kills
+from hasteward_testing.faults import Killed, KillNth
 
 from tests.engines.galera.support.galera_kit import CLUSTER, World, gvwstate, node
 from tests.engines.galera.support.galera_sql import Database, Schema, tables_alone

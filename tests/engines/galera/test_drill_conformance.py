@@ -10,8 +10,8 @@ import sweeps
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import PodRef
 from hasteward.testing import HEALTHY, Program, Result, World
-from hasteward.testing.conformance import DrillConformance
 from hasteward_galera.plugin import plugin
+from hasteward_testing.conformance import DrillConformance
 
 from tests.engines.galera import test_conformance as galera
 from tests.engines.galera.support.galera_sql import Database

@@ -13,9 +13,9 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.repair import RepairRequest
 from hasteward.pipelines.repair.run import repair
 from hasteward.ports.context import Depth
-from hasteward.testing.repository import FakeRepository
 from hasteward_galera.facts.shell import status_argv
 from hasteward_galera.plugin import plugin
+from hasteward_testing.repository import FakeRepository
 
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE, Stage, World, granted
 

@@ -20,7 +20,8 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import FakeHost, ScratchPods
-from hasteward.testing.conformance import (
+from hasteward_standalone.plugin import plugin
+from hasteward_testing.conformance import (
     HEALTHY,
     ChecksConformance,
     DrillConformance,
@@ -28,9 +29,8 @@ from hasteward.testing.conformance import (
     SequenceConformance,
     ViaConformance,
 )
-from hasteward.testing.kubernetes import FakeKubernetes, Result
-from hasteward.testing.world import World
-from hasteward_standalone.plugin import plugin
+from hasteward_testing.kubernetes import FakeKubernetes, Result
+from hasteward_testing.world import World
 
 from tests.engines.standalone.support import standalone_kit
 

@@ -16,9 +16,6 @@ from hasteward.app.world import World
 from hasteward.domain.errors import InvalidInput
 from hasteward.ports.context import Run
 from hasteward.ports.request import Access, Confirmation
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.kubernetes import FakeKubernetes, Result
-from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward_sql.address import Address, Tls
 from hasteward_standalone.collect.discovery.kubernetes import DATABASES, discover
 from hasteward_standalone.collect.location import find_place
@@ -27,6 +24,9 @@ from hasteward_standalone.drill import drill
 from hasteward_standalone.evidence import SecretRef, StandaloneDatabaseSpec, parse_spec
 from hasteward_standalone.facts import parse_settings
 from hasteward_standalone.resources import OPTIONS
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.kubernetes import FakeKubernetes, Result
+from hasteward_testing.reporter import Approval, RecordingReporter
 
 CRD = Path(__file__).parents[3] / "deploy" / "crds" / "standalonedatabase.yaml"
 

@@ -10,8 +10,8 @@ import sweeps
 from hasteward import testing
 from hasteward.domain.repair import RepairRequest
 from hasteward.testing import HEALTHY, EngineConformance
-from hasteward.testing.conformance.heal import HealConformance
-from hasteward.testing.conformance.sequence import SequenceConformance
+from hasteward_testing.conformance.heal import HealConformance
+from hasteward_testing.conformance.sequence import SequenceConformance
 from hasteward_vault.plugin import plugin
 
 from tests.engines.vault.support.vault_kit import CLUSTER, World, archive

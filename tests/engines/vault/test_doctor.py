@@ -9,7 +9,7 @@ import pytest
 
 from hasteward import SECRETS, CheckStatus, DependencyError, PodRef, testing
 from hasteward.testing import HEALTHY
-from hasteward.testing.conformance import ChecksConformance, DiscoverConformance
+from hasteward_testing.conformance import ChecksConformance, DiscoverConformance
 from hasteward_vault.plugin import plugin
 
 from tests.engines.vault.support.vault_kit import CLUSTER, Stage, World

@@ -12,7 +12,7 @@ from hasteward import testing
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import PodRef
 from hasteward.testing import HEALTHY, Program, Result
-from hasteward.testing.conformance import DrillConformance
+from hasteward_testing.conformance import DrillConformance
 from hasteward_vault.facts.archive import Archive, ArchiveError
 from hasteward_vault.facts.entries import encoded
 from hasteward_vault.plugin import plugin

@@ -10,7 +10,7 @@ import pytest
 
 from hasteward import PODS, ClusterRef, HastewardError, Known, PodRef, RunFailed
 from hasteward.testing import HEALTHY, EngineConformance, FakeHost, FakeKubernetes, Result, World
-from hasteward.testing.conformance import ChecksConformance, DiscoverConformance, NativeConformance
+from hasteward_testing.conformance import ChecksConformance, DiscoverConformance, NativeConformance
 from hasteward_victoriametrics.collect.clusters import STATEFUL_SETS, place_of
 from hasteward_victoriametrics.plugin import plugin
 

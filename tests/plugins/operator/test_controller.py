@@ -26,12 +26,6 @@ from hasteward.ports.kubernetes import CONFIG_MAPS, EVENTS, LEASES
 from hasteward.ports.request import Confirmation
 from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.entry import FakeEntryPoint, load_engine
-from hasteward.testing.reporter import RecordingReporter
-from hasteward.testing.toy import ToyWorld
-from hasteward.testing.toy.engine import BOXES, ToyEngine
-from hasteward.testing.toy.world import CLUSTER
 from hasteward_operator.clusters import Clusters
 from hasteward_operator.controller import Controller
 from hasteward_operator.health.triage_pool import TriagePool
@@ -46,6 +40,12 @@ from hasteward_operator.schedules.repository_status import Repositories
 from hasteward_operator.task_commands import TaskCommands
 from hasteward_operator.watch.cache import ObjectKey
 from hasteward_operator.watch.changes import Changes
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.entry import FakeEntryPoint, load_engine
+from hasteward_testing.reporter import RecordingReporter
+from hasteward_testing.toy import ToyWorld
+from hasteward_testing.toy.engine import BOXES, ToyEngine
+from hasteward_testing.toy.world import CLUSTER
 
 START = datetime(2026, 3, 1, 12, tzinfo=UTC)
 SPEC = {"backupSchedule": "0 * * * *", "repositories": ["near"], "pruneSchedule": ""}

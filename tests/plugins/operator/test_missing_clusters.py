@@ -12,9 +12,9 @@ from receivers import Mailbox
 
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound, ApiUnavailable
-from hasteward.testing.toy.engine import BOXES
-from hasteward.testing.toy.world import CLUSTER
 from hasteward_operator.policies.kinds import POLICIES
+from hasteward_testing.toy.engine import BOXES
+from hasteward_testing.toy.world import CLUSTER
 
 FLAGS = "-e toy -c box -n db --backups-path kubernetes:near"
 BACKUP = (

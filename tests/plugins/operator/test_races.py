@@ -24,12 +24,6 @@ from hasteward.plugins import load
 from hasteward.ports.kubernetes import ApiUnavailable, Resource
 from hasteward.ports.request import Confirmation
 from hasteward.scheduling.metrics import Metrics
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.entry import FakeEntryPoint
-from hasteward.testing.reporter import RecordingReporter
-from hasteward.testing.toy import ToyWorld
-from hasteward.testing.toy.engine import BOXES
-from hasteward.testing.toy.world import CLUSTER
 from hasteward_operator.clusters import Clusters
 from hasteward_operator.controller import Controller
 from hasteward_operator.health.triage_pool import TriagePool
@@ -44,6 +38,12 @@ from hasteward_operator.runners.jobs import JOBS, JobRunner
 from hasteward_operator.schedules.repository_status import Repositories
 from hasteward_operator.task_commands import TaskCommands
 from hasteward_operator.watch.changes import Changes
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.entry import FakeEntryPoint
+from hasteward_testing.reporter import RecordingReporter
+from hasteward_testing.toy import ToyWorld
+from hasteward_testing.toy.engine import BOXES
+from hasteward_testing.toy.world import CLUSTER
 
 pytestmark = pytest.mark.no_cover
 

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from hasteward import Json, Resource, StepDone, Warned
-from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward_operator.objects.phases import running_message
 from hasteward_operator.policies.kinds import RESTORES, status_of
 from hasteward_operator.restore_waits import WaitReporter
+from hasteward_testing.kubernetes import FakeKubernetes
 
 RUNS = "the restore runs as job-1"
 

@@ -17,11 +17,11 @@ from hasteward.domain.reading import Known
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiForbidden, ApiUnavailable
 from hasteward.scheduling.tasks import TaskKind
-from hasteward.testing.toy.engine import BOXES
-from hasteward.testing.toy.world import CLUSTER
 from hasteward_operator.policies.kinds import POLICIES, REPOSITORIES
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_operator.runners.jobs import JOBS
+from hasteward_testing.toy.engine import BOXES
+from hasteward_testing.toy.world import CLUSTER
 
 OFTEN = "*/30 * * * *"
 #: for each kind, a policy that promises it and as little else as possible

@@ -23,13 +23,13 @@ from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import ClusterRequest
 from hasteward.scheduling.schedule import Schedule
 from hasteward.scheduling.tasks import Task, TaskKind
-from hasteward.testing.entry import FakeEntryPoint
-from hasteward.testing.kubernetes import FakeKubernetes
-from hasteward.testing.toy.engine import ToyEngine
 from hasteward_operator.objects.models import DatabaseRestoreSpec
 from hasteward_operator.policies.kinds import REPOSITORIES
 from hasteward_operator.policies.rules import ClusterPolicy
 from hasteward_operator.task_commands import TaskCommands
+from hasteward_testing.entry import FakeEntryPoint
+from hasteward_testing.kubernetes import FakeKubernetes
+from hasteward_testing.toy.engine import ToyEngine
 
 NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
 BOX = ClusterRef("toy", "db", "box")

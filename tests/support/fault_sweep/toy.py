@@ -22,7 +22,7 @@ from hasteward.ports.context import (
 from hasteward.ports.kubernetes import PodRef
 from hasteward.ports.repository import Saved, SaveStream
 from hasteward.testing import FakeRepository, Result, ToyEngine, ToyServers, VirtualClock
-from hasteward.testing.toy.engine import BOXES
+from hasteward_testing.toy.engine import BOXES
 
 BODY = b"".join(b"row %06d\n" % number for number in range(600)) + b"-- the end\n"
 OLD = b"damaged\n-- the end\n"

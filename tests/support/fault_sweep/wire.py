@@ -11,8 +11,8 @@ from typing import Any, cast
 
 from hasteward.adapters.kubernetes.exec import PodExec
 from hasteward.ports.kubernetes import Channel, ExecStream, ExitStatus, Output, PodRef, StreamBroken
-from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward_lab.damage import NORMAL_CLOSE, SUCCESS, Frame, damaged
+from hasteward_testing.kubernetes import FakeKubernetes
 
 _CHANNEL_NUMBERS = {"stdout": 1, "stderr": 2, "status": 3}
 _CHANNEL_NAMES: dict[Channel, Any] = {Channel.STDOUT: "stdout", Channel.STDERR: "stderr"}

@@ -21,7 +21,7 @@ from hasteward.kit.processes.streaming import upload
 from hasteward.ports.context import EngineContext, Tuning
 from hasteward.ports.host import HostRef
 from hasteward.streams.proof import Algorithm
-from hasteward.testing.toy.world import ToyWorld
+from hasteward_testing.toy.world import ToyWorld
 
 pytestmark = [pytest.mark.full_setup, needs_ssh, needs_login_shells]
 WORDS = [

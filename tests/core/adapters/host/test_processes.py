@@ -28,8 +28,8 @@ from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import Channel, Output, StreamStalled
 from hasteward.streams.proof import Algorithm
 from hasteward.streams.wrapper import STREAM_MARK
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.reporter import RecordingReporter
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.reporter import RecordingReporter
 
 HERE = HostRef()
 SHA = Algorithm.SHA256

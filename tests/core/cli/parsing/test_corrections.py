@@ -15,7 +15,7 @@ from hasteward.cli.render.event_printer import EventPrinter
 from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.render.units import width, wrapped
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
-from hasteward.testing.clock import VirtualClock
+from hasteward_testing.clock import VirtualClock
 
 HELP = "Usage: hasteward triage"
 

@@ -30,9 +30,9 @@ from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import PODS, ApiForbidden, Json, PodRef, Resource
 from hasteward.streams.wrapper import READ_MARK, download_argv
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.kubernetes import FakeKubernetes, Result
-from hasteward.testing.reporter import Approval, RecordingReporter
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.kubernetes import FakeKubernetes, Result
+from hasteward_testing.reporter import Approval, RecordingReporter
 
 HELPER = Helper(
     name="hasteward-box-2-abc",

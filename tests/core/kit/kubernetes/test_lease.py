@@ -20,9 +20,9 @@ from hasteward.kit.kubernetes import lease as lease_module
 from hasteward.kit.kubernetes.lease import hold_lease, holder_of, lease_name
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import LEASES, ApiUnavailable, Json, Resource
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.kubernetes import FakeKubernetes, Result
-from hasteward.testing.reporter import Approval, RecordingReporter
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.kubernetes import FakeKubernetes, Result
+from hasteward_testing.reporter import Approval, RecordingReporter
 
 CLUSTER = ClusterRef("toy", "db", "pg")
 

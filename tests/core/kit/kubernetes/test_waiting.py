@@ -12,9 +12,9 @@ from hasteward.cli.render.heartbeat import Heartbeat
 from hasteward.cli.render.progress import LineMeter
 from hasteward.kit.kubernetes.quota import QUOTAS
 from hasteward.ports.context import Run
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.kubernetes import FakeKubernetes
-from hasteward.testing.reporter import Approval, RecordingReporter
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.kubernetes import FakeKubernetes
+from hasteward_testing.reporter import Approval, RecordingReporter
 
 from tests.support.workloads import waiting
 

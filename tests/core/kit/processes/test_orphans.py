@@ -22,9 +22,9 @@ from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.host import Host, HostRef, NoHost
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.proof import Algorithm
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.kubernetes import FakeKubernetes, Result
-from hasteward.testing.reporter import Approval, RecordingReporter
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.kubernetes import FakeKubernetes, Result
+from hasteward_testing.reporter import Approval, RecordingReporter
 
 HERE = HostRef()
 ELSEWHERE = ("unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-child")

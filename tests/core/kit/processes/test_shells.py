@@ -25,7 +25,7 @@ from hasteward.kit.processes.streaming import stream_mark, upload
 from hasteward.ports.context import EngineContext, Tuning
 from hasteward.ports.host import HostRef
 from hasteward.streams.proof import Algorithm
-from hasteward.testing.toy.world import ToyWorld
+from hasteward_testing.toy.world import ToyWorld
 
 SHELLS = [shell for shell in ("dash", "bash", "busybox") if shutil.which(shell)]
 #: prints the process group, which has the number of the process that we have started

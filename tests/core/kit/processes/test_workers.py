@@ -9,7 +9,7 @@ from itertools import count
 import pytest
 
 from hasteward import EngineContext, Progress, RunFailed, Unproven, Workers
-from hasteward.testing.toy import ToyWorld
+from hasteward_testing.toy import ToyWorld
 
 BLOCK = bytes(1024 * 1024)
 

@@ -21,8 +21,8 @@ from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.ports.context import DumpProof
 from hasteward.streams.proof import TRAILER_LENGTH
 from hasteward.testing import ToyWorld
-from hasteward.testing.kubernetes import Loss, StreamFault
-from hasteward.testing.toy.engine import ToyEngine
+from hasteward_testing.kubernetes import Loss, StreamFault
+from hasteward_testing.toy.engine import ToyEngine
 
 ANY = SnapshotFilter()
 

@@ -15,7 +15,7 @@ from hasteward.domain.snapshots.identity import has_changed
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.pipelines.snapshots.ownership import identify_while_opening
 from hasteward.testing import FakeRepository, ToyWorld
-from hasteward.testing.toy.engine import ToyEngine
+from hasteward_testing.toy.engine import ToyEngine
 
 
 @dataclass

@@ -35,9 +35,9 @@ from hasteward.ports.context import (
 from hasteward.ports.kubernetes import PODS
 from hasteward.streams.proof import Algorithm
 from hasteward.testing import ToyEngine, ToyWorld, load_engine
-from hasteward.testing.conformance.base import Attempt, everything
-from hasteward.testing.faults import Killed
-from hasteward.testing.reporter import Approval
+from hasteward_testing.conformance.base import Attempt, everything
+from hasteward_testing.faults import Killed
+from hasteward_testing.reporter import Approval
 
 ENGINE = load_engine(ToyEngine())
 CLUSTER = ToyWorld().cluster

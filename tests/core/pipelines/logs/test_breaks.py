@@ -20,10 +20,10 @@ from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.pipelines.logs.run import BrokenChain
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.testing import Killed, KillNth, load_engine
-from hasteward.testing.faults import no_fault
-from hasteward.testing.toy.log_source import ToyLogSource
-from hasteward.testing.toy.logging_engine import LoggingToyEngine
-from hasteward.testing.toy.servers import END
+from hasteward_testing.faults import no_fault
+from hasteward_testing.toy.log_source import ToyLogSource
+from hasteward_testing.toy.logging_engine import LoggingToyEngine
+from hasteward_testing.toy.servers import END
 
 
 def reset(site: LoggedToy) -> None:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from logged_toy import LoggedToy, started
 
 from hasteward.testing import Killed, KillNth
-from hasteward.testing.faults import no_fault
+from hasteward_testing.faults import no_fault
 
 
 def break_for_a_while(site: LoggedToy) -> None:

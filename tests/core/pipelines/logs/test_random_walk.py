@@ -16,8 +16,8 @@ from hasteward.domain.snapshots.listing import entries
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN, LogChain
 from hasteward.pipelines.logs.run import LogsResult
 from hasteward.testing import Killed, KillNth
-from hasteward.testing.faults import no_fault
-from hasteward.testing.toy.servers import END
+from hasteward_testing.faults import no_fault
+from hasteward_testing.toy.servers import END
 
 STEPS = 50
 

@@ -30,8 +30,8 @@ from hasteward.ports.context import RestoreOptions, RestoreOutcome
 from hasteward.ports.recovery import PlannedRecovery, RecoveryOptions, RecoveryTarget
 from hasteward.ports.repository import LockPurpose
 from hasteward.testing import FailNth, FakeRepository, ToyEngine, load_engine
-from hasteward.testing.toy.logging_engine import LoggingToyEngine
-from hasteward.testing.toy.servers import END
+from hasteward_testing.toy.logging_engine import LoggingToyEngine
+from hasteward_testing.toy.servers import END
 
 
 def test_the_plan_and_the_result_say_where_the_saved_logs_end() -> None:

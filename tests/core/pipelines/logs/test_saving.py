@@ -15,7 +15,7 @@ from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.logs.exclusions import unallowed
 from hasteward.testing import FailNth, Killed, KillNth
-from hasteward.testing.faults import no_fault
+from hasteward_testing.faults import no_fault
 
 WITHOUT_ROWS = Selection(exclude_table_data=("secret",))
 

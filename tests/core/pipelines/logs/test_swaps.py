@@ -12,8 +12,8 @@ from hasteward import Gap, LoggedSwap, LogPosition, LogRange, hookimpl
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE, gaps_tag, new_gap
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.testing import load_engine
-from hasteward.testing.toy.log_source import ToyLogSource
-from hasteward.testing.toy.logging_engine import LoggingToyEngine
+from hasteward_testing.toy.log_source import ToyLogSource
+from hasteward_testing.toy.logging_engine import LoggingToyEngine
 
 
 @dataclass(frozen=True)

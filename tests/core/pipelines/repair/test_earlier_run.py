@@ -16,7 +16,7 @@ from hasteward.kit.repair.steps import walk
 from hasteward.pipelines.repair.run import RepairResult, repair
 from hasteward.ports.context import EngineContext, HealRequest
 from hasteward.testing import Killed, ToyEngine, ToyWorld
-from hasteward.testing.toy.heal import Fence, handlers
+from hasteward_testing.toy.heal import Fence, handlers
 
 
 def run(world: ToyWorld, **request: Any) -> RepairResult:

@@ -26,8 +26,8 @@ from hasteward.pipelines.repair.rollback import undo
 from hasteward.pipelines.repair.run import repair
 from hasteward.pipelines.repair.unpause import unpause
 from hasteward.testing import ToyEngine, ToyWorld
-from hasteward.testing.toy.heal import Fence, handlers
 from hasteward_commands.repair.wording import repair_sentences
+from hasteward_testing.toy.heal import Fence, handlers
 
 REPAIR = "hasteward repair -e toy -c box -n db"
 OVERWRITE = RepairRequest(instance=3, force=True)

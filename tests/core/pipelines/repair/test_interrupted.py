@@ -17,7 +17,7 @@ from hasteward.kit.repair.journal import create_journal
 from hasteward.pipelines.repair.run import repair
 from hasteward.ports.kubernetes import CONFIG_MAPS
 from hasteward.testing import ToyEngine, ToyWorld
-from hasteward.testing.toy.heal import fence
+from hasteward_testing.toy.heal import fence
 
 ENDS_IT = "hasteward repair -e toy -c box -n db"
 

@@ -19,7 +19,7 @@ from hasteward.pipelines.repair.rollback import undo
 from hasteward.pipelines.repair.run import RepairResult, repair
 from hasteward.ports.context import Depth, EngineContext
 from hasteward.testing import Killed, ToyEngine, ToyWorld
-from hasteward.testing.toy.heal import fence
+from hasteward_testing.toy.heal import fence
 
 FENCING = "replace configmaps fences"
 

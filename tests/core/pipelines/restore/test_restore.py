@@ -16,8 +16,8 @@ from hasteward.domain.snapshots.verdict import verdict_subject
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.pipelines.snapshots.catalog import list_backups
-from hasteward.testing.kubernetes import Loss, StreamFault
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.kubernetes import Loss, StreamFault
+from hasteward_testing.repository import FakeRepository
 
 OLD = b"damaged\n-- the end\n"
 

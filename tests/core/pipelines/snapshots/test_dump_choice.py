@@ -16,7 +16,7 @@ from hasteward.pipelines.export.run import export
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.pipelines.snapshots.dump_choice import choose_dump
 from hasteward.testing import ToyWorld
-from hasteward.testing.toy.engine import ToyEngine
+from hasteward_testing.toy.engine import ToyEngine
 
 DAY = 86400
 

@@ -15,9 +15,9 @@ from hasteward.kit.processes.shells import ResidentShells
 from hasteward.pipelines.discard.run import discard
 from hasteward.pipelines.undo.run import undo
 from hasteward.testing import ToyEngine, ToyWorld, load_engine
-from hasteward.testing.reporter import Approval
-from hasteward.testing.toy.heal import tell
-from hasteward.testing.toy.kept_data import read_restores
+from hasteward_testing.reporter import Approval
+from hasteward_testing.toy.heal import tell
+from hasteward_testing.toy.kept_data import read_restores
 
 ENGINE = load_engine(ToyEngine())
 

@@ -22,7 +22,7 @@ from hasteward.ports.context import EngineContext, PutBack
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiForbidden
 from hasteward.testing import ToyEngine, ToyWorld, load_engine
-from hasteward.testing.toy.heal import fence
+from hasteward_testing.toy.heal import fence
 
 MEMBERS = (Capability.TRIAGE, Capability.PLAN, Capability.HEAL)
 

@@ -11,12 +11,12 @@ from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.pipelines.snapshots.catalog import list_backups
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import FakeKubernetes, Result, World, load_engine
-from hasteward.testing.conformance.base import Attempt, everything
-from hasteward.testing.faults import Killed
 from hasteward_cnpg.capture import save_pgdata
 from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import DATA_DIRECTORY
+from hasteward_testing.conformance.base import Attempt, everything
+from hasteward_testing.faults import Killed
 
 CLUSTER = ClusterRef("cnpg", "db", "pg")
 HELPER = PodRef("db", "hasteward-pg-2", "helper")

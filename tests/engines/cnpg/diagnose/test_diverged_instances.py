@@ -14,9 +14,9 @@ from hasteward import (
 )
 from hasteward.pipelines.repair.advice import with_advice
 from hasteward.pipelines.repair.unpause import unpause
-from hasteward.testing.faults import Killed
-from hasteward.testing.streams import Loss, StreamFault
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES, RECONCILIATION, VOLUME_STATUS
+from hasteward_testing.faults import Killed
+from hasteward_testing.streams import Loss, StreamFault
 
 from tests.engines.cnpg.support import promote_kit
 from tests.engines.cnpg.support.heal_kit import PAST_THE_FORK_WITH_COMMITS, make

@@ -6,9 +6,9 @@ import pytest
 
 from hasteward import Check, CheckStatus, testing
 from hasteward.testing import HEALTHY
-from hasteward.testing.conformance import ChecksConformance, DiscoverConformance
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS
+from hasteward_testing.conformance import ChecksConformance, DiscoverConformance
 
 from tests.engines.cnpg.support import heal_kit
 

@@ -8,10 +8,10 @@ import pytest
 
 from hasteward import Depth, Known, RunFailed
 from hasteward.pipelines.repair.choices import candidate_requests
-from hasteward.testing.kubernetes import Result
 from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import DatabaseSize, Evidence
 from hasteward_sql.postgresql.names import OLD_PREFIX
+from hasteward_testing.kubernetes import Result
 
 from tests.engines.cnpg.support import promote_kit
 from tests.engines.cnpg.support.evidence_kit import UP

@@ -9,13 +9,13 @@ import pytest
 
 from hasteward import Authority, Depth, Health, Refused, Remediation, testing
 from hasteward.ports.kubernetes import PODS, Json
-from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_cnpg.evidence import Lsn, ServerFacts, Standby, Trouble
 from hasteward_cnpg.evidence.sessions import Synchronous
 from hasteward_cnpg.facts.logs import login_troubles
 from hasteward_cnpg.facts.server import is_needed_for_commits
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import FENCED_INSTANCES
+from hasteward_testing.kubernetes import FakeKubernetes, Result
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER, LocalKubernetes, context_for
 from tests.engines.cnpg.support.evidence_kit import primary_at

@@ -9,13 +9,13 @@ import pytest
 from hasteward.domain.errors import Refused
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound, ApiUnavailable, Resource
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.kubernetes import FakeKubernetes, Result
-from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward_cnpg.facts.objects import replica_source
 from hasteward_cnpg.facts.related_objects import gitops_managers
 from hasteward_cnpg.resources import CLUSTERS, DATABASES, POOLERS, PUBLICATIONS, SUBSCRIPTIONS
 from hasteward_cnpg.restore.related_objects import check_related_objects
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.kubernetes import FakeKubernetes, Result
+from hasteward_testing.reporter import Approval, RecordingReporter
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER
 

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from hasteward import Health, Remediation, Severity
-from hasteward.testing.clock import VirtualClock
 from hasteward_cnpg.analyse.grace import members_in_transition
 from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import Receiver
 from hasteward_cnpg.plugin import plugin
 from hasteward_lab.lab import Lab
+from hasteward_testing.clock import VirtualClock
 
 from tests.console.support.running_console import kubectl, published_page
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER, LocalKubernetes, context_for, objects_for

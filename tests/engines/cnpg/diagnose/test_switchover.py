@@ -10,11 +10,11 @@ import pytest
 
 from hasteward.domain.reading import Known, Unread
 from hasteward.domain.report import Authority
-from hasteward.testing.clock import VirtualClock
 from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import Evidence, MemberEvidence
 from hasteward_cnpg.facts.objects import parse_cluster
 from hasteward_cnpg.plugin import plugin
+from hasteward_testing.clock import VirtualClock
 
 from tests.engines.cnpg.support.cnpg_kit import (
     CLUSTER,

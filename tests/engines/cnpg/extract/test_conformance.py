@@ -12,13 +12,13 @@ from hasteward.kit.scratch.capture_pod import UNPACK
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import FakeRepository, Program, Result, World
-from hasteward.testing.conformance import ExtractConformance
 from hasteward_cnpg.capture import save_pgdata
 from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.extract import POSITION_SQL, START
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import DATA_DIRECTORY
 from hasteward_sql.postgresql.collect import catalog
+from hasteward_testing.conformance import ExtractConformance
 
 from tests.engines.cnpg.support import heal_kit
 

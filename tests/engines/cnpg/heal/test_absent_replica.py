@@ -20,13 +20,13 @@ from hasteward.pipelines.repair.rollback import undo
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PodRef
-from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import BY_HELPER, Evidence, Lsn, Slot, Trouble
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.relocation import FREE_BLOCKS
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES, STORAGE_CLASSES
+from hasteward_testing.kubernetes import FakeKubernetes, Result
 
 from tests.engines.cnpg.support import space_kit
 from tests.engines.cnpg.support.evidence_kit import UP

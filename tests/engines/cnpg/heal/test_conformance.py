@@ -16,12 +16,12 @@ from hasteward.domain.events import Warned
 from hasteward.domain.repair import Record, RepairRequest
 from hasteward.kit.repair.journal import load_journal
 from hasteward.testing import HEALTHY
-from hasteward.testing.conformance.heal import HealConformance
-from hasteward.testing.conformance.stop import StopConformance
-from hasteward.testing.conformance.triage import TriageConformance
-from hasteward.testing.faults import FailNth, Killed, KillNth
-from hasteward.testing.streams import Loss, StreamFault
 from hasteward_cnpg.plugin import plugin
+from hasteward_testing.conformance.heal import HealConformance
+from hasteward_testing.conformance.stop import StopConformance
+from hasteward_testing.conformance.triage import TriageConformance
+from hasteward_testing.faults import FailNth, Killed, KillNth
+from hasteward_testing.streams import Loss, StreamFault
 
 from tests.engines.cnpg.support import heal_kit
 from tests.engines.cnpg.support.heal_kit import WithADump

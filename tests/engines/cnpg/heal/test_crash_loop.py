@@ -17,10 +17,10 @@ from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, ApiUnavailable, Json, PodRef, Resource
 from hasteward.testing import FakeKubernetes
-from hasteward.testing.kubernetes import Result
 from hasteward_cnpg.evidence import Evidence
 from hasteward_cnpg.facts.shell import END_MANAGER
 from hasteward_cnpg.plugin import plugin
+from hasteward_testing.kubernetes import Result
 
 from tests.engines.cnpg.support.heal_kit import Truth
 from tests.engines.cnpg.support.space_kit import FullTruth, make

@@ -11,8 +11,8 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Plan
 from hasteward.domain.repair import RepairRequest
 from hasteward.pipelines.repair.advice import with_advice
-from hasteward.testing.faults import Killed
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES
+from hasteward_testing.faults import Killed
 
 from tests.engines.cnpg.support import promote_kit, space_kit
 from tests.engines.cnpg.support.heal_kit import STUCK, Truth, make

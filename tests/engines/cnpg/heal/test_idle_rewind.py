@@ -7,9 +7,9 @@ from collections.abc import Sequence
 import pytest
 
 from hasteward import PodRef
-from hasteward.testing.kubernetes import Result
 from hasteward_cnpg.heal.volumes import write_wal_record
 from hasteward_cnpg.resources import pod_of
+from hasteward_testing.kubernetes import Result
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER, LocalKubernetes, context_for
 from tests.engines.cnpg.support.heal_kit import make

@@ -8,8 +8,8 @@ import pytest
 
 from hasteward import Held, RepairRequest, RunFailed, Severity
 from hasteward.ports.kubernetes import PodRef
-from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_cnpg.resources import FENCED_INSTANCES, RECONCILIATION
+from hasteward_testing.kubernetes import FakeKubernetes, Result
 
 from tests.engines.cnpg.heal.test_worst_moment import ENGINE, REWIND, UNTOUCHED, killed
 from tests.engines.cnpg.support.busy_kit import Busy

@@ -21,11 +21,11 @@ from hasteward.domain.repair import RepairRequest
 from hasteward.pipelines.repair.journal_finding import with_unfinished_repair
 from hasteward.plugins import Engine
 from hasteward.testing import HEALTHY
-from hasteward.testing.conformance.heal import HealConformance
-from hasteward.testing.faults import FailNth, Killed, KillNth
-from hasteward.testing.reporter import Approval
 from hasteward_cnpg.analyse.promotion import highest_timeline
 from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence
+from hasteward_testing.conformance.heal import HealConformance
+from hasteward_testing.faults import FailNth, Killed, KillNth
+from hasteward_testing.reporter import Approval
 
 from tests.engines.cnpg.support import promote_kit
 from tests.engines.cnpg.support.evidence_kit import UP, cluster_of, primary_at

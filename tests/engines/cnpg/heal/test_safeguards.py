@@ -21,7 +21,6 @@ from hasteward.pipelines.repair.run import RepairResult
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PODS, PodRef
-from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.analyse.remedy import is_lost
 from hasteward_cnpg.collect import files as reading
@@ -35,6 +34,7 @@ from hasteward_cnpg.plan.acts import StepKind
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import FENCED_INSTANCES, RECONCILIATION
 from hasteward_cnpg.restore.gates import check_cluster
+from hasteward_testing.kubernetes import FakeKubernetes, Result
 
 from tests.engines.cnpg.support.heal_kit import CLUSTER, SICK, make
 from tests.engines.cnpg.support.hidden_model import Event, Sight, World, played, shown

@@ -17,9 +17,9 @@ from hasteward.pipelines.repair.run import repair
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS
-from hasteward.testing.conformance.heal import HealConformance
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES
+from hasteward_testing.conformance.heal import HealConformance
 
 from tests.engines.cnpg.support import space_kit
 from tests.engines.cnpg.support.space_kit import FullTruth, make

@@ -23,7 +23,6 @@ from hasteward.pipelines.repair.run import repair
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES
-from hasteward.testing.faults import FailNth, Killed, KillNth
 from hasteward_cnpg.analyse.members import readable_when_stopped
 from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import (
@@ -36,6 +35,7 @@ from hasteward_cnpg.evidence import (
     Trouble,
 )
 from hasteward_cnpg.plugin import plugin
+from hasteward_testing.faults import FailNth, Killed, KillNth
 
 from tests.engines.cnpg.support.evidence_kit import UP, cluster_of, primary_at
 from tests.engines.cnpg.support.heal_kit import BEHIND, DIVERGED, make

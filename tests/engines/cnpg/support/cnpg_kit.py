@@ -48,8 +48,8 @@ from hasteward.ports.kubernetes import (
     StreamStalled,
 )
 from hasteward.streams.proof import Algorithm, new_digest
-from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward_lab.programs import postgres_bin
+from hasteward_testing.reporter import Approval, RecordingReporter
 
 BIN = Path(postgres_bin(None))
 PATH = f"{BIN}:/usr/bin:/bin"

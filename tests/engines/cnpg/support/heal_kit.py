@@ -16,8 +16,6 @@ from hasteward import DumpOptions, DumpProof, DumpSink, EngineContext, SectionWr
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, Json, PodRef
 from hasteward.streams.proof import Algorithm
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_cnpg import capture as capturing
 from hasteward_cnpg.collect import files as reading
 from hasteward_cnpg.collect import server as asking
@@ -29,6 +27,8 @@ from hasteward_cnpg.facts.objects import parse_fences
 from hasteward_cnpg.plugin import CnpgEngine
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES, RECONCILIATION, UNRECOVERABLE
 from hasteward_sql.postgresql.collect import capacity
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.kubernetes import FakeKubernetes, Result
 
 CLUSTER = ClusterRef("cnpg", "db", "pg")
 SYSTEM = "7541220011223344556"

@@ -13,11 +13,11 @@ from typing import Any
 
 from hasteward import testing
 from hasteward.ports.kubernetes import PODS, Json, PodRef
-from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.facts import shell, timeline
 from hasteward_cnpg.facts.objects import parse_fences
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES
+from hasteward_testing.kubernetes import FakeKubernetes, Result
 
 from tests.engines.cnpg.support.heal_kit import (
     CLUSTER,

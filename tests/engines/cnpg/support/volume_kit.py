@@ -11,9 +11,9 @@ from way_out import in_this_process
 
 from hasteward import testing
 from hasteward.ports.kubernetes import PODS, Json, PodRef
-from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_cnpg.resources import CLUSTERS, DATA_DIRECTORY, FENCED_INSTANCES
 from hasteward_lab.walker import Patient
+from hasteward_testing.kubernetes import FakeKubernetes, Result
 
 from tests.engines.cnpg.support import promote_kit
 from tests.engines.cnpg.support.heal_kit import CLUSTER, Data, Point, Ticking, WithADump

@@ -8,9 +8,9 @@ import pytest
 
 from hasteward import Check, CheckStatus, testing
 from hasteward.testing import HEALTHY
-from hasteward.testing.conformance import ChecksConformance, DiscoverConformance
-from hasteward.testing.kubernetes import Result
 from hasteward_galera.plugin import plugin
+from hasteward_testing.conformance import ChecksConformance, DiscoverConformance
+from hasteward_testing.kubernetes import Result
 
 from tests.engines.galera.support.galera_kit import CLUSTER, Stage, World
 from tests.engines.galera.support.galera_sql import Database

@@ -10,9 +10,9 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.report import Authority, Health, Remediation, TriageReport
 from hasteward.ports.context import Depth
-from hasteward.testing.faults import away
 from hasteward_galera.facts import shell
 from hasteward_galera.plugin import plugin
+from hasteward_testing.faults import away
 
 from tests.engines.galera.support.galera_kit import (
     CLUSTER,

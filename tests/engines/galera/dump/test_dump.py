@@ -10,8 +10,8 @@ import pytest
 from hasteward import ConnectionLost, DependencyError, PodRef, Refused, RunFailed, SourceLost, testing
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.testing import Result
-from hasteward.testing.faults import asks_api, away
-from hasteward.testing.reporter import RecordingReporter
+from hasteward_testing.faults import asks_api, away
+from hasteward_testing.reporter import RecordingReporter
 
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE, ZERO, Server, World
 from tests.engines.galera.support.galera_sql import Database

@@ -9,8 +9,8 @@ import pytest
 from hasteward import Algorithm, DumpProof, DumpSink, PodRef, SectionWriter
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.testing import Result, World
-from hasteward.testing.conformance import ExtractConformance
 from hasteward_galera.plugin import plugin
+from hasteward_testing.conformance import ExtractConformance
 
 from tests.engines.galera.support import galera_kit
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE

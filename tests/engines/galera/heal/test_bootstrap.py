@@ -16,9 +16,9 @@ from hasteward.pipelines.repair import run as operation
 from hasteward.pipelines.repair.run import RepairResult
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.ports.context import Depth
-from hasteward.testing.conformance.base import kills
-from hasteward.testing.conformance.heal import HealConformance
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS
+from hasteward_testing.conformance.base import kills
+from hasteward_testing.conformance.heal import HealConformance
 
 from tests.engines.galera.support import galera_start
 from tests.engines.galera.support.galera_heal import SHOP, WithADump

@@ -12,8 +12,8 @@ import sweeps
 from hasteward import testing
 from hasteward.domain.repair import RepairRequest
 from hasteward.testing import HEALTHY
-from hasteward.testing.conformance.heal import HealConformance
-from hasteward.testing.world import Picture
+from hasteward_testing.conformance.heal import HealConformance
+from hasteward_testing.world import Picture
 
 from tests.engines.galera.support import galera_heal
 from tests.engines.galera.support.galera_heal import WithADump

@@ -13,9 +13,9 @@ from worst_moment import Point, play, points, sweep
 
 from hasteward import PODS, Depth, Held, Overtaken, PhaseStarted, Refused, RepairRequest, testing
 from hasteward.pipelines.undo.run import undo
-from hasteward.testing.conformance.heal import HealConformance
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.gate import Gate, ungated
+from hasteward_testing.conformance.heal import HealConformance
 
 from tests.engines.galera.support import galera_busy, galera_heal
 from tests.engines.galera.support.galera_busy import REPAIRS, SET, Busy

@@ -9,9 +9,9 @@ import pytest
 
 from hasteward import ApiForbidden, RepairRequest, RunFailed, Warned, testing
 from hasteward.ports.kubernetes import PODS, PodRef
-from hasteward.testing.kubernetes import Result
 from hasteward_galera.facts import volumes
 from hasteward_galera.resources import MARIADBS
+from hasteward_testing.kubernetes import Result
 
 from tests.engines.galera.heal.test_repair import UNSAVED, engine
 from tests.engines.galera.support.galera_heal import SICK, Ticking, Truth, crashes

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from hasteward import PODS, Authority, Depth, Refused, RepairRequest, Warned, testing
-from hasteward.testing.conformance.heal import HealConformance
 from hasteward_commands.repair.wording import repair_sentences
 from hasteward_galera.facts import shell
+from hasteward_testing.conformance.heal import HealConformance
 
 from tests.engines.galera.heal.test_fence import at
 from tests.engines.galera.support import galera_heal, galera_start

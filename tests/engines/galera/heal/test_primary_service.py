@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from hasteward import Refused, RepairRequest, testing
-from hasteward.testing.conformance.heal import HealConformance
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.gate import Gate
 from hasteward_galera.resources import MARIADBS, POD_NAME_LABEL
+from hasteward_testing.conformance.heal import HealConformance
 
 from tests.engines.galera.support.galera_heal import SERVICE, Ticking, WithADump
 from tests.engines.galera.support.galera_kit import CLUSTER

@@ -13,10 +13,10 @@ from hasteward.domain.report import Remediation
 from hasteward.pipelines.repair.run import RepairResult
 from hasteward.plugins import Engine
 from hasteward.ports.kubernetes import ApiConflict
-from hasteward.testing.conformance.heal import HealConformance
-from hasteward.testing.streams import Loss, StreamFault
 from hasteward_galera.heal.client import ClusterClient, manifest_of
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS
+from hasteward_testing.conformance.heal import HealConformance
+from hasteward_testing.streams import Loss, StreamFault
 
 from tests.engines.galera.support import galera_heal
 from tests.engines.galera.support.galera_heal import SHOP, Truth, WithADump

@@ -14,9 +14,9 @@ from way_out import Way, in_this_process
 
 from hasteward import testing
 from hasteward.ports.kubernetes import PODS
-from hasteward.testing.kubernetes import Result
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS
 from hasteward_lab.walker import Patient
+from hasteward_testing.kubernetes import Result
 
 from tests.engines.galera.support.galera_busy import Busy
 from tests.engines.galera.support.galera_heal import Ticking, WithADump

@@ -11,8 +11,8 @@ import pytest
 from hasteward import PODS, HastewardError, Held, PhaseStarted, RepairRequest, testing
 from hasteward.pipelines.undo.run import undo
 from hasteward.ports.kubernetes import CONFIG_MAPS
-from hasteward.testing.conformance.heal import HealConformance
 from hasteward_galera.plan.kinds import AGAINST_OPERATOR
+from hasteward_testing.conformance.heal import HealConformance
 
 from tests.engines.galera.support import galera_heal, galera_start
 from tests.engines.galera.support.galera_heal import WithADump

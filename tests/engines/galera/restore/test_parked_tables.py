@@ -17,7 +17,7 @@ import sweeps
 
 from hasteward.domain.errors import Refused, RunFailed
 from hasteward.pipelines.undo.run import undo
-from hasteward.testing.faults import Killed
+from hasteward_testing.faults import Killed
 
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE
 from tests.engines.galera.support.galera_real import Node, Steward

@@ -28,13 +28,13 @@ from hasteward.pipelines.undo.run import undo
 from hasteward.ports.context import EngineContext, RestoreOptions
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import LEASES, PodRef
-from hasteward.testing.faults import Killed, KillNth
 from hasteward_galera.evidence import Position
 from hasteward_galera.facts.galera import parse_files, parse_recovered
 from hasteward_galera.facts.shell import files_argv, recover_argv
 from hasteward_galera.plugin import plugin
 from hasteward_sql import mysql
 from hasteward_sql.mysql.restore.swap.schemas import finish_interrupted
+from hasteward_testing.faults import Killed, KillNth
 
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE
 from tests.engines.galera.support.galera_real import Node, Steward, as_this_user

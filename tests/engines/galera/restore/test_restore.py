@@ -11,7 +11,7 @@ from hasteward.domain.errors import HastewardError, Unproven
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.pipelines.undo.run import undo
 from hasteward.ports.kubernetes import ApiUnavailable
-from hasteward.testing.faults import away
+from hasteward_testing.faults import away
 
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE, PASSWORD, World
 from tests.engines.galera.support.galera_sql import Database

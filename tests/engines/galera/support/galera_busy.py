@@ -15,10 +15,10 @@ from worst_moment import Case, in_memory
 
 from hasteward import testing
 from hasteward.ports.kubernetes import PODS, Json, PodRef
-from hasteward.testing.kubernetes import Result
 from hasteward_galera.facts import shell
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS
 from hasteward_lab.walker import Patient
+from hasteward_testing.kubernetes import Result
 
 from tests.engines.galera.support.galera_heal import SICK, Ticking, WithADump
 from tests.engines.galera.support.galera_kit import CLUSTER, ZERO, U

@@ -25,11 +25,11 @@ from hasteward import (
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.kubernetes import PODS, Json, PodRef, Resource
 from hasteward.streams.proof import Algorithm
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_galera.facts import volumes
 from hasteward_galera.plugin import GaleraEngine
 from hasteward_galera.resources import MARIADBS, POD_NAME_LABEL, SERVICES, STATEFUL_SETS
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.kubernetes import FakeKubernetes, Result
 
 from tests.engines.galera.support.galera_kit import CLUSTER, OTHER, U, World, gvwstate, node
 

@@ -19,15 +19,15 @@ from hasteward.pipelines.repair.run import RepairResult, repair
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth, EngineContext, Run
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, SECRETS, Json, PodRef
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.kubernetes import FakeKubernetes, Result
-from hasteward.testing.reporter import Approval, RecordingReporter
-from hasteward.testing.repository import FakeRepository
 from hasteward_galera.facts import shell, starting
 from hasteward_galera.facts.events import EVENTS_QUERY
 from hasteward_galera.facts.last_stop import WAITING_FILES
 from hasteward_galera.plugin import plugin
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS, STORAGE_CLASSES, ZERO
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.kubernetes import FakeKubernetes, Result
+from hasteward_testing.reporter import Approval, RecordingReporter
+from hasteward_testing.repository import FakeRepository
 
 CLUSTER = ClusterRef("galera", "db", "db")
 PASSWORD = "root's \"pass\\word"

@@ -21,12 +21,12 @@ from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
 from hasteward.ports.kubernetes import PodRef
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.kubernetes import FakeKubernetes, Result
-from hasteward.testing.reporter import Approval, RecordingReporter
-from hasteward.testing.repository import FakeRepository
 from hasteward_galera.resources import DATA
 from hasteward_lab.programs import galera_library
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.kubernetes import FakeKubernetes, Result
+from hasteward_testing.reporter import Approval, RecordingReporter
+from hasteward_testing.repository import FakeRepository
 
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE, Stage, World, three
 

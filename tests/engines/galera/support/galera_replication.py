@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from hasteward import Json, PodRef
-from hasteward.testing.kubernetes import Result
 from hasteward_galera.facts.shell import BINLOG_START
+from hasteward_testing.kubernetes import Result
 
 from tests.engines.galera.support.galera_kit import Server, Stage, World
 

@@ -15,9 +15,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from hasteward.ports.kubernetes import PodRef
-from hasteward.testing.kubernetes import Result
 from hasteward_sql.mysql.collect import catalog, client
 from hasteward_sql.mysql.dump.schema_splitter import END_MARKER
+from hasteward_testing.kubernetes import Result
 
 _NAME = r"`((?:[^`]|``)*)`"
 _TWO = rf"{_NAME}\.{_NAME}"

@@ -10,10 +10,10 @@ from typing import Any
 
 from hasteward import testing
 from hasteward.ports.kubernetes import PODS, PodRef
-from hasteward.testing.kubernetes import Result
 from hasteward_galera.facts import shell, starting
 from hasteward_galera.facts.volumes import BOOTSTRAP_FILE
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS
+from hasteward_testing.kubernetes import Result
 
 from tests.engines.galera.support.galera_heal import SHOP, Ticking, Truth
 from tests.engines.galera.support.galera_kit import CLUSTER, OTHER, ZERO, Server, U, gvwstate, node

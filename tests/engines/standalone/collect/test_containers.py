@@ -21,8 +21,8 @@ import pytest
 from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.host import HostRef
-from hasteward.testing.faults import Killed
 from hasteward_lab.conformance import Hasteward, cheap_repository
+from hasteward_testing.faults import Killed
 
 from tests.engines.sql.postgresql.support.postgres_kit import debian
 from tests.engines.standalone.support import standalone_kit

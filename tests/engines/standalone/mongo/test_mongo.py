@@ -38,11 +38,11 @@ from hasteward import (
 from hasteward.domain.backups.inventory import differences
 from hasteward.domain.restore.kept_data import Unwanted
 from hasteward.pipelines.discard.run import discard, list_kept
-from hasteward.testing.reporter import Approval
 from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_standalone.checks import checks
 from hasteward_standalone.mongo.collect.archive import ArchiveReader, ArchiveWriter
 from hasteward_standalone.mongo.inventory import ArchiveInventory, Changes
+from hasteward_testing.reporter import Approval
 
 from tests.engines.standalone.support.mongo_kit import (
     PREFIX,

@@ -11,12 +11,12 @@ from hasteward import PODS, ClusterRef, InvalidInput, Known, PodRef, Refused, Un
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
 from hasteward.ports.request import Access, Confirmation
-from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward_sql.postgresql.facts.role import ServerRole
 from hasteward_standalone.collect.location import find_place
 from hasteward_standalone.evidence import parse_spec
 from hasteward_standalone.facts import parse_settings
 from hasteward_standalone.postgres.facts import choose_primary
+from hasteward_testing.kubernetes import FakeKubernetes
 
 PRIMARY = ServerRole("71", in_recovery=False, started="03:00", timeline=2)
 STANDBY = ServerRole("71", in_recovery=True, started="03:01", timeline=2, upstream="c:5432")

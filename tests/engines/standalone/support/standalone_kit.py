@@ -36,10 +36,10 @@ from hasteward.ports.context import EngineContext, RestoreOptions, Run, Takeover
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.host import Host, HostRef
 from hasteward.testing import load_engine
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.reporter import Approval, RecordingReporter
-from hasteward.testing.repository import FakeRepository
 from hasteward_standalone import plugin
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.reporter import Approval, RecordingReporter
+from hasteward_testing.repository import FakeRepository
 
 CLUSTER = ClusterRef("standalone", "here", "shop-db")
 #: Unique per worker, because tests search all host processes for it.

@@ -11,8 +11,8 @@ from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFa
 from hasteward.domain.snapshots.listing import SnapshotType, entries
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.pipelines.snapshots.manifests import manifest_of
-from hasteward.testing.kubernetes import Loss, StreamFault
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.kubernetes import Loss, StreamFault
+from hasteward_testing.repository import FakeRepository
 
 from tests.engines.vault.support.vault_kit import CLUSTER, ENGINE, TOKEN, Stage, World, archive
 

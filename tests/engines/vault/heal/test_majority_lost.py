@@ -16,8 +16,8 @@ from hasteward.pipelines.repair.rollback import undo
 from hasteward.pipelines.snapshots.catalog import find_snapshot
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, dump_filter
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PERSISTENT_VOLUME_CLAIMS, PODS
-from hasteward.testing.kubernetes import Result
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.kubernetes import Result
+from hasteward_testing.repository import FakeRepository
 from hasteward_vault.plugin import plugin
 
 from tests.engines.vault.support.vault_kit import CLUSTER, ENGINE, Server, Stage, World, run

@@ -12,8 +12,8 @@ import pytest
 from hasteward import Refused, Remediation, RunFailed, TriageReport, Warned
 from hasteward.pipelines.repair.rollback import undo
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PODS
-from hasteward.testing.kubernetes import Result
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.kubernetes import Result
+from hasteward_testing.repository import FakeRepository
 from hasteward_vault.analyse import analyse
 from hasteward_vault.diagnose.starts import start_remedy
 from hasteward_vault.plugin import plugin

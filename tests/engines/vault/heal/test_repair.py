@@ -9,7 +9,7 @@ import pytest
 from hasteward import Warned
 from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.repository import FakeRepository
 
 from tests.engines.vault.support.vault_kit import BLANK, Stage, World, run
 from tests.engines.vault.support.vault_volumes import FILES

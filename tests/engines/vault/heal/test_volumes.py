@@ -12,7 +12,7 @@ import pytest
 
 from hasteward import Authority, Depth, Refused, Remediation, TriageReport
 from hasteward.ports.kubernetes import PODS
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.repository import FakeRepository
 from hasteward_vault.plugin import plugin
 
 from tests.engines.vault.support.vault_kit import CLUSTER, Stage, run

@@ -17,8 +17,8 @@ from hasteward.domain.report import Authority, Health, TriageReport
 from hasteward.domain.restore.kept_data import Unwanted
 from hasteward.pipelines.discard.run import discard
 from hasteward.testing import load_engine
-from hasteward.testing.repository import FakeRepository
 from hasteward_lab import rights
+from hasteward_testing.repository import FakeRepository
 from hasteward_vault.collect.scripts import script
 from hasteward_vault.facts.answers import document, parse_peers
 from hasteward_vault.facts.shell import RAFT

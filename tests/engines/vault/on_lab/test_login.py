@@ -11,8 +11,8 @@ import pytest
 
 from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.report import Authority
-from hasteward.testing.repository import FakeRepository
 from hasteward_lab.chaos.client import Chaos
+from hasteward_testing.repository import FakeRepository
 
 from tests.engines.vault.support.vault_real import Bao
 

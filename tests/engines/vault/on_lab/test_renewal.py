@@ -9,8 +9,8 @@ import pytest
 
 from hasteward import Refused, RunFailed
 from hasteward.pipelines.backup.run import BackupOptions, backup
-from hasteward.testing.reporter import RecordingReporter
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.reporter import RecordingReporter
+from hasteward_testing.repository import FakeRepository
 from hasteward_vault.facts.lifetime import NEW_TOKEN
 from hasteward_vault.plugin import plugin
 

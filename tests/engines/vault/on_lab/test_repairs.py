@@ -11,8 +11,8 @@ import pytest
 
 from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.report import Authority, Health, Remediation
-from hasteward.testing.repository import FakeRepository
 from hasteward_lab.lab import Lab
+from hasteward_testing.repository import FakeRepository
 
 from tests.engines.vault.support.vault_real import Bao
 

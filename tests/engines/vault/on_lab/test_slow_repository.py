@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.repository import FakeRepository
 
 from tests.engines.vault.support.vault_real import Bao
 

@@ -12,8 +12,8 @@ from hasteward.domain.plan import Plan
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import RestoreOptions, Run
-from hasteward.testing.kubernetes import Loss, StreamFault
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.kubernetes import Loss, StreamFault
+from hasteward_testing.repository import FakeRepository
 
 from tests.engines.vault.support.vault_kit import CLUSTER, ENGINE, TOKEN, Stage, World
 

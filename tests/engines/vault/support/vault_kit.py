@@ -20,10 +20,10 @@ from hasteward.pipelines.repair.run import RepairResult, repair
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, SECRETS, PodRef, Resource
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.kubernetes import FakeKubernetes, Result
-from hasteward.testing.reporter import Approval, RecordingReporter
-from hasteward.testing.repository import FakeRepository
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.kubernetes import FakeKubernetes, Result
+from hasteward_testing.reporter import Approval, RecordingReporter
+from hasteward_testing.repository import FakeRepository
 from hasteward_vault.facts import shell
 from hasteward_vault.facts.archive import Archive, ArchiveError
 from hasteward_vault.facts.bolt import BLOCK

@@ -16,9 +16,9 @@ from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.pipelines.repair.run import RepairResult, repair
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
-from hasteward.testing.reporter import Approval, RecordingReporter
-from hasteward.testing.repository import FakeRepository
 from hasteward_lab.lab import Lab
+from hasteward_testing.reporter import Approval, RecordingReporter
+from hasteward_testing.repository import FakeRepository
 from hasteward_vault.analyse.leadership import claims_to_lead
 from hasteward_vault.evidence import Evidence
 from hasteward_vault.plugin import plugin

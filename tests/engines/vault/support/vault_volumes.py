@@ -12,8 +12,8 @@ from way_out import in_this_process
 
 from hasteward import testing
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS
-from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward_lab.walker import Patient
+from hasteward_testing.kubernetes import FakeKubernetes
 from hasteward_vault.plugin import plugin
 
 from tests.engines.vault.support.vault_files import BLANK, log, store

@@ -14,7 +14,7 @@ from toy_cli import Cli, Done, Entry
 from hasteward import BranchPosition, ClusterRef, EngineContext, Identity, hookimpl
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.testing import VirtualClock
-from hasteward.testing.toy.engine import ToyEngine
+from hasteward_testing.toy.engine import ToyEngine
 
 BEFORE = BranchPosition("h", {"line 1": 50})
 OLD = BranchPosition("h", {"line 1": 130})

@@ -13,8 +13,8 @@ from toy_cli import Entry
 
 from hasteward import Gap
 from hasteward.hookspecs import ENGINE_GROUP
-from hasteward.testing.toy.engine import ToyEngine
 from hasteward_lab.repository import write_repository
+from hasteward_testing.toy.engine import ToyEngine
 
 LIVE = Gap("toy.live", "app.db was read while it was written", "app.db", hint="stop its writer")
 LOST = Gap("toy.denied", "photos cannot be read", "photos", missing=True)

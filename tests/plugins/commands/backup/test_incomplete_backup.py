@@ -9,7 +9,7 @@ from toy_cli import Entry
 
 from hasteward import Algorithm, DumpProof, SectionWriter, hookimpl
 from hasteward.hookspecs import ENGINE_GROUP
-from hasteward.testing.toy.engine import ToyEngine
+from hasteward_testing.toy.engine import ToyEngine
 
 
 class HalfLoaded(ToyEngine):

@@ -14,8 +14,8 @@ from hasteward import ConnectionLost
 from hasteward.cli.main import main
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.snapshots.log_chains import log_chains
-from hasteward.testing.faults import FailNth, no_fault
-from hasteward.testing.toy.log_files import ToyLogs
+from hasteward_testing.faults import FailNth, no_fault
+from hasteward_testing.toy.log_files import ToyLogs
 
 THERE = (*CLUSTER, *STORE)
 JSON = ("--output", "json")

@@ -23,9 +23,9 @@ from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.kit.kubernetes.lease import hold_lease
 from hasteward.streams.proof import Algorithm
 from hasteward.testing import ToyEngine, ToyWorld
-from hasteward.testing.toy.heal import FILES, FILES_FORMAT
-from hasteward.testing.toy.servers import END
-from hasteward.testing.toy.triage import pod
+from hasteward_testing.toy.heal import FILES, FILES_FORMAT
+from hasteward_testing.toy.servers import END
+from hasteward_testing.toy.triage import pod
 
 CAPTURE = ("capture", *CLUSTER, *STORE)
 

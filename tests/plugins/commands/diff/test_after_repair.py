@@ -12,7 +12,7 @@ from hasteward import Remediation, RepairRequest, Target
 from hasteward.pipelines.repair.branches import SavedBranch, saved_branches
 from hasteward.pipelines.repair.run import RepairResult
 from hasteward.testing import Killed, ToyWorld
-from hasteward.testing.toy.triage import GARBLED
+from hasteward_testing.toy.triage import GARBLED
 
 REPAIR = ("repair", *CLUSTER, "--yes")
 

@@ -32,7 +32,7 @@ from hasteward import (
 )
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.testing import ToyEngine
-from hasteward.testing.toy.servers import END
+from hasteward_testing.toy.servers import END
 
 ROWS = ("diff", "--rows", *CLUSTER, *STORE)
 COMMAND = "hasteward diff --rows -e toy -c box -n db --backups-path /nowhere/store"

@@ -14,8 +14,8 @@ from hasteward.kit.processes.sections import SectionWriter
 from hasteward.pipelines.backup.run import save_proven
 from hasteward.ports.context import DumpProof, DumpSink, EngineContext, Run
 from hasteward.streams.proof import Algorithm
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.reporter import Approval, RecordingReporter
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.reporter import Approval, RecordingReporter
 
 FILES = b"wheels and springs\n-- the end\n"
 

@@ -31,9 +31,9 @@ from hasteward.app.front import (
 )
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, WrongPassword
 from hasteward.ports.kubernetes import SECRETS, ApiConflict
-from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_commands.keys.password_places import PasswordInFile, PasswordInSecret
 from hasteward_commands.keys.request import KeyAddRequest, KeyListRequest, KeyRemoveRequest, KeyRotateRequest
+from hasteward_testing.kubernetes import FakeKubernetes, Result
 
 PASSWORD = "correct horse battery"
 YES = Confirmation(agreed=True)

@@ -16,8 +16,8 @@ from hasteward.app.front import PasswordText, PruneRequest, World, run
 from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotTags
 from hasteward.hookspecs import PLUGIN_GROUP
-from hasteward.testing.entry import FakeEntryPoint
 from hasteward_operator.policies.kinds import POLICIES
+from hasteward_testing.entry import FakeEntryPoint
 
 BOXES = hw.Resource("toys.example.com", "v1", "boxes")
 NO_PERIODS = ("--keep-daily=0", "--keep-weekly=0", "--keep-monthly=0")

@@ -12,7 +12,7 @@ from toy_cli import CLUSTER, STORE, Cli, Done
 from hasteward import ClusterRef, Feature, hookimpl
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.testing import ToyEngine, VirtualClock
-from hasteward.testing.toy.servers import END
+from hasteward_testing.toy.servers import END
 
 ROWS = b"orders 1\norders 2\naudit_log 1\n" + END
 LATER = b"orders 3\naudit_log 2\n" + END

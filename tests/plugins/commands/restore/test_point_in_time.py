@@ -17,9 +17,9 @@ from hasteward.domain.backups.retention_policy import Policy
 from hasteward.domain.restore.kept_data import KeptData, KeptKind, Unwanted
 from hasteward.domain.snapshots.listing import SnapshotFilter, entries
 from hasteward.testing import VirtualClock
-from hasteward.testing.toy.servers import END
 from hasteward_commands.copy.rules import missing_backups
 from hasteward_commands.prune.rules import decide
+from hasteward_testing.toy.servers import END
 
 JSON = ("--output", "json")
 NOW = VirtualClock().now()

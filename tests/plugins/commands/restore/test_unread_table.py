@@ -12,7 +12,7 @@ from toy_cli import CLUSTER, STORE, Cli, Done
 
 from hasteward import DumpProof, Gap, Lack, LackKind
 from hasteward.testing import VirtualClock
-from hasteward.testing.toy.servers import END
+from hasteward_testing.toy.servers import END
 
 ROWS = b"orders 1\naudit_log 1\n" + END
 WITHOUT_LOG = b"orders 1\norders 2\n" + END

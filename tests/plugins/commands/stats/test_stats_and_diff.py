@@ -16,7 +16,6 @@ from hasteward.cli.render import prometheus
 from hasteward.domain.snapshots.listing import SnapshotTags, manifest_path
 from hasteward.domain.snapshots.manifest import Manifest, Section
 from hasteward.pipelines.snapshots.manifests import encode_manifest
-from hasteward.testing.repository import FakeRepository
 from hasteward_commands.check.request import (
     ClusterBackupsData,
     DamagedBackupData,
@@ -28,6 +27,7 @@ from hasteward_commands.check.text import metrics as check_metrics
 from hasteward_commands.stats.request import ClusterStatsData, SizeData, StatsData
 from hasteward_commands.stats.text import bars, stats, total
 from hasteward_commands.stats.text import metrics as stats_metrics
+from hasteward_testing.repository import FakeRepository
 
 DAY = timedelta(days=1)
 #: before the virtual clock begins, because a backup from the future is not the newest

@@ -26,8 +26,8 @@ from hasteward.domain.errors import HastewardError
 from hasteward.domain.report import Authority, Severity
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.ports.kubernetes import ApiUnavailable
-from hasteward.testing.toy.engine import BOXES
 from hasteward_operator.policies.rules import PREFIX
+from hasteward_testing.toy.engine import BOXES
 
 
 def clusters(*names: str, **more: Any) -> Known[tuple[FoundCluster, ...]]:

@@ -17,7 +17,7 @@ from hasteward.app.front import RepositoryRequest
 from hasteward.app.world import Secret
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.testing import FakeRepository, VirtualClock
-from hasteward.testing.toy.engine import ToyEngine
+from hasteward_testing.toy.engine import ToyEngine
 
 HOUR, DAY = 3600, 86400
 FILE = """

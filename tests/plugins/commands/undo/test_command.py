@@ -12,7 +12,7 @@ from hasteward import RestoreOutcome, hookimpl
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import Refused
 from hasteward.hookspecs import ENGINE_GROUP
-from hasteward.testing.toy.engine import ToyEngine
+from hasteward_testing.toy.engine import ToyEngine
 
 CLUSTER = ("-e", "toy", "-n", "db", "-c", "box")
 STORE = ("--backups-path", "/nowhere/store")

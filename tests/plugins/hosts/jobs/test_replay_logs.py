@@ -12,7 +12,7 @@ from job_machine import Machine
 from receivers import Mailbox
 
 from hasteward import ClusterRef, EngineContext, RecoveryOptions, Refused, Untried, hookimpl
-from hasteward.testing.toy.logging_engine import LoggingToyEngine
+from hasteward_testing.toy.logging_engine import LoggingToyEngine
 
 JOBS = """
 [clusters.box]

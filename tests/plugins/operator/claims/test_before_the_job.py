@@ -20,8 +20,6 @@ from hasteward.domain.plan import Reversal, Step
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_commands.backup.request import BackupRequest
 from hasteward_commands.copy.request import CopyRequest
 from hasteward_commands.keys.request import KeyListRequest
@@ -30,6 +28,8 @@ from hasteward_operator.claims.codec import decoded, encoded
 from hasteward_operator.claims.job import DEPLOYMENTS, ROLE_SUFFIX, WorkerJob
 from hasteward_operator.claims.messages import FROM_WORKER, HEADER, Frame
 from hasteward_operator.runners.jobs import JOBS
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.kubernetes import FakeKubernetes, Result
 
 DEPLOYMENT = Path(__file__).parents[4] / "deploy/operator/base/deployment.yaml"
 NEAR = RepositoryRequest("/on/a/claim", PasswordText("canary"), name="kubernetes:near", claim="near")

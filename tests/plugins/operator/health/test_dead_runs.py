@@ -12,7 +12,7 @@ from hasteward.domain.errors import ExitCode
 from hasteward.kit.repair.journal import StoredJournal, load_journal
 from hasteward.ports.kubernetes import CONFIG_MAPS
 from hasteward.scheduling.tasks import TaskKind
-from hasteward.testing.toy.world import CLUSTER
+from hasteward_testing.toy.world import CLUSTER
 
 REPAIR = "hasteward repair -e toy -c box -n db"
 

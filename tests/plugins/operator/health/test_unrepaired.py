@@ -14,9 +14,9 @@ from fast_operator import FastOperator, alerts, promtool
 
 from hasteward import ClusterRef, EngineContext, TriageReport, hookimpl
 from hasteward.scheduling.tasks import TaskKind
-from hasteward.testing.entry import FakeEntryPoint
-from hasteward.testing.toy.engine import ToyEngine
 from hasteward_cnpg.diagnose import report
+from hasteward_testing.entry import FakeEntryPoint
+from hasteward_testing.toy.engine import ToyEngine
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER
 from tests.engines.cnpg.support.replica_cluster_kit import CUT_OFF, IDLE, STREAM, seen

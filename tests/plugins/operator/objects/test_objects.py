@@ -31,13 +31,13 @@ from hasteward.domain.snapshots.tags import selection_tag
 from hasteward.ports.kubernetes import EVENTS, LEASES, NAMESPACES, SECRETS, ApiNotFound, Json, Resource
 from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
-from hasteward.testing.faults import Killed
-from hasteward.testing.toy.engine import BOXES
-from hasteward.testing.toy.servers import END
 from hasteward_operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec
 from hasteward_operator.policies.kinds import BACKUPS, REPOSITORIES, RESTORES, status_of
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_operator.runners.jobs import JOBS
+from hasteward_testing.faults import Killed
+from hasteward_testing.toy.engine import BOXES
+from hasteward_testing.toy.servers import END
 
 pytestmark = pytest.mark.no_cover
 

@@ -15,12 +15,12 @@ from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, Resource
-from hasteward.testing.toy.engine import BOXES
 from hasteward_lab.lab import Lab
 from hasteward_operator.leader import LeaderElection
 from hasteward_operator.publishing.events import EventWriter
 from hasteward_operator.watch.cache import WATCH_SECONDS
 from hasteward_operator.watch.cached_client import CachedClient
+from hasteward_testing.toy.engine import BOXES
 
 pytestmark = pytest.mark.servers
 

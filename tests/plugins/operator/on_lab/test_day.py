@@ -23,17 +23,17 @@ from hasteward.plugins import installed_entry_points
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import EVENTS, Kubernetes, Resource
 from hasteward.ports.request import Access, ClusterRequest
-from hasteward.testing.entry import FakeEntryPoint
-from hasteward.testing.toy import ToyWorld
-from hasteward.testing.toy.engine import BOXES
-from hasteward.testing.toy.servers import END
-from hasteward.testing.toy.world import CLUSTER as BOX
 from hasteward_commands.restore.request import RestoreRequest
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 from hasteward_operator.policies.kinds import POLICIES, REPOSITORIES
 from hasteward_operator.policies.repository import repository_request
 from hasteward_operator.policies.rules import PREFIX
+from hasteward_testing.entry import FakeEntryPoint
+from hasteward_testing.toy import ToyWorld
+from hasteward_testing.toy.engine import BOXES
+from hasteward_testing.toy.servers import END
+from hasteward_testing.toy.world import CLUSTER as BOX
 
 pytestmark = [pytest.mark.servers, pytest.mark.sweep(1), pytest.mark.timeout(3600)]
 

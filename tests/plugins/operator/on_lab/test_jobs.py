@@ -16,13 +16,13 @@ from hasteward.domain.errors import ExitCode
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
-from hasteward.testing.clock import VirtualClock
 from hasteward_lab.lab import Lab
 from hasteward_operator.policies.rules import ClusterPolicy
 from hasteward_operator.runners.job_body import JobSettings
 from hasteward_operator.runners.jobs import JOBS, JobRunner
 from hasteward_operator.runners.pending_jobs import pods_of
 from hasteward_operator.task_commands import TaskCommands
+from hasteward_testing.clock import VirtualClock
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 DEPLOY = Path(__file__).parents[4] / "deploy"

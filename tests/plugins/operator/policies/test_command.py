@@ -14,9 +14,9 @@ import yaml
 from hasteward import ClusterRef, FoundCluster, Known
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound, ApiUnavailable, Resource
-from hasteward.testing.clock import VirtualClock
 from hasteward_operator.policies.kinds import POLICIES, REPOSITORIES
 from hasteward_operator.policies.rules import PREFIX
+from hasteward_testing.clock import VirtualClock
 
 BOXES = Resource("toys.example.com", "v1", "boxes")
 

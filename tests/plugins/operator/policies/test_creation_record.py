@@ -11,9 +11,9 @@ from fast_operator import FastOperator, Fate
 from hasteward.domain.errors import ExitCode, RepositoryMissing
 from hasteward.ports.kubernetes import LEASES, SECRETS, ApiForbidden, ApiUnavailable
 from hasteward.scheduling.tasks import TaskKind
-from hasteward.testing.clock import VirtualClock
 from hasteward_operator.policies.kinds import REPOSITORIES, status_of
 from hasteward_operator.policies.rules import PREFIX
+from hasteward_testing.clock import VirtualClock
 
 JOB = ("init", "--if-missing", "--backups-path=kubernetes:near")
 ANEW = "hasteward init --backups-path kubernetes:near --force"

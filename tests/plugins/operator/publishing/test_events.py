@@ -8,8 +8,8 @@ from hasteward.domain.errors import HastewardError
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import EVENTS, ApiConflict, ApiForbidden, ApiNotFound, ApiUnavailable, Json
 from hasteward.testing import FailNth, FakeKubernetes, VirtualClock
-from hasteward.testing.toy.engine import BOXES
 from hasteward_operator.publishing.events import EventWriter
+from hasteward_testing.toy.engine import BOXES
 
 BOX = ClusterObject(BOXES, "db", "pg", uid="u-1", version="7")
 

@@ -18,10 +18,10 @@ from hasteward.domain.errors import ExitCode
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.ports.kubernetes import ApiForbidden, ApiUnavailable
 from hasteward.scheduling.tasks import TaskKind
-from hasteward.testing.toy.engine import BOXES
 from hasteward_operator.policies.kinds import REPOSITORIES
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_operator.runners.jobs import JOBS
+from hasteward_testing.toy.engine import BOXES
 
 OFTEN = "1/10 * * * *"
 SHOP = BackupGap("aaaaaaaa", "toy.unread", "shop", "shop cannot be read", START, lost=True)

@@ -20,10 +20,6 @@ from hasteward.ports.kubernetes import EVENTS, PODS, Json
 from hasteward.ports.request import Confirmation
 from hasteward.scheduling.schedule import Schedule
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.entry import FakeEntryPoint
-from hasteward.testing.kubernetes import FakeKubernetes
-from hasteward.testing.toy.engine import ToyEngine
 from hasteward_operator.policies.kinds import REPOSITORIES
 from hasteward_operator.policies.objects import policy_spec
 from hasteward_operator.policies.rules import PREFIX, ClusterPolicy, cluster_policy
@@ -33,6 +29,10 @@ from hasteward_operator.runners.jobs import JOBS, JobRunner
 from hasteward_operator.runners.task_records import HistoryLimits
 from hasteward_operator.serve import ServeRequest
 from hasteward_operator.task_commands import TaskCommands
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.entry import FakeEntryPoint
+from hasteward_testing.kubernetes import FakeKubernetes
+from hasteward_testing.toy.engine import ToyEngine
 
 NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
 BOX = ClusterRef("toy", "db", "box")

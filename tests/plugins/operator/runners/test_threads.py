@@ -19,16 +19,16 @@ from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, SECRETS, ApiUnavailable, Json, Resource
 from hasteward.scheduling.schedule import Schedule
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.entry import FakeEntryPoint
-from hasteward.testing.kubernetes import FakeKubernetes
-from hasteward.testing.toy import ToyWorld
-from hasteward.testing.toy.world import CLUSTER
 from hasteward_operator.policies.kinds import REPOSITORIES
 from hasteward_operator.policies.rules import ClusterPolicy
 from hasteward_operator.runners.task_records import HistoryLimits
 from hasteward_operator.runners.threads import InsideRunner
 from hasteward_operator.task_commands import TaskCommands
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.entry import FakeEntryPoint
+from hasteward_testing.kubernetes import FakeKubernetes
+from hasteward_testing.toy import ToyWorld
+from hasteward_testing.toy.world import CLUSTER
 
 NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
 FOUND, POLICY = FoundCluster(CLUSTER), ClusterPolicy("default")

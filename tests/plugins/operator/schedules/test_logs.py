@@ -11,9 +11,9 @@ from receivers import Mailbox
 
 from hasteward.domain.errors import ExitCode
 from hasteward.scheduling.tasks import TaskKind
-from hasteward.testing.toy.engine import BOXES
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_operator.runners.jobs import JOBS
+from hasteward_testing.toy.engine import BOXES
 
 LOGS = TaskKind.LOGS
 UNTIL = "2026-03-01T12:00:00Z"

@@ -26,10 +26,10 @@ from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import SECRETS, Json
 from hasteward.scheduling.census import Span, encode_census
 from hasteward.scheduling.tasks import TaskKind
-from hasteward.testing.clock import VirtualClock
-from hasteward.testing.toy.engine import BOXES
 from hasteward_operator.policies.kinds import REPOSITORIES
 from hasteward_operator.policies.rules import PREFIX
+from hasteward_testing.clock import VirtualClock
+from hasteward_testing.toy.engine import BOXES
 
 NIGHTLY = "0 2 * * *"
 BACKUP, COPY = TaskKind.BACKUP, TaskKind.COPY

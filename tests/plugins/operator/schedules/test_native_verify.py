@@ -9,8 +9,8 @@ from fast_operator import FastOperator, Fate
 
 from hasteward.domain.errors import ExitCode
 from hasteward.scheduling.tasks import TaskKind
-from hasteward.testing.toy.engine import BOXES
 from hasteward_operator.policies.rules import PREFIX
+from hasteward_testing.toy.engine import BOXES
 
 VERIFY, NATIVE_VERIFY = TaskKind.VERIFY, TaskKind.NATIVE_VERIFY
 BOTH = {"verifySchedule": "1 * * * *", "nativeVerifySchedule": "1 * * * *"}

@@ -26,9 +26,9 @@ from hasteward.ports.kubernetes import (
     Resource,
 )
 from hasteward.testing import Approval, FakeKubernetes, RecordingReporter, ToyEngine, VirtualClock
-from hasteward.testing.toy.engine import BOXES
 from hasteward_operator.watch.cache import Cache, CacheScope, ObjectKey
 from hasteward_operator.watch.cached_client import CachedClient
+from hasteward_testing.toy.engine import BOXES
 
 
 class Site:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.testing.clock import VirtualClock
 from hasteward_operator.watch.changes import Staleness
+from hasteward_testing.clock import VirtualClock
 
 
 @pytest.mark.parametrize(("reading", "pause"), [(0.25, 5), (60, 20)], ids=["many clusters", "no API server"])

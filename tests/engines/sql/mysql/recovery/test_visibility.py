@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from hasteward import Selection, Untried, Warned
-from hasteward.testing.reporter import RecordingReporter
-from hasteward.testing.toy import ToyWorld
 from hasteward_sql.mysql.recovery.parsing.table_access import ObjectName
 from hasteward_sql.mysql.recovery.visibility import Visibility
+from hasteward_testing.reporter import RecordingReporter
+from hasteward_testing.toy import ToyWorld
 
 SHOP = Visibility(Selection(("shop",)))
 

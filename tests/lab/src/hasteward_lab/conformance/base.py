@@ -12,10 +12,10 @@ import pytest
 from hasteward import plugins
 from hasteward.domain.capability import Capability
 from hasteward.plugins import Engine
-from hasteward.testing.conformance.base import offering
 from hasteward_lab.conformance.commandline import Hasteward, cheap_repository, copied
 from hasteward_lab.conformance.saving import Saving
 from hasteward_lab.conformance.site import Broken, Repair, Site
+from hasteward_testing.conformance.base import offering
 
 #: A factory of command lines, each with its own empty repository.
 Tools = Callable[[Site], Hasteward]

@@ -22,10 +22,10 @@ from hasteward.kit.kubernetes.discovery import list_clusters
 from hasteward.ports.context import EngineContext
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access
-from hasteward.testing.entry import FakeEntryPoint
-from hasteward.testing.toy.engine import BOXES
 from hasteward_operator.runners.job_body import JobSettings
 from hasteward_operator.serve import ServeRequest
+from hasteward_testing.entry import FakeEntryPoint
+from hasteward_testing.toy.engine import BOXES
 
 
 class Crowd(EngineSpec):
