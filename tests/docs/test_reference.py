@@ -12,7 +12,7 @@ import pytest
 
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.main import main
-from hasteward.cli.render.schema import with_schema
+from hasteward_commands.about.json_schema import with_schema
 
 pytestmark = pytest.mark.no_cover
 

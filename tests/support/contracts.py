@@ -50,8 +50,15 @@ def by_engine(files: list[Path]) -> dict[str, list[Path]]:
 
 CORE = files_of(*pure_modules(), "hasteward.streams")
 ENGINES = by_engine(files_of("*.analyse", "*.plan", "hasteward_standalone.files.plan"))
+PIPELINES = (
+    "hasteward.pipelines",
+    "hasteward_commands.*.pipeline",
+    "hasteward_commands.backup.member",
+    "hasteward_commands.backup.native",
+    "hasteward_commands.keys.rotation",
+)
 #: each has a gate of its own, so that the size of one hides no gap in another
-COVERED = {"core": [*CORE, *files_of("hasteward.pipelines", "hasteward_commands.keys.rotation")], **ENGINES}
+COVERED = {"core": [*CORE, *files_of(*PIPELINES)], **ENGINES}
 
 if __name__ == "__main__":
     for covered in COVERED.values():

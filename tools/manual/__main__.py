@@ -22,7 +22,7 @@ from options import commands, configuration
 from resources import resources
 
 from hasteward.cli.catalog import Catalog
-from hasteward.cli.render import schema
+from hasteward_commands.about import json_schema as schema
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"

@@ -16,9 +16,9 @@ from hasteward.app.output.document import Result, camel
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.render.console import Console, OutputMode
 from hasteward.cli.render.event_printer import EventPrinter
-from hasteward.cli.render.schema import with_schema
 from hasteward.domain import events
 from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward_commands.about.json_schema import with_schema
 
 
 def schema_file(command: str) -> str:

@@ -8,14 +8,14 @@ from pieces import anchor, code, table
 
 from hasteward import Argument
 from hasteward.cli.catalog import Catalog, installed
+from hasteward.cli.cluster_tables import CLUSTER_SETTINGS
 from hasteward.cli.command import WORK_CODES
-from hasteward.cli.inference.clusters import CLUSTER_SETTINGS
-from hasteward.cli.inference.repositories import REPOSITORY_SETTINGS
 from hasteward.cli.parsing import help_text
 from hasteward.cli.parsing.global_flags import unused_flags
 from hasteward.cli.shared import BASIC, CLUSTER, REPOSITORY
 from hasteward.config.setting import Kind, Setting, engine_settings
 from hasteward.domain.option import LARGEST_INTEGER
+from hasteward_commands.inference.repositories import REPOSITORY_SETTINGS
 from hasteward_hosts.jobs.config.tables import job_settings
 from hasteward_hosts.jobs.settings import JOB_SETTINGS
 

@@ -66,6 +66,9 @@ from .domain.repair import Record as Record
 # Hooks of other plugins
 from .hookspecs import PluginSpec as PluginSpec
 from .hookspecs import ObserverSpec as ObserverSpec
+from .hookspecs import hookspec as hookspec
+from .plugins.registry import Plugins as Plugins
+from .plugins.engine import Engine as Engine
 
 # Features and options of an engine
 from .domain.capability import Supported as Supported
@@ -261,7 +264,7 @@ from .cli.inputs import Inputs as Inputs
 from .ports.request import ClusterRequest as ClusterRequest
 from .ports.request import RepositoryRequest as RepositoryRequest
 from .ports.request import Access as Access
-from .cli.inference.clusters import named_clusters as named_clusters
+from hasteward.cli.cluster_tables import named_clusters as named_clusters
 from .cli.command import Work as Work
 from .app.execution import Execution as Execution
 from .app.output.document import Result as Result
@@ -334,11 +337,11 @@ from .ports.logs import SavedChain as SavedChain
 from .ports.logs import SavedRange as SavedRange
 
 # Comparing rows
-from .ports.comparison import CompareOptions as CompareOptions
-from .ports.comparison import RowComparison as RowComparison
-from .ports.comparison import ComparedTable as ComparedTable
-from .ports.comparison import RowCounts as RowCounts
-from .ports.comparison import TableNote as TableNote
+from hasteward_commands.diff.port import CompareOptions as CompareOptions
+from hasteward_commands.diff.port import RowComparison as RowComparison
+from hasteward_commands.diff.port import ComparedTable as ComparedTable
+from hasteward_commands.diff.port import RowCounts as RowCounts
+from hasteward_commands.diff.port import TableNote as TableNote
 
 # Suggested commands
 from .domain.suggestion import Suggestion as Suggestion

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from hasteward.cli.render.schema import events_schema, report_schema
 from hasteward.domain.errors import RunFailed
+from hasteward_commands.about.json_schema import events_schema, report_schema
 from hasteward_testing.repository import FakeRepository
 
 Env = pytest.MonkeyPatch

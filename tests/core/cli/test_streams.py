@@ -20,9 +20,9 @@ from hasteward.cli.render.console import Console, OutputMode
 from hasteward.cli.render.event_printer import EventPrinter
 from hasteward.cli.render.heartbeat import Heartbeat
 from hasteward.cli.render.progress import LineMeter, format_progress
-from hasteward.cli.render.schema import schema, with_schema
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.events import Progress
+from hasteward_commands.about.json_schema import schema, with_schema
 from hasteward_testing.clock import VirtualClock
 
 pytestmark = pytest.mark.no_cover

@@ -23,9 +23,9 @@ from hasteward import (
     Untried,
 )
 from hasteward.domain.restore.kept_data import Unwanted
-from hasteward.pipelines.discard.run import discard
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.testing import Killed, Result, World
+from hasteward_commands.kept.pipeline import discard
 from hasteward_commands.prune.rules import decide, snapshots_of
 
 from tests.core.simple.notebook import CHANGED, SAVED, engine, notebook_world, pod

@@ -15,7 +15,7 @@ import pytest
 from pydantic import TypeAdapter
 
 from hasteward import KeptKind, Manifest, Refused
-from hasteward.pipelines.discard.run import list_kept
+from hasteward_commands.kept.pipeline import list_kept
 from hasteward_sql.mysql.facts.manifest import catalog_of, position_of
 
 from tests.engines.sql.mysql.restore.test_replaced_table import SAVED, SPOILT, all_else, rows

@@ -19,27 +19,17 @@ from hasteward.app.output.results import Envelope
 from hasteward.app.world import World
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.command import Answer, Command, Work, import_target
-from hasteward.cli.diagnostics.missing_settings import require_all
 from hasteward.cli.flags import is_masked
-from hasteward.cli.inference.clusters import apply_cluster_table, assume_only_cluster
-from hasteward.cli.inference.command_line import TypedCommand
-from hasteward.cli.inference.discovery import (
-    apply_declared_options,
-    assume_namespace,
-    assume_policy_repository,
-    has_table,
-)
-from hasteward.cli.inference.repositories import RESTIC_VARIABLES, with_default_repository, with_repository
-from hasteward.cli.policy_repository import may_be_in_kubernetes
+from hasteward.cli.missing_settings import require_all
 from hasteward.cli.render.console import Console, Log, OutputMode
 from hasteward.cli.render.envelope import print_envelope
 from hasteward.cli.session import Session, hide_environment
 from hasteward.cli.suggestions import Suggester
 from hasteward.cli.termination_message import is_kubernetes_job, write_summary
+from hasteward.cli.typed_command import TypedCommand
 from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import Settings, resolve, resolve_job
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
-from hasteward.domain.events import StepDone
 from hasteward.plugins import DISABLE_VARIABLE, built_in, switched_off
 from hasteward.plugins.bundled import absent_groups
 from hasteward.ports.optional import provides
@@ -78,7 +68,7 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
     if session.console.mode.has_envelope:
         print_envelope(session.console, finished.answer())
     if finished.error.code == "gate.yes":
-        from hasteward.cli.diagnostics.confirmation import suggest_confirmation
+        from hasteward.cli.confirmation import suggest_confirmation
 
         suggest_confirmation(session, finished.error, asked.command_words(), settings)
     _print_failure(session, finished.error)
@@ -98,7 +88,11 @@ def _prepare(command: TypedCommand) -> None:
     if "via" in session.settings and is_masked(session.settings.resolved("via")):
         text = "--via contains ***, which a printed command has in place of a secret"
         session.execution.warn("option.masked", f"{text}; replace it by the secret")
-    _complete_settings(command)
+    if any(name in session.settings for name in ("cluster", "backups_path")):
+        # Without the configuration's tables, the name of a cluster could mean another server.
+        built_in().require("inference", f"the command {asked.command!r}")
+    built_in().collect("complete_settings", command=command)
+    session.log_settings()
     _require_metrics(asked, session)
     require_all(asked.verb, session)
 
@@ -129,55 +123,9 @@ def _explaining(command: TypedCommand) -> Iterator[None]:
     try:
         yield
     except InvalidInput as error:
-        from hasteward.cli.diagnostics.explanations import explain
-
         with suppress(HastewardError):  # the command's own error matters more
-            explain(command, error)
+            built_in().collect("explain_error", command=command, error=error)
         raise
-
-
-def _complete_settings(command: TypedCommand) -> None:
-    """Fill in the cluster, namespace, repository and options that the user has not typed.
-
-    They come from Kubernetes, the tags of a named snapshot, and the tables of the configuration file.
-    """
-    session = command.session
-    if not command.asked.verb.cluster_is_filter:
-        _infer_from_cluster(command)
-    has_cluster = "cluster" in session.settings and session.settings.text("cluster")
-    lists_clusters = not has_cluster or command.asked.verb.cluster_is_filter
-    # suggested commands repeat the repository's name, not the values of its table
-    session.console.suggest = Suggester(session.settings, session, lists_clusters)
-    if "backups_path" in session.settings:
-        session.use(with_repository(with_default_repository(command)))
-        location = session.settings.resolved("backups_path")
-        if location.place in RESTIC_VARIABLES:
-            session.journal.emit(StepDone("repository", f"{location.shown}, from {location.place}"))
-    session.log_settings()
-
-
-def _infer_from_cluster(command: TypedCommand) -> None:
-    """Find the cluster that the command works on, and fill in the settings that follow from it."""
-    session = command.session
-    without_table = may_be_in_kubernetes(session) and not has_table(session)
-    if without_table:
-        assume_namespace(command)
-        assume_policy_repository(command)  # first, because a snapshot's id is looked up there
-    if command.ids or (command.asked.verb.backups_only and not command.needs_cluster):
-        from hasteward.cli.inference.snapshots import assume_from_snapshot
-
-        assume_from_snapshot(command)
-    if command.needs_cluster or ("cluster" in session.settings and session.settings.text("cluster")):
-        if command.omits("cluster"):
-            assume_only_cluster(command)
-        # a cluster that only its snapshot describes has no table, even if one has its name
-        is_from_snapshot = command.assumed.get("engine") and command.assumed.get("cluster")
-        if session.settings.text("cluster") and not is_from_snapshot:
-            apply_cluster_table(command.in_full, session, command.environ)
-    if without_table and may_be_in_kubernetes(session):
-        apply_declared_options(command)
-    elif may_be_in_kubernetes(session):
-        assume_policy_repository(command)  # only now has the table said where the cluster is
 
 
 def _execute(command: TypedCommand) -> Answer:
@@ -201,9 +149,8 @@ def _execute(command: TypedCommand) -> Answer:
         return replace(answer, human=lambda _data, _paint: ())
     is_empty = provides(answer.data, traits.WithMatches) and answer.data.matches_nothing
     if is_empty and session.console.mode is OutputMode.HUMAN:
-        from hasteward.cli.diagnostics.similar_backups import with_similar_backups
-
-        return with_similar_backups(command, answer)
+        explained: list[Answer] = built_in().collect("explain_empty", command=command, answer=answer)
+        return next(iter(explained), answer)
     return answer
 
 

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from hasteward.cli.catalog import installed
+from hasteward.cli.cluster_tables import LOCATION_SETTINGS, cluster_inputs, default_repository
 from hasteward.cli.flags import shown_flags
-from hasteward.cli.inference.clusters import LOCATION_SETTINGS, cluster_inputs, default_repository
 from hasteward.cli.inherited_flags import command_of, missing_settings, spellings
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.local_paths import is_relative_variable, local_paths

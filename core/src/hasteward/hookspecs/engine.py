@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
     from datetime import datetime
 
+    from hasteward import CompareOptions, RowComparison
     from hasteward.domain.backups.contents import Contents
     from hasteward.domain.capability import DumpLayout, EngineInfo
     from hasteward.domain.check import Check
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
     from hasteward.domain.snapshots.identity import Identity
     from hasteward.domain.snapshots.manifest import Manifest
     from hasteward.domain.snapshots.selection import Selection
-    from hasteward.ports.comparison import CompareOptions, RowComparison
     from hasteward.ports.context import (
         Captures,
         DumpOptions,

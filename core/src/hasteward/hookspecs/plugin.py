@@ -66,6 +66,16 @@ class CommandSpec:
 class PluginSpec:
     """Hooks that any plugin may implement. It may leave out arguments that it does not need."""
 
+    @hookspec
+    def hookspecs(self) -> tuple[object, ...]:
+        """Return the classes or modules with the hooks that this plugin declares, each marked `hookspec`.
+
+        Other plugins can then implement them, and this plugin calls them with `Plugins.collect`. The hooks of
+        a subclass of `EngineSpec` are for engines only. A name that is taken keeps this plugin from loading.
+        MUST be cheap.
+        """
+        return ()
+
     # The command line
 
     @hookspec

@@ -18,10 +18,10 @@ from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.hookspecs import (
     CommandSpec,
     EngineSpec,
-    PluginSpec,
 )
+from hasteward.plugins.declarations import CORE_HOOKS
 from hasteward.plugins.entry_points import EntryPoint
-from hasteward.plugins.manager import call_hook, implements_hook, new_manager, takes_argument
+from hasteward.plugins.manager import call_hook, check_hooks, implements_hook, new_manager, takes_argument
 
 #: why a capability is missing, if the engine gives no reason
 NOT_IMPLEMENTED = "the engine does not implement it"
@@ -70,7 +70,7 @@ class _EngineHooks:
         def call(*args: Any, **kwargs: Any) -> Any:
             if args:
                 # pluggy accepts only keyword arguments, so the specification supplies the names.
-                _self, *names = inspect.signature(getattr(EngineSpec, name)).parameters
+                _self, *names = inspect.signature(getattr(self._manager.hook, name).spec.function).parameters
                 kwargs = dict(zip(names, args, strict=False)) | kwargs
             return call_hook(self._manager, name, kwargs)
 
@@ -102,7 +102,7 @@ class Engine:
         self.commands: tuple[CommandSpec, ...] = ()
         self.info = replace(info, capabilities={**implied, **info.capabilities})
         self.options = options
-        self._manager = manager or new_manager(info.name, plugin, EngineSpec)
+        self._manager = manager or _checked_manager(info.name, plugin)
         self.hooks = cast("EngineSpec", _EngineHooks(plugin, self._manager))
         self._plugin = plugin
         self._implemented = implemented
@@ -125,6 +125,10 @@ class Engine:
         """Return whether the data that `options` select has logs that can be saved."""
         # Without the hook `logs`, `layout` is not asked: it may need options that only a backup has.
         return self.supports("logs") and self.layout(options).saves_logs
+
+    def compares_rows(self, options: Mapping[str, Value]) -> bool:
+        """Return whether the engine can compare the rows of the kind of data that `options` select."""
+        return self.supports("compare_rows") and Feature.TABLE in self.layout(options).features
 
     def require_features(self, wanted: Mapping[Feature, str], options: Mapping[str, Value]) -> None:
         """Raise InvalidInput if the engine does not offer a wanted feature.
@@ -188,8 +192,15 @@ class Engine:
                 return self.hooks
 
 
+def _checked_manager(name: str, plugin: object) -> pluggy.PluginManager:
+    """Return a manager for an engine that comes from no entry point."""
+    manager = new_manager(name, plugin)
+    check_hooks(manager, CORE_HOOKS, is_engine=True)
+    return manager
+
+
 def new_engine(
-    entry: EntryPoint, plugin: PluginSpec, manager: pluggy.PluginManager, options: tuple[OptionSpec, ...]
+    entry: EntryPoint, plugin: object, manager: pluggy.PluginManager, options: tuple[OptionSpec, ...]
 ) -> Engine:
     """Wrap a registered plugin as an `Engine`. Raise InvalidInput if its ``info()`` is missing or wrong."""
     if not implements_hook(manager, "info"):

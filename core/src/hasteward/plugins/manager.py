@@ -2,35 +2,28 @@
 
 from __future__ import annotations
 
-import contextlib
 import inspect
 from collections.abc import Callable, Mapping
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pluggy
 
 from hasteward.domain.errors import InvalidInput
 from hasteward.hookspecs import (
-    ENGINE_GROUP,
     PROJECT,
-    EngineSpec,
-    ObserverSpec,
-    PluginSpec,
 )
+from hasteward.plugins.declarations import Declarations
 from hasteward.plugins.entry_points import EntryPoint
 
 
-def register(entry: EntryPoint) -> tuple[PluginSpec, pluggy.PluginManager]:
-    """Import the plugin of an entry point, and return it with a new plugin manager.
-
-    Each plugin has its own manager, so an unknown hook or a wrong signature fails for this plugin only.
-    """
+def register(entry: EntryPoint) -> tuple[object, pluggy.PluginManager]:
+    """Import the plugin of an entry point, and return it with a new plugin manager."""
     loaded = entry.load()
     plugin = loaded() if isinstance(loaded, type) else loaded
     if hasattr(plugin, "plugin"):  # the entry point names a module, and the plugin is its `plugin`
         plugin = plugin.plugin
-    manager = new_manager(entry.name, plugin, EngineSpec if entry.group == ENGINE_GROUP else ObserverSpec)
-    return cast("PluginSpec", plugin), manager
+    return plugin, new_manager(entry.name, plugin)
 
 
 class _FastPluginManager(pluggy.PluginManager):
@@ -42,38 +35,41 @@ class _FastPluginManager(pluggy.PluginManager):
             return None
         return super().parse_hookimpl_opts(plugin, name)
 
-    def parse_hookspec_opts(self, module_or_class: Any, name: str) -> pluggy.HookspecOpts | None:
-        """Skip dunder names and the hooks that the plugin does not implement, so that commands start
-        faster.
-        """
-        if not hasattr(self.hook, name) or name.startswith("__"):
-            return None
-        return super().parse_hookspec_opts(module_or_class, name)
 
-
-def new_manager(name: str, plugin: object, contract: type[PluginSpec]) -> pluggy.PluginManager:
-    """Return a manager for this plugin alone, after checking the plugin's hooks against `contract`."""
+def new_manager(name: str, plugin: object) -> pluggy.PluginManager:
+    """Return a manager for this plugin alone, so that its faults fail no other plugin."""
     manager = _FastPluginManager(PROJECT)
     manager.register(plugin, name=name)
-    with contextlib.suppress(ValueError):  # The plugin implements none of these hooks.
-        manager.add_hookspecs(contract)
-    manager.check_pending()
-    if contract is EngineSpec:
-        for hook in manager.get_hookcallers(plugin) or ():
-            _check_engine_hook(hook)
+    for hook in manager.get_hookcallers(plugin) or ():
+        _refuse_wrappers(hook)
     return manager
 
 
-def _check_engine_hook(hook: pluggy.HookCaller) -> None:
-    """Raise InvalidInput unless a single plain function implements this hook of an engine.
+def _refuse_wrappers(hook: pluggy.HookCaller) -> None:
+    """Raise InvalidInput if this hook of a plugin is a wrapper, which would have nothing to wrap.
 
-    A wrapper could swallow an error, or return before the data is stored.
+    Around another plugin's hook, a wrapper could swallow an error, or return before the data is stored.
     """
-    implementations = hook.get_hookimpls()
-    if any(implementation.wrapper or implementation.hookwrapper for implementation in implementations):
-        raise InvalidInput(f"{hook.name}() is marked as a wrapper, but nothing may wrap a hook of an engine")
-    if len(implementations) > 1:
-        raise InvalidInput(f"the engine implements the hook {hook.name}() more than once")
+    if any(implementation.wrapper or implementation.hookwrapper for implementation in hook.get_hookimpls()):
+        raise InvalidInput(
+            f"{hook.name}() is marked as a wrapper, but nothing may wrap a hook of an engine or a plugin"
+        )
+
+
+def check_hooks(
+    manager: pluggy.PluginManager, declared: Declarations, *, is_engine: bool, is_built_in: bool = False
+) -> None:
+    """Raise an error if the manager's plugin has an unknown hook, or a hook with a wrong signature."""
+    specifications = {}
+    for name, hook in vars(manager.hook).items():
+        if is_engine and len(hook.get_hookimpls()) > 1:
+            raise InvalidInput(f"the engine implements the hook {name}() more than once")
+        if name in declared and declared[name].is_for(is_engine=is_engine, is_built_in=is_built_in):
+            specifications[name] = getattr(declared[name].namespace, name)
+    # Only the implemented hooks are added, because each takes time at every start.
+    if specifications:
+        manager.add_hookspecs(cast("type", SimpleNamespace(**specifications)))
+    manager.check_pending()
 
 
 def call_hook(manager: pluggy.PluginManager, name: str, arguments: Mapping[str, Any]) -> Any:
@@ -87,6 +83,8 @@ def call_hook(manager: pluggy.PluginManager, name: str, arguments: Mapping[str, 
         accepted = {key: value for key, value in arguments.items() if takes_all or key in parameters}
         return function(**accepted)
     results = hook(**arguments)
+    if hook.spec and hook.spec.opts["firstresult"]:
+        return results
     return next(iter(results), None)
 
 

@@ -15,8 +15,9 @@ from hasteward.hookspecs import (
     ObserverSpec,
 )
 from hasteward.plugins.bundled import BuiltInEntryPoint
+from hasteward.plugins.declarations import CORE_HOOKS, Declarations
 from hasteward.plugins.entry_points import EntryPoint
-from hasteward.plugins.manager import call_hook, implements_hook, new_manager
+from hasteward.plugins.manager import call_hook, check_hooks, implements_hook, new_manager
 
 if TYPE_CHECKING:
     from hasteward.ports.kubernetes import Kubernetes
@@ -62,22 +63,29 @@ class Observer:
         getattr(self._manager.hook, hook)(**kwargs)
 
 
-def observer(name: str, plugin: ObserverSpec, seconds: float = OBSERVER_SECONDS) -> Observer:
+def observer(
+    name: str, plugin: ObserverSpec, seconds: float = OBSERVER_SECONDS, declared: Declarations = CORE_HOOKS
+) -> Observer:
     """Wrap an observer that does not come from an entry point; its signatures are checked as well."""
-    return Observer(name, new_manager(name, plugin, ObserverSpec), seconds)
+    manager = new_manager(name, plugin)
+    check_hooks(manager, declared, is_engine=False)
+    return Observer(name, manager, seconds)
 
 
 class Plugin:
     """A loaded plugin or engine, with the hooks that any plugin may implement."""
 
-    def __init__(self, entry: EntryPoint, manager: pluggy.PluginManager) -> None:
+    def __init__(self, entry: EntryPoint, manager: pluggy.PluginManager, declared: Declarations) -> None:
+        """Check the plugin's hooks against the `declared` hooks, and ask for its commands and options."""
         self.name = entry.name
         self.origin = entry.value
         self.is_engine = entry.group == ENGINE_GROUP
         self.is_built_in = isinstance(entry, BuiltInEntryPoint)
         #: False for a plugin of which the build has kept only the declarations
         self.is_installed = not isinstance(entry, BuiltInEntryPoint) or entry.is_installed
+        check_hooks(manager, declared, is_engine=self.is_engine, is_built_in=self.is_built_in)
         self._manager = manager
+        self._declared = declared
         callers = manager.get_hookcallers(manager.get_plugin(entry.name)) or ()
         #: the names of the hooks that the plugin implements
         self.hooks = tuple(sorted(hook.name for hook in callers))
@@ -102,7 +110,7 @@ class Plugin:
             if of_part and getattr(implementation, "whole_runs_only", False):
                 continue
             seconds = getattr(implementation, "patience", OBSERVER_SECONDS)
-            observers.append(observer(name, implementation, seconds))
+            observers.append(observer(name, implementation, seconds, self._declared))
         return observers
 
     def repository(self, location: str) -> Lookup | None:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
-from typing import Any
+from dataclasses import dataclass, field, replace
+from typing import Any, NamedTuple
+
+import pluggy
 
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.option import OptionSpec, Value
@@ -16,9 +18,10 @@ from hasteward.hookspecs import (
 )
 from hasteward.plugins.bundled import OPTIONAL_PROJECTS, BuiltInEntryPoint, Bundle, absent_groups, bundle
 from hasteward.plugins.conflicts import distinct_commands, initial_reservations, reserve_options
+from hasteward.plugins.declarations import CORE_HOOKS, Declarations, with_hooks_of
 from hasteward.plugins.engine import Engine, new_engine
 from hasteward.plugins.entry_points import DISABLE_VARIABLE, EntryPoint, plugin_and_group_names, switched_off
-from hasteward.plugins.manager import register
+from hasteward.plugins.manager import call_hook, implements_hook, register
 from hasteward.plugins.plugin import Broken, Observer, Plugin
 
 #: This hint names no distribution, because pip would look for it in a public index.
@@ -40,11 +43,28 @@ class Plugins:
     loaded: tuple[Plugin, ...] = ()
     clashes: tuple[Broken, ...] = ()
     off: tuple[EntryPoint, ...] = ()
+    #: the hooks that these plugins may implement
+    declared: Declarations = field(default_factory=lambda: CORE_HOOKS)
 
     def collect(self, hook: str, **kwargs: Any) -> list[Any]:
-        """Call a hook of `PluginSpec` on each plugin in turn, and return the results that are not None."""
+        """Call a hook on each plugin in turn, and return the results that are not None."""
         results = [plugin.call(hook, **kwargs) for plugin in self.loaded]
         return [result for result in results if result is not None]
+
+    def ask(self, name: str, hook: str, what: str, /, **kwargs: Any) -> Any:
+        """Call a hook of the plugin `name`, without which `what` cannot be done.
+
+        Raises InvalidInput if that plugin is not loaded.
+        """
+        for plugin in self.loaded:
+            if plugin.name == name:
+                return plugin.call(hook, **kwargs)
+        self.require(name, what)
+        raise InvalidInput(
+            f"{what} needs the plugin {name}, which is not installed",
+            hint="install it",
+            code="plugin.disabled",
+        )
 
     def is_off(self, name: str) -> bool:
         """Return whether the plugin is switched off, by its own name or by the name of its group."""
@@ -202,7 +222,10 @@ def load(
     If two engines have the same name, neither is used. `reserved` are the names of core's own settings, which
     a plugin cannot use for its options.
     """
-    return _load(sorted(entry_points, key=lambda entry: entry.name), reserved, after, switched_off())
+    # A plugin may implement the hooks of a built-in plugin that is switched off. Nothing calls them then.
+    declared = {**built_in().dormant().declared, **built_in().declared, **after.declared}
+    ordered = sorted(entry_points, key=lambda entry: entry.name)
+    return _load(ordered, reserved, replace(after, declared=declared), switched_off())
 
 
 def _load(
@@ -220,18 +243,16 @@ def _load(
     broken = list(after.broken)
     observers = list(after.observers)
     loaded = list(after.loaded)
-    names = [entry.name for entry in enabled if entry.group == ENGINE_GROUP]
-    for entry in enabled:
+    # All plugins are imported first, because one may implement a hook that a later one declares.
+    imported = _import_all(enabled, after.declared)
+    broken += imported.broken
+    for entry, implementation, manager in imported.plugins:
         try:
-            if entry.group == ENGINE_GROUP and names.count(entry.name) > 1:
-                raise InvalidInput(f"{names.count(entry.name)} installed engines are called {entry.name!r}")
-            implementation, manager = register(entry)
-            plugin = Plugin(entry, manager)
+            plugin = Plugin(entry, manager, imported.declared)
             engine = new_engine(entry, implementation, manager, plugin.options) if plugin.is_engine else None
             reserve_options(plugin, reservations)
         except (Exception, SystemExit) as error:  # noqa: BLE001  third-party code can raise anything
-            reason = f"{type(error).__name__}: {error}"
-            broken.append(Broken(entry.name, entry.value, reason, is_engine=entry.group == ENGINE_GROUP))
+            broken.append(_broken(entry, error))
             continue
         loaded.append(plugin)
         if engine is not None:
@@ -248,4 +269,37 @@ def _load(
         loaded=tuple(loaded),
         clashes=clashes,
         off=(*after.off, *off),
+        declared=imported.declared,
     )
+
+
+class _Imported(NamedTuple):
+    """Plugins whose hooks are not checked yet, those that have failed, and all hooks that exist with them."""
+
+    plugins: list[tuple[EntryPoint, object, pluggy.PluginManager]]
+    broken: list[Broken]
+    declared: Declarations
+
+
+def _import_all(entry_points: Sequence[EntryPoint], declared: Declarations) -> _Imported:
+    """Import each plugin, and add the hooks that it declares to those `declared` so far."""
+    plugins = []
+    broken = []
+    names = [entry.name for entry in entry_points if entry.group == ENGINE_GROUP]
+    for entry in entry_points:
+        try:
+            if entry.group == ENGINE_GROUP and names.count(entry.name) > 1:
+                raise InvalidInput(f"{names.count(entry.name)} installed engines are called {entry.name!r}")
+            implementation, manager = register(entry)
+            if implements_hook(manager, "hookspecs"):
+                declared = with_hooks_of(declared, call_hook(manager, "hookspecs", {}) or (), entry.name)
+        except (Exception, SystemExit) as error:  # noqa: BLE001  third-party code can raise anything
+            broken.append(_broken(entry, error))
+        else:
+            plugins.append((entry, implementation, manager))
+    return _Imported(plugins, broken, declared)
+
+
+def _broken(entry: EntryPoint, error: BaseException) -> Broken:
+    reason = f"{type(error).__name__}: {error}"
+    return Broken(entry.name, entry.value, reason, is_engine=entry.group == ENGINE_GROUP)

@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import assert_never
 
-from hasteward.cli.description import Description
 from hasteward.domain.option import Value
 from hasteward.plugins import Plugins
 from hasteward.ports.discovery import FoundCluster
 from hasteward.scheduling.tasks import Purpose, Task, TaskKind
 from hasteward_commands.restore.command import AT, BEFORE
+from hasteward_operator.description import Description
 from hasteward_operator.policies.kinds import location_of
 from hasteward_operator.policies.records import cluster_records
 from hasteward_operator.policies.rules import ClusterPolicy

@@ -17,11 +17,11 @@ import pytest
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.kit.processes.orphans import end_orphans
 from hasteward.kit.processes.streaming import download, stream_mark
-from hasteward.pipelines.compare.context import comparison_context
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.host import Host, HostRef, NoHost
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.proof import Algorithm
+from hasteward_commands.diff.pipeline.context import comparison_context
 from hasteward_testing.clock import VirtualClock
 from hasteward_testing.kubernetes import FakeKubernetes, Result
 from hasteward_testing.reporter import Approval, RecordingReporter

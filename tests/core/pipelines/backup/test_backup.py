@@ -15,12 +15,12 @@ from hasteward.domain.errors import DependencyError, HastewardError, InvalidInpu
 from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotTags, SnapshotType
 from hasteward.domain.units import size
 from hasteward.pipelines.backup.run import BackupOptions, backup, save_proven
-from hasteward.pipelines.export.run import export
 from hasteward.pipelines.snapshots.catalog import find_snapshot, list_backups
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.ports.context import DumpProof
 from hasteward.streams.proof import TRAILER_LENGTH
 from hasteward.testing import ToyWorld
+from hasteward_commands.export.pipeline import export
 from hasteward_testing.kubernetes import Loss, StreamFault
 from hasteward_testing.toy.engine import ToyEngine
 

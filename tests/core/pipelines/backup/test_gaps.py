@@ -9,13 +9,13 @@ import pytest
 from nightly_site import LIVE, Site, unreadable, without
 
 from hasteward import Gap
-from hasteward.app.output.gaps import gap_facts, gaps_of
 from hasteward.domain.backups.history import open_gaps
 from hasteward.domain.snapshots.gaps import MORE_GAPS, NOT_COMPARED, SHRUNK, split_ids
 from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotType
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.backup.run import BackupResult
 from hasteward_commands.copy.rules import missing_backups
+from hasteward_commands.gap_output import gap_facts, gaps_of
 from hasteward_commands.prune.leftovers import leftovers
 
 

@@ -8,7 +8,7 @@ import pytest
 from nightly_site import Site, without
 
 from hasteward import Gap
-from hasteward.cli.render.gaps import gap_advice
+from hasteward_commands.gap_text import gap_advice
 
 
 @pytest.fixture

@@ -17,7 +17,6 @@ from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, Sn
 from hasteward.kit.processes.sections import SectionWriter
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.pipelines.backup.run import BackupOptions, backup
-from hasteward.pipelines.export.run import export
 from hasteward.pipelines.extract.run import extract
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.pipelines.snapshots.catalog import find_snapshot, list_backups
@@ -35,6 +34,7 @@ from hasteward.ports.context import (
 from hasteward.ports.kubernetes import PODS
 from hasteward.streams.proof import Algorithm
 from hasteward.testing import ToyEngine, ToyWorld, load_engine
+from hasteward_commands.export.pipeline import export
 from hasteward_testing.conformance.base import Attempt, everything
 from hasteward_testing.faults import Killed
 from hasteward_testing.reporter import Approval

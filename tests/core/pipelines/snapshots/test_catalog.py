@@ -16,13 +16,13 @@ from hasteward.domain.report import Authority, TriageReport
 from hasteward.domain.snapshots import damage
 from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotTags, SnapshotType
 from hasteward.pipelines.backup.run import BackupOptions, backup
-from hasteward.pipelines.export.run import export
 from hasteward.pipelines.repair.offline_triage import triage
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.pipelines.snapshots.catalog import find_snapshot, with_selection
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.plugins import Engine
+from hasteward_commands.export.pipeline import export
 
 ANY = SnapshotFilter()
 

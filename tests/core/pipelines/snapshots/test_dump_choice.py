@@ -12,10 +12,10 @@ import pytest
 from hasteward import DumpProof, InvalidInput, Plan, Refused, RestoreOptions, Unproven, Warned, hookimpl
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.pipelines.backup.run import BackupOptions, save_dump
-from hasteward.pipelines.export.run import export
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.pipelines.snapshots.dump_choice import choose_dump
 from hasteward.testing import ToyWorld
+from hasteward_commands.export.pipeline import export
 from hasteward_testing.toy.engine import ToyEngine
 
 DAY = 86400

@@ -7,10 +7,10 @@ import pytest
 from hasteward import testing
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.snapshots.listing import SnapshotType
-from hasteward.pipelines.backup.member import save_member
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult
 from hasteward.plugins import Engine
 from hasteward_cnpg.plugin import plugin
+from hasteward_commands.backup.member import save_member
 
 from tests.engines.cnpg.support.heal_kit import DIVERGED, make
 

@@ -11,12 +11,12 @@ import pytest
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted
-from hasteward.pipelines.backup.native import NativeResult, native_backup
 from hasteward.ports.kubernetes import ApiForbidden, ApiUnavailable, Json
 from hasteward.testing import FakeKubernetes, Result, World, load_engine
 from hasteward_cnpg.facts.native import DeclaredMethod, Method, backup_name, declared_methods, parse_backup
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import BACKUPS, CLUSTERS
+from hasteward_commands.backup.native import NativeResult, native_backup
 from hasteward_testing.conformance import HEALTHY, NativeConformance
 from hasteward_testing.faults import FailNth
 from hasteward_testing.reporter import Approval

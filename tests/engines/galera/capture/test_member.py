@@ -7,9 +7,9 @@ import pytest
 from hasteward import PODS, HastewardError, testing
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.pipelines.backup.escrow import Escrow
-from hasteward.pipelines.backup.member import save_member
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult
 from hasteward.plugins import Engine
+from hasteward_commands.backup.member import save_member
 from hasteward_galera.plugin import plugin
 
 from tests.engines.galera.support.galera_heal import make

@@ -12,7 +12,7 @@ import sweeps
 from worst_moment import Point, play, points, sweep
 
 from hasteward import PODS, Depth, Held, Overtaken, PhaseStarted, Refused, RepairRequest, testing
-from hasteward.pipelines.undo.run import undo
+from hasteward_commands.undo.pipeline import undo
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.gate import Gate, ungated
 from hasteward_testing.conformance.heal import HealConformance

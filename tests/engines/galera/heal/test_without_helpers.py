@@ -9,8 +9,8 @@ from collections.abc import Callable
 import pytest
 
 from hasteward import PODS, HastewardError, Held, PhaseStarted, RepairRequest, testing
-from hasteward.pipelines.undo.run import undo
 from hasteward.ports.kubernetes import CONFIG_MAPS
+from hasteward_commands.undo.pipeline import undo
 from hasteward_galera.plan.kinds import AGAINST_OPERATOR
 from hasteward_testing.conformance.heal import HealConformance
 

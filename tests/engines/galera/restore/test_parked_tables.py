@@ -16,7 +16,7 @@ import pytest
 import sweeps
 
 from hasteward.domain.errors import Refused, RunFailed
-from hasteward.pipelines.undo.run import undo
+from hasteward_commands.undo.pipeline import undo
 from hasteward_testing.faults import Killed
 
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE

@@ -24,10 +24,10 @@ from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.pipelines.snapshots.catalog import list_backups
 from hasteward.pipelines.snapshots.manifests import manifest_of
-from hasteward.pipelines.undo.run import undo
 from hasteward.ports.context import EngineContext, RestoreOptions
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import LEASES, PodRef
+from hasteward_commands.undo.pipeline import undo
 from hasteward_galera.evidence import Position
 from hasteward_galera.facts.galera import parse_files, parse_recovered
 from hasteward_galera.facts.shell import files_argv, recover_argv

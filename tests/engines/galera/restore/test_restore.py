@@ -9,8 +9,8 @@ import pytest
 from hasteward import Refused, RestoreOptions, testing
 from hasteward.domain.errors import HastewardError, Unproven
 from hasteward.pipelines.restore.run import RestoreParameters, restore
-from hasteward.pipelines.undo.run import undo
 from hasteward.ports.kubernetes import ApiUnavailable
+from hasteward_commands.undo.pipeline import undo
 from hasteward_testing.faults import away
 
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE, PASSWORD, World

@@ -37,7 +37,7 @@ from hasteward import (
 )
 from hasteward.domain.backups.inventory import differences
 from hasteward.domain.restore.kept_data import Unwanted
-from hasteward.pipelines.discard.run import discard, list_kept
+from hasteward_commands.kept.pipeline import discard, list_kept
 from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_standalone.checks import checks
 from hasteward_standalone.mongo.collect.archive import ArchiveReader, ArchiveWriter

@@ -16,7 +16,7 @@ import pytest
 from real_restic import *  # noqa: F403  fixtures
 
 from hasteward.domain.snapshots.listing import SnapshotFilter
-from hasteward.pipelines.export.run import export
+from hasteward_commands.export.pipeline import export
 
 from tests.engines.standalone.support import standalone_kit
 

@@ -25,17 +25,17 @@ from hasteward.domain.restore.server_share import ServerShare
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
-from hasteward.pipelines.discard.run import DiscardResult, discard, list_kept
 from hasteward.pipelines.repair.rollback import UndoResult
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
-from hasteward.pipelines.undo.run import undo
-from hasteward.pipelines.verify.run import VerifyParameters, verify
-from hasteward.pipelines.verify.verdict import VerifyResult
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, TakeoverOptions, Tuning
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.host import Host, HostRef
 from hasteward.testing import load_engine
+from hasteward_commands.kept.pipeline import DiscardResult, discard, list_kept
+from hasteward_commands.undo.pipeline import undo
+from hasteward_commands.verify.pipeline.run import VerifyParameters, verify
+from hasteward_commands.verify.pipeline.verdict import VerifyResult
 from hasteward_standalone import plugin
 from hasteward_testing.clock import VirtualClock
 from hasteward_testing.reporter import Approval, RecordingReporter

@@ -15,8 +15,8 @@ from hasteward.domain.check import CheckStatus
 from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.report import Authority, Health, TriageReport
 from hasteward.domain.restore.kept_data import Unwanted
-from hasteward.pipelines.discard.run import discard
 from hasteward.testing import load_engine
+from hasteward_commands.kept.pipeline import discard
 from hasteward_lab import rights
 from hasteward_testing.repository import FakeRepository
 from hasteward_vault.collect.scripts import script

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 import pytest
 
 from hasteward.domain.errors import RunFailed, WrongPassword
-from hasteward.ports.keys import Key
+from hasteward_commands.keys.port import Key
 from hasteward_commands.keys.rotation import rotate
 
 

@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 
 from hasteward.app.front import PasswordFile, PasswordText, RepositoryRequest, World
-from hasteward.cli.inference.repositories import named_repository, with_repository
 from hasteward.cli.session import Session
 from hasteward.cli.shared import BASIC, REPOSITORY, SHARED
 from hasteward.config import variables
 from hasteward.config.resolve import resolve
 from hasteward.domain.errors import InvalidInput
+from hasteward_commands.inference.repositories import named_repository, with_repository
 
 TABLES = """
 backups_path = "/backups"

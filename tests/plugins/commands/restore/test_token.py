@@ -10,8 +10,8 @@ import pytest
 from toy_cli import CLUSTER, STORE, Cli, Done
 
 from hasteward.app.front import Finished, run
-from hasteward.cli.description import Description
 from hasteward.testing import VirtualClock
+from hasteward_operator.description import Description
 from hasteward_testing.toy.servers import END
 
 ROWS, LATER = b"orders 1\n" + END, b"orders 2\n" + END

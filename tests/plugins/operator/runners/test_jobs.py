@@ -11,7 +11,6 @@ import pytest
 from hasteward.app.execution import Execution
 from hasteward.app.output.summary import Summary, text_of
 from hasteward.app.world import World
-from hasteward.cli.description import Description
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward.plugins import load
@@ -20,6 +19,7 @@ from hasteward.ports.kubernetes import EVENTS, PODS, Json
 from hasteward.ports.request import Confirmation
 from hasteward.scheduling.schedule import Schedule
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward_operator.description import Description
 from hasteward_operator.policies.kinds import REPOSITORIES
 from hasteward_operator.policies.objects import policy_spec
 from hasteward_operator.policies.rules import PREFIX, ClusterPolicy, cluster_policy

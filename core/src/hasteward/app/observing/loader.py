@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from hasteward.config.file import ConfigFile
@@ -12,7 +13,16 @@ from hasteward.config.setting import setting_of
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Warned
 from hasteward.hookspecs import PLUGIN_GROUP, ObserverSpec, hookimpl
-from hasteward.plugins import DISABLE_VARIABLE, Observer, Plugin, Plugins, built_in, load, observer
+from hasteward.plugins import (
+    DISABLE_VARIABLE,
+    NO_PLUGINS,
+    Observer,
+    Plugin,
+    Plugins,
+    built_in,
+    load,
+    observer,
+)
 
 if TYPE_CHECKING:
     from hasteward.app.recorder import Recorder
@@ -76,7 +86,7 @@ def _observing_plugins(
     built-in plugin needs no stand-in: the code that relies on it calls `Plugins.require`.
     """
     entries = [entry for entry in world.entry_points() if entry.group == PLUGIN_GROUP]
-    reloaded = load(entries)
+    reloaded = load(entries, after=replace(NO_PLUGINS, declared=plugins.declared))
     installed_origins = {entry.value for entry in entries}
     command = plugins.command(run.verb)
     # `plugins.broken` adds the plugins that were rejected because an option's name is already taken

@@ -8,7 +8,6 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, SnapshotType, newest_proven
-from hasteward.pipelines.compare.parameters import compares_rows
 from hasteward.pipelines.repair.run import RepairResult
 from hasteward.pipelines.snapshots.catalog import list_backups
 from hasteward.pipelines.snapshots.dump_choice import dump_and_capture_filters, is_capture
@@ -44,7 +43,7 @@ def saved_branches(
     cannot compare rows.
     """
     members = _captured_members(result)
-    if not members or not compares_rows(engine, context.options):
+    if not members or not engine.compares_rows(context.options):
         return []
     saved = _saved_since(repository, result.settled_job or context.run.job)
     branches = []

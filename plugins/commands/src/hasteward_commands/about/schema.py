@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def _answer(inputs: Inputs) -> Answer:
-    from hasteward.cli.render.schema import schema
+    from hasteward_commands.about.json_schema import schema
 
     document = schema(" ".join(inputs.words("command")), Catalog(lambda: inputs.execution.plugins))
     return Answer(document, lambda data, _paint: json.dumps(data, indent=2).splitlines())

@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.output.document import Result
-from hasteward.app.output.gaps import GapData, gaps_data
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.backups.history import open_gaps
@@ -24,6 +23,7 @@ from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.units import some_of
 from hasteward.pipelines.backup.gaps import record_acceptance
 from hasteward.ports.request import RepositoryRequest
+from hasteward_commands.gap_output import GapData, gaps_data
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -6,9 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
-from hasteward.app import permissions
 from hasteward.app.output.results import ClusterData
-from hasteward.app.storage.error_order import repository_errors_first
 from hasteward.app.storage.space import after_writing
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, InvalidInput
@@ -21,8 +19,10 @@ from hasteward.domain.suggestion import Hint
 from hasteward.pipelines.logs.run import BrokenChain, LogsOptions, LogsResult, save_logs
 from hasteward.pipelines.logs.stored import NeedsListing
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward_commands import permissions
 from hasteward_commands.backup.lost_connections import LostConnections
 from hasteward_commands.backup.request import BackupData, BackupRequest, BrokenLogsData, LogsData
+from hasteward_commands.error_order import repository_errors_first
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

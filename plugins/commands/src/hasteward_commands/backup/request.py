@@ -8,21 +8,10 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app import permissions
 from hasteward.app.output.document import Result, stamp
-from hasteward.app.output.gaps import (
-    GapData,
-    LossData,
-    MovedTableData,
-    gap_facts,
-    gaps_data,
-    losses_data,
-    moved_tables_data,
-)
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.app.state import StateFile
-from hasteward.app.storage.error_order import repository_errors_first
 from hasteward.app.storage.space import after_writing
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
@@ -36,11 +25,22 @@ from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import some_of
 from hasteward.kit.scratch.cleanup import remove_abandoned_folders
-from hasteward.pipelines.backup.member import save_member
-from hasteward.pipelines.backup.native import native_backup
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward_commands import permissions
 from hasteward_commands.backup.lost_connections import LostConnections
+from hasteward_commands.backup.member import save_member
+from hasteward_commands.backup.native import native_backup
+from hasteward_commands.error_order import repository_errors_first
+from hasteward_commands.gap_output import (
+    GapData,
+    LossData,
+    MovedTableData,
+    gap_facts,
+    gaps_data,
+    losses_data,
+    moved_tables_data,
+)
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.common_text import dry_run, facts, flags
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.gaps import gap_advice
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import seconds
 from hasteward.domain.moment import format_moment
@@ -21,6 +20,7 @@ from hasteward.domain.snapshots.lost_data import (
 )
 from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.domain.units import counted, size
+from hasteward_commands.gap_text import gap_advice
 
 if TYPE_CHECKING:
     from hasteward_commands.backup.request import BackupData, NativeData

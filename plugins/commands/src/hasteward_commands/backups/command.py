@@ -23,10 +23,10 @@ def _repository(inputs: Inputs) -> RepositoryRequest:
 
     A BackupRepository is such a declaration. Raises InvalidInput if there are several to choose from.
     """
-    from hasteward.cli.diagnostics.missing_settings import require_all
-    from hasteward.cli.inference.repositories import declared_repositories
     from hasteward.cli.inputs import Inputs
+    from hasteward.cli.missing_settings import require_all
     from hasteward.config.resolve import Origin, Settings
+    from hasteward_commands.inference.repositories import declared_repositories
 
     settings = inputs.settings
     run = inputs.execution

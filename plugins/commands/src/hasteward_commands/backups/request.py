@@ -7,13 +7,13 @@ from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.output.document import Result
-from hasteward.app.output.gaps import GapData, gaps_data
 from hasteward.domain.backups.history import open_gaps
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotType, entries
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.backups.saved_logs import LogPeriodData, log_periods
+from hasteward_commands.gap_output import GapData, gaps_data
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

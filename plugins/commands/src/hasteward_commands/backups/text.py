@@ -6,7 +6,6 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.gaps import gap_advice
 from hasteward.cli.render.prometheus import cluster_labels, gauge
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.cluster import ClusterRef
@@ -15,10 +14,11 @@ from hasteward.domain.snapshots.identity import describe
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.domain.units import counted, size
+from hasteward_commands.gap_text import gap_advice
 
 if TYPE_CHECKING:
-    from hasteward.app.output.gaps import GapData
     from hasteward_commands.backups.request import BackupsData, SnapshotData
+    from hasteward_commands.gap_output import GapData
 
 
 def backups(data: BackupsData, paint: Paint, flag: str = "") -> Iterable[str]:

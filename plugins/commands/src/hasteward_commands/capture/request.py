@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app import permissions
 from hasteward.app.output.document import Result
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, PlanData
@@ -19,6 +18,7 @@ from hasteward.pipelines.repair.decision import target_ordinal
 from hasteward.pipelines.snapshots.hold import write_hold
 from hasteward.pipelines.triage.run import triage_once
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward_commands import permissions
 from hasteward_commands.capture.rules import capture_plan, members_to_capture, needs_stop
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from hasteward.domain.snapshots.listing import (
     manifest_path,
 )
 from hasteward.domain.snapshots.log_chains import made_at
-from hasteward.domain.snapshots.removals import announced_removals
+from hasteward_commands.removals import announced_removals
 
 
 class DamagedPart(StrEnum):

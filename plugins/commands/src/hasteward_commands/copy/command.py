@@ -54,10 +54,10 @@ def _text(data: CopyData, paint: Paint) -> Iterable[str]:
 
 def _work(inputs: Inputs) -> Work:
     """Build the copy request from the command line, validating --to and --within."""
-    from hasteward.cli.inference.repositories import named_repository
     from hasteward.domain.backups.retention_policy import SPAN, subtract_duration
     from hasteward.domain.snapshots.listing import SnapshotFilter
     from hasteward_commands.copy.request import CopyRequest
+    from hasteward_commands.inference.repositories import named_repository
 
     settings = inputs.settings
     names = settings.items("to")

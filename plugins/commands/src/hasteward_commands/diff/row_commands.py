@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from hasteward.app.output_file import STDOUT, compressed
 from hasteward.domain.quoting import shell_word
-from hasteward.pipelines.compare.parameters import CompareParameters
-from hasteward.ports.comparison import RowComparison
+from hasteward_commands.diff.pipeline.parameters import CompareParameters
+from hasteward_commands.diff.port import RowComparison
 from hasteward_commands.diff.row_results import RowCommandsData
 
 

@@ -13,7 +13,7 @@ from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.snapshots.listing import Snapshot
 from hasteward.domain.units import some_of
 from hasteward.pipelines.snapshots.dump_choice import member_of
-from hasteward.ports.comparison import ComparedTable
+from hasteward_commands.diff.port import ComparedTable
 from hasteward_commands.diff.request import DiffData
 
 

@@ -8,15 +8,15 @@ from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.adapters.lineage import default_lineage
-from hasteward.app import permissions
 from hasteward.app.output.results import ClusterData
 from hasteward.domain.capability import Capability
 from hasteward.domain.recovery.request import LATEST
-from hasteward.pipelines.compare.parameters import CompareParameters, require_valid
-from hasteward.pipelines.compare.run import CompareResult, ComparisonRun, by_ids
-from hasteward.pipelines.compare.sides import is_branch
 from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward_commands import permissions
+from hasteward_commands.diff.pipeline.parameters import CompareParameters, require_valid
+from hasteward_commands.diff.pipeline.run import CompareResult, ComparisonRun, by_ids
+from hasteward_commands.diff.pipeline.sides import is_branch
 from hasteward_commands.diff.row_commands import next_commands
 from hasteward_commands.diff.row_results import (
     ComparedDatabaseData,

@@ -28,10 +28,10 @@ def _repository(inputs: Inputs, cluster: str = "") -> RepositoryRequest | Hastew
     An explicit `backups_path` comes first, then the repository of the named `cluster`, then the first
     repository of the configuration file.
     """
-    from hasteward.cli.inference.clusters import cluster_tables, default_repository
-    from hasteward.cli.inference.repositories import named_repository
+    from hasteward.cli.cluster_tables import cluster_tables, default_repository
     from hasteward.config.resolve import Origin
     from hasteward.config.tables import tables
+    from hasteward_commands.inference.repositories import named_repository
 
     settings = inputs.settings
     try:
@@ -86,12 +86,13 @@ def _unlisted_cluster(inputs: Inputs) -> tuple[ClusterRequest, ...]:
 
 def _work(inputs: Inputs) -> Work:
     """Build the request for what the settings select: a ``--via`` server, one cluster, or all clusters."""
-    from hasteward.cli.diagnostics.explanations import no_cluster
-    from hasteward.cli.inference.clusters import cluster_inputs, cluster_tables, uncovered_data
+    from hasteward.cli.cluster_tables import cluster_inputs, cluster_tables
     from hasteward.cli.notifications.probe import REMEDY, notify_problems
     from hasteward.config.resolve import Origin
     from hasteward_commands.doctor.request import CheckData, DoctorRequest
     from hasteward_commands.doctor.text import doctor
+    from hasteward_commands.inference.explanations import no_cluster
+    from hasteward_commands.uncovered_data import uncovered_data
 
     text = partial(doctor, quiet=is_quiet(inputs.settings))
     inputs.warn_of_unread_file()

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from hasteward.app.clusters import Search, discovering_engines
 from hasteward.app.output.report import as_hasteward_error
-from hasteward.app.permissions import GRANT, required_permissions
 from hasteward.app.recovery import check_window
 from hasteward.app.threads import map_in_threads
 from hasteward.domain.capability import Capability, EngineInfo, Supported
@@ -17,6 +16,7 @@ from hasteward.domain.errors import HastewardError
 from hasteward.domain.suggestion import Suggestion
 from hasteward.kit.kubernetes.permissions import missing_permissions
 from hasteward_commands.doctor.saved_logs import check_saved_logs
+from hasteward_commands.permissions import GRANT, required_permissions
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -13,7 +13,6 @@ from hasteward.app.observing.loader import check_own_observers
 from hasteward.app.output.document import Result
 from hasteward.app.output.report import as_hasteward_error
 from hasteward.app.output.results import ClusterData
-from hasteward.app.permissions import connect
 from hasteward.app.storage.open_request import Opening
 from hasteward.app.storage.protection import store_protections
 from hasteward.app.storage.space import Measuring, remedy
@@ -26,6 +25,7 @@ from hasteward.ports.kubernetes import NO_KUBERNETES, SECRETS
 from hasteward.ports.request import Access, ClusterRequest, PasswordSecret, RepositoryRequest
 from hasteward_commands.backups.request import BackupsRequest
 from hasteward_commands.doctor.readiness import check_engines, check_with_window
+from hasteward_commands.permissions import connect
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

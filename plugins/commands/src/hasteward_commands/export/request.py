@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app import output_file, permissions
+from hasteward.app import output_file
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.domain.capability import Capability, Feature
@@ -16,13 +16,14 @@ from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.units import size
-from hasteward.pipelines.export.run import ExportResult, export
 from hasteward.pipelines.extract.run import extract
 from hasteward.pipelines.restore.destination import require_one_database
 from hasteward.pipelines.snapshots.catalog import find_snapshot
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, dump_filter, is_capture
 from hasteward.ports.context import ExportOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward_commands import permissions
+from hasteward_commands.export.pipeline import ExportResult, export
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -12,7 +12,7 @@ from hasteward.app.execution import Execution
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.app.storage.contents import by_cluster
-from hasteward.cli.inference.clusters import clusters_of_plugins
+from hasteward.cli.cluster_tables import clusters_of_plugins
 from hasteward.config.file import ConfigFile
 from hasteward.domain.backups.history import retirements
 from hasteward.domain.backups.naming import Naming

@@ -11,7 +11,7 @@ from datetime import timedelta
 
 from hasteward.app.output.results import ClusterData
 from hasteward.app.storage.contents import repository_name
-from hasteward.cli.inference.clusters import cluster_inputs, cluster_tables
+from hasteward.cli.cluster_tables import cluster_inputs, cluster_tables
 from hasteward.cli.inputs import Inputs
 from hasteward.config.resolve import Origin, Settings
 from hasteward.config.tables import Table, tables

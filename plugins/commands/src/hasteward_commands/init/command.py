@@ -34,7 +34,7 @@ def _work(inputs: Inputs) -> Work:
     If the operator has recorded the repository's id (`expected_ids`), a new repository would be refused.
     `ReplaceRepository` therefore also makes the BackupRepository accept the new id.
     """
-    from hasteward.cli.inference.repositories import named_repository
+    from hasteward_commands.inference.repositories import named_repository
     from hasteward_commands.init.replacement import ReplaceRepository
     from hasteward_commands.init.request import InitRequest
     from hasteward_commands.init.text import init

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.ports.keys import Key
     from hasteward.ports.request import RepositoryRequest
+    from hasteward_commands.keys.port import Key
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +30,7 @@ class KeyCall:
 
 
 class PvcKeyRing:
-    """Implements `hasteward.ports.keys.KeyRing` by sending each call to the worker that mounts the PVC."""
+    """Implements `KeyRing` by sending each call to the worker that mounts the PVC."""
 
     def __init__(self, run: Execution, repository: RepositoryRequest) -> None:
         self._run = run

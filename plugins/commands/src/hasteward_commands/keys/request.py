@@ -19,7 +19,6 @@ from hasteward.domain.events import StepDone
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.text import without_passwords
-from hasteward.ports.keys import Key, KeyRing, PasswordPlace
 from hasteward.ports.request import (
     Access,
     Password,
@@ -27,6 +26,7 @@ from hasteward.ports.request import (
     PasswordSecret,
     RepositoryRequest,
 )
+from hasteward_commands.keys.port import Key, KeyRing, PasswordPlace
 from hasteward_commands.keys.pvc_keys import PvcKeyRing
 from hasteward_commands.keys.rotation import opened_by, rotate
 

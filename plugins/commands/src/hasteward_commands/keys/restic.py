@@ -1,4 +1,4 @@
-"""The restic implementation of `hasteward.ports.keys.KeyRing`."""
+"""The restic implementation of `hasteward_commands.keys.port.KeyRing`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher
 from hasteward.domain.errors import InvalidInput, RunFailed
 from hasteward.domain.suggestion import Hint, Suggestion
-from hasteward.ports.keys import Key
+from hasteward_commands.keys.port import Key
 
 #: restic tries at most this many keys, so with more of them a password may not be found
 MOST_KEYS = 20

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from hasteward.domain.errors import RunFailed, WrongPassword
-from hasteward.ports.keys import Key, KeyRing, PasswordPlace
+from hasteward_commands.keys.port import Key, KeyRing, PasswordPlace
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,6 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from hasteward.cli.inference.repositories import REPOSITORY_SETTINGS, table_values
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.shared import REPOSITORY
 from hasteward.config import password as ways
@@ -15,6 +14,7 @@ from hasteward.config.tables import tables
 from hasteward.config.values import expand_home
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.ports.request import Password, PasswordFile, PasswordSecret, RepositoryRequest
+from hasteward_commands.inference.repositories import REPOSITORY_SETTINGS, table_values
 
 
 def sharing_password(inputs: Inputs, password: Password) -> Iterator[tuple[str, RepositoryRequest | None]]:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.app import traits
 from hasteward.domain.errors import HastewardError, RepositoryLocked
-from hasteward.domain.snapshots.removals import removal_records
+from hasteward_commands.removals import removal_records
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

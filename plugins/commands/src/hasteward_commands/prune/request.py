@@ -41,7 +41,6 @@ from hasteward.domain.snapshots.listing import (
     SnapshotType,
     entries,
 )
-from hasteward.domain.snapshots.removals import finished_removals
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import counted, some_of
 from hasteward.pipelines.snapshots.catalog import with_selection
@@ -54,6 +53,7 @@ from hasteward_commands.prune.retention_sources import RetentionSources
 from hasteward_commands.prune.retentions import ClusterKey, Retentions, key_of, read_retentions, widened_by
 from hasteward_commands.prune.rules import PruneDecision, decide, keep_bases, snapshots_of
 from hasteward_commands.prune.space_hints import ways_to_free_space
+from hasteward_commands.removals import finished_removals
 
 if TYPE_CHECKING:
     from hasteward.ports.protection import StoreProtection

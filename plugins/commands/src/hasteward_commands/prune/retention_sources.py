@@ -9,7 +9,6 @@ from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from hasteward.app.clusters import Search
-from hasteward.app.permissions import connect
 from hasteward.app.threads import call_with_timeout
 from hasteward.domain.backups.retention_policy import ConfiguredRetention
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
@@ -19,6 +18,7 @@ from hasteward.domain.snapshots.tags import tag_text
 from hasteward.domain.suggestion import Hint
 from hasteward.pipelines.snapshots.manifests import read_manifest
 from hasteward.ports.kubernetes import NO_KUBERNETES
+from hasteward_commands.permissions import connect
 from hasteward_commands.prune.retentions import (
     POLICY_PLUGINS,
     ClusterKey,

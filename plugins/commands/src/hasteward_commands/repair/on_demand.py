@@ -6,10 +6,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar, cast
 
-from hasteward.app import permissions
 from hasteward.app.world import Lazy, require_in_reach
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
+from hasteward_commands import permissions
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app import permissions
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.domain import repair as asked
@@ -19,6 +18,7 @@ from hasteward.pipelines.repair.run import repair
 from hasteward.pipelines.repair.unpause import unpause
 from hasteward.ports.context import Depth
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward_commands import permissions
 from hasteward_commands.repair.wording import repair_sentences, unpause_sentences
 from hasteward_commands.triage.request import TriageData, triage_data
 

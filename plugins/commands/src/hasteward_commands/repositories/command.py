@@ -21,9 +21,9 @@ def configured_repositories(inputs: Inputs) -> Iterator[tuple[str, RepositoryReq
 
     A repository with invalid settings is yielded as its error.
     """
-    from hasteward.cli.inference.repositories import named_repository
     from hasteward.config.resolve import Origin
     from hasteward.config.tables import tables
+    from hasteward_commands.inference.repositories import named_repository
 
     backups_path = inputs.settings.resolved("backups_path")
     # A location that comes from a table of the file is listed below, with its name.

@@ -8,12 +8,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.adapters.lineage import default_lineage
-from hasteward.app import permissions
 from hasteward.app.output.document import Result, stamp
 from hasteward.app.output.event_lines import lacks_data
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, LackData, PlanData
-from hasteward.app.storage.error_order import repository_errors_first
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward.domain.lacks import Lack, LackKind, errors_about
@@ -23,6 +21,8 @@ from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, re
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, is_capture
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward_commands import permissions
+from hasteward_commands.error_order import repository_errors_first
 from hasteward_commands.restore.guards import guarded_context
 
 if TYPE_CHECKING:

@@ -8,8 +8,7 @@ from dataclasses import replace
 
 from hasteward.app.output.results import ClusterData
 from hasteward.app.storage.contents import Listings, RepositoryContents, contents_of
-from hasteward.cli.diagnostics.explanations import no_cluster
-from hasteward.cli.inference.clusters import cluster_inputs, named_clusters
+from hasteward.cli.cluster_tables import cluster_inputs, named_clusters
 from hasteward.cli.inputs import Inputs
 from hasteward.config.tables import Table
 from hasteward.domain.cluster import ClusterRef
@@ -22,6 +21,7 @@ from hasteward.ports.request import ClusterRequest
 from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
 from hasteward_commands.fleet.results import FleetClusterData
 from hasteward_commands.fleet.settings import repositories_of, stall_seconds
+from hasteward_commands.inference.explanations import no_cluster
 from hasteward_commands.repositories.command import configured_repositories
 from hasteward_commands.status.point_in_time import RecoveryCheck, recovery_of_named
 from hasteward_commands.status.reasons import NoteData

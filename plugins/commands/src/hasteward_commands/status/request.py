@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, ClassVar, NamedTuple
 from hasteward.app.clusters import Search
 from hasteward.app.output.promises import ClusterPolicyData
 from hasteward.app.output.results import ClusterData
-from hasteward.app.permissions import connect
 from hasteward.app.threads import map_in_threads
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
@@ -26,6 +25,7 @@ from hasteward.ports.request import Access, ClusterRequest
 from hasteward.scheduling.attention import HEALTH
 from hasteward.scheduling.evidence import Evidence, Fact, Obstacle, Scheduled, Triaged, Uncovered
 from hasteward.scheduling.saved_logs import logs_until
+from hasteward_commands.permissions import connect
 from hasteward_commands.status.health import check_health, check_health_with_timeout, published_health
 from hasteward_commands.status.leftovers import has_traces, leftover_facts
 from hasteward_commands.status.point_in_time import (

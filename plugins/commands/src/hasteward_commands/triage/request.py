@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app import permissions
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.app.recovery import check_window
@@ -16,6 +15,7 @@ from hasteward.pipelines.repair.advice import with_advice
 from hasteward.pipelines.triage.run import triage_once
 from hasteward.ports.context import Depth
 from hasteward.ports.request import ClusterRequest
+from hasteward_commands import permissions
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

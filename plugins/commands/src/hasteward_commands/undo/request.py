@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app import permissions
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.suggestion import Hint, Suggestion
-from hasteward.pipelines.undo.run import capabilities, needed_capabilities, undo
 from hasteward.ports.request import ClusterRequest
+from hasteward_commands import permissions
 from hasteward_commands.restore.guards import guarded_context
+from hasteward_commands.undo.pipeline import capabilities, needed_capabilities, undo
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -6,7 +6,6 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app import permissions
 from hasteward.app.output.results import ClusterData
 from hasteward.app.recovery import untargeted_options
 from hasteward.domain.capability import Capability
@@ -17,12 +16,13 @@ from hasteward.domain.snapshots.listing import entries
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.verdict import LOGS_REPLAYED, VerdictResult
 from hasteward.domain.suggestion import Flags, Hint, Suggestion
-from hasteward.pipelines.verify.verdict import VerdictWriter, VerifyResult
 from hasteward.ports.context import DumpOptions
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward.scheduling.replay_tests import REPLAY_FAILED, TEST_AFTER_BACKUP, what_is_at_stake
+from hasteward_commands import permissions
 from hasteward_commands.verify.archive_failures import store_verdict
+from hasteward_commands.verify.pipeline.verdict import VerdictWriter, VerifyResult
 from hasteward_commands.verify.request import VerifyData
 
 if TYPE_CHECKING:

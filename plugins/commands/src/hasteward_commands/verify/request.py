@@ -8,7 +8,6 @@ from datetime import datetime
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app import permissions
 from hasteward.app.output.document import Result, stamp
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, PlanData
@@ -16,9 +15,10 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, Unproven
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.verdict import VerdictResult
-from hasteward.pipelines.verify.run import VerifyParameters, verify
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward_commands import permissions
+from hasteward_commands.verify.pipeline.run import VerifyParameters, verify
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

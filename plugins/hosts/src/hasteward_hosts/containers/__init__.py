@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 @hookimpl
 def named_clusters(inputs: Inputs) -> list[NamedCluster]:
     """Return a cluster for each labelled container, including those that have gone."""
-    from hasteward.cli.inference.clusters import has_containers
+    from hasteward.cli.cluster_tables import has_containers
 
     if not has_containers(inputs.settings.file):
         return []

@@ -9,7 +9,6 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from hasteward.cli.inference.snapshots import snapshot_options
 from hasteward.config.file import TABLES
 from hasteward.config.setting import Setting
 from hasteward.config.values import from_toml
@@ -29,6 +28,7 @@ from hasteward.domain.units import some_of
 from hasteward.pipelines.snapshots.catalog import with_selection
 from hasteward.pipelines.snapshots.manifests import read_manifest
 from hasteward.ports.host import HostRef
+from hasteward_commands.inference.snapshots import snapshot_options
 from hasteward_hosts.containers.discovery import find_program
 from hasteward_hosts.first_config.file import Document, sections, table_name
 from hasteward_hosts.first_config.hosts import has_rival_machines

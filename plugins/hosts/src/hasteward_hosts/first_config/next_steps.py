@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from hasteward.adapters.restic.location import command_for, local_path
 from hasteward.app.output.document import Result
 from hasteward.app.own_paths import paths_in_settings
-from hasteward.cli.inference.clusters import named_clusters
+from hasteward.cli.cluster_tables import named_clusters
 from hasteward.cli.inputs import Inputs
 from hasteward.config.file import TABLES, read
 from hasteward.config.resolve import HIDDEN, Settings

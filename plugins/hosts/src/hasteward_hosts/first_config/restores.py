@@ -11,7 +11,6 @@ from itertools import chain
 from typing import TYPE_CHECKING, cast
 
 from hasteward.app.recovery import LogAccess
-from hasteward.cli.inference.snapshots import snapshot_options
 from hasteward.domain.backups.sizes import sizes_of
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.recovery.live_losses import PartialRestore, part_of, partial_restores
@@ -20,6 +19,7 @@ from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.text import without_passwords
 from hasteward.domain.units import some_of
+from hasteward_commands.inference.snapshots import snapshot_options
 from hasteward_hosts.first_config.survivors import Look, gone_since_saved_logs, look_at
 
 if TYPE_CHECKING:

@@ -27,11 +27,11 @@ from hasteward.domain.recovery.survival import (
 from hasteward.domain.snapshots.identity import Identity, may_be_same
 from hasteward.domain.snapshots.lost_data import DataKind, LostData
 from hasteward.kit.reading import attempt, short
-from hasteward.pipelines.compare.measurement import measure_live
 from hasteward.pipelines.logs.survey import check_seam
 from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.ports.recovery import RecoveryTarget
+from hasteward_commands.diff.pipeline.measurement import measure_live
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

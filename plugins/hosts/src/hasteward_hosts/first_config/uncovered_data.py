@@ -12,7 +12,7 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
 from hasteward.app.output.report import as_hasteward_error
-from hasteward.cli.inference.clusters import cluster_inputs, cluster_tables, has_containers
+from hasteward.cli.cluster_tables import cluster_inputs, cluster_tables, has_containers
 from hasteward.cli.shared import NAME
 from hasteward.config.tables import Table
 from hasteward.domain.errors import HastewardError

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.app import traits
 from hasteward.app.storage.contents import Listings
-from hasteward.cli.inference.clusters import named_clusters
+from hasteward.cli.cluster_tables import named_clusters
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.suggestion import Suggestion

@@ -17,7 +17,6 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from hasteward.app.output.document import stamp
-from hasteward.app.output.gaps import gaps_of
 from hasteward.cli.render.plain_hints import read_line
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward.domain.lacks import LackKind
@@ -28,6 +27,7 @@ from hasteward.domain.suggestion import kubectl, suggestions_in
 from hasteward.domain.units import some_of
 from hasteward.ports.kubernetes import Json, Resource
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward_commands.gap_output import gaps_of
 from hasteward_operator.objects.authorization import KnownClusters, ObjectObstacle, authorize
 from hasteward_operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec, Phase
 from hasteward_operator.outcomes import describe_success, failure_of, with_hint

@@ -14,10 +14,10 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from hasteward.app.output.document import dumps, stamp
-from hasteward.app.output.gaps import gaps_of
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.scheduling.promise import WRITING_KINDS, Promise, PromiseRecord, TaskKind
+from hasteward_commands.gap_output import gaps_of
 from hasteward_operator.policies.rules import (
     PREFIX,
     ClusterPolicy,

@@ -7,7 +7,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from hasteward.app.observing.notifications import notice_part
-from hasteward.app.output.gaps import gaps_of
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.suggestion import Suggestion
 from hasteward.ports.discovery import FoundCluster
@@ -15,6 +14,7 @@ from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.promise import PromiseRecord
 from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.tasks import Outcome, Purpose, Subject, Task, TaskKind
+from hasteward_commands.gap_output import gaps_of
 from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.outcomes import (
     DAYS,

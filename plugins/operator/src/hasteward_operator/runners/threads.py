@@ -17,13 +17,13 @@ from hasteward.app.output.summary import Summary, summary_of
 from hasteward.app.recorder import Recorder
 from hasteward.app.run import run
 from hasteward.app.world import World
-from hasteward.cli.description import Description
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.events import Event, PhaseStarted, Progress, Warned
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, ApiUnavailable, Kubernetes
 from hasteward.scheduling.tasks import Outcome, Task
+from hasteward_operator.description import Description
 from hasteward_operator.policies.rules import ClusterPolicy
 from hasteward_operator.policies.scheduled_tasks import deadline_of
 from hasteward_operator.runners.heartbeats import BEAT_SECONDS, Heartbeats

@@ -11,7 +11,6 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from hasteward.app.output.gaps import gaps_of
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.lost_connection import CONNECTION_LOST, with_loss
 from hasteward.domain.snapshots.gaps import NOT_RETRIED
@@ -23,6 +22,7 @@ from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.schedule import Schedule
 from hasteward.scheduling.tasks import Outcome, Series, Subject, Task, TaskKind
 from hasteward.scheduling.timers import Timers
+from hasteward_commands.gap_output import gaps_of
 from hasteward_commands.verify.archive_failures import verdict_on_object
 from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.outcomes import failure_of, hint_of

@@ -9,11 +9,10 @@ import pytest
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
-from hasteward.pipelines.compare.context import comparison_context
-from hasteward.pipelines.compare.parameters import compares_rows
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.sections import StoredSections
-from hasteward.ports.comparison import CompareOptions, RowComparison
+from hasteward_commands.diff.pipeline.context import comparison_context
+from hasteward_commands.diff.port import CompareOptions, RowComparison
 from hasteward_testing.conformance.base import Conformance, everything
 from hasteward_testing.toy.compare import MemorySink
 from hasteward_testing.world import World
@@ -29,7 +28,7 @@ class ComparisonConformance(Conformance):
         """Create a `World` with one backup. Skips the test if the engine does not compare rows."""
         engine = self.addressed(Capability.DUMP)
         world = self.world()
-        if not compares_rows(engine, world.options):
+        if not engine.compares_rows(world.options):
             pytest.skip(f"{engine.info.name} does not compare rows")
         world.backup(engine)
         return world

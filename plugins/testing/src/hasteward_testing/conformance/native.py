@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError
-from hasteward.pipelines.backup.native import NativeResult, native_backup
 from hasteward.plugins import Engine
 from hasteward.ports.kubernetes import LEASES
+from hasteward_commands.backup.native import NativeResult, native_backup
 from hasteward_testing.conformance.base import Conformance, everything
 from hasteward_testing.reporter import Approval
 from hasteward_testing.world import World

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from hasteward.domain.errors import InvalidInput
-from hasteward.ports.comparison import ComparedTable, CompareOptions, RowComparison, RowCounts
+from hasteward_commands.diff.port import ComparedTable, CompareOptions, RowComparison, RowCounts
 from hasteward_testing.toy.tables import require_known, tables_of
 
 

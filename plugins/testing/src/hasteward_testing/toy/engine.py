@@ -31,7 +31,6 @@ from hasteward.kit.processes.streaming import upload
 from hasteward.kit.repair.steps import walk
 from hasteward.kit.scratch.drill import ServerKind, in_a_pod
 from hasteward.kit.scratch.folder import ScratchLocation
-from hasteward.ports.comparison import CompareOptions, RowComparison
 from hasteward.ports.context import (
     DumpOptions,
     DumpProof,
@@ -51,6 +50,7 @@ from hasteward.ports.host import Place
 from hasteward.ports.kubernetes import PODS, Resource
 from hasteward.ports.recovery import LoggedChange, PlannedRecovery, RecoveryOptions
 from hasteward.streams.proof import Algorithm
+from hasteward_commands.diff.port import CompareOptions, RowComparison
 from hasteward_testing.toy.compare import MemorySink, compare_dumps
 from hasteward_testing.toy.drill import ToyScratch
 from hasteward_testing.toy.heal import FILES, FILES_FORMAT, acts, fence, handlers, tell

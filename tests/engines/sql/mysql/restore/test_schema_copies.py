@@ -16,9 +16,9 @@ import pytest
 from hasteward import ExportOptions, InvalidInput, Refused, RestoreOptions, Selection, Unproven, Warned
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.pipelines.backup.run import BackupOptions, backup
-from hasteward.pipelines.export.run import export
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.ports.context import TakeoverOptions
+from hasteward_commands.export.pipeline import export
 
 from tests.engines.sql.mysql.support.death_kit import FORGET
 from tests.engines.sql.mysql.support.mysql_kit import PROGRAMS, MySQL, needs_mysql

@@ -14,10 +14,10 @@ import pytest
 from hasteward import KeptKind, Plan, Refused, RestoreOptions, RunFailed
 from hasteward.domain.restore.kept_data import Unwanted
 from hasteward.domain.snapshots.verdict import VerdictResult
-from hasteward.pipelines.discard.run import discard, list_kept
 from hasteward.pipelines.restore.run import RestoreParameters, restore
-from hasteward.pipelines.verify.run import VerifyParameters, verify
 from hasteward.ports.drill import DrillOptions
+from hasteward_commands.kept.pipeline import discard, list_kept
+from hasteward_commands.verify.pipeline.run import VerifyParameters, verify
 from hasteward_sql.postgresql.facts.quoting import literal
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, restore_from

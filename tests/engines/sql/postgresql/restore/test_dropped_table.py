@@ -13,7 +13,7 @@ import pytest
 
 from hasteward import HastewardError, Warned
 from hasteward.domain.snapshots.verdict import VerdictResult
-from hasteward.pipelines.discard.run import list_kept
+from hasteward_commands.kept.pipeline import list_kept
 from hasteward_sql.postgresql.facts.quoting import literal
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, programs_of

@@ -17,7 +17,7 @@ import pytest
 
 from hasteward import HastewardError, Refused, RestoreOutcome, RunFailed
 from hasteward.domain.snapshots.verdict import VerdictResult
-from hasteward.pipelines.discard.run import list_kept
+from hasteward_commands.kept.pipeline import list_kept
 from hasteward_sql.postgresql.facts.quoting import literal
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, debian, exported, programs_of

@@ -23,11 +23,11 @@ from local_servers import free_port
 
 from hasteward import ExportOptions, RestoreOptions
 from hasteward.domain.snapshots.listing import SnapshotFilter
-from hasteward.pipelines.export.run import export
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
-from hasteward.pipelines.verify.run import VerifyParameters, verify
-from hasteward.pipelines.verify.verdict import VerifyResult
 from hasteward.ports.drill import DrillOptions
+from hasteward_commands.export.pipeline import export
+from hasteward_commands.verify.pipeline.run import VerifyParameters, verify
+from hasteward_commands.verify.pipeline.verdict import VerifyResult
 from hasteward_lab.programs import MissingError, postgres_bin
 from hasteward_sql.postgresql.facts import spans
 

@@ -16,8 +16,8 @@ import pytest
 
 from hasteward.domain.backups.inventory import differences
 from hasteward.domain.snapshots.verdict import VerdictResult
-from hasteward.pipelines.verify.run import VerifyParameters, verify
-from hasteward.pipelines.verify.verdict import VerifyResult
+from hasteward_commands.verify.pipeline.run import VerifyParameters, verify
+from hasteward_commands.verify.pipeline.verdict import VerifyResult
 from hasteward_standalone.files.inventory import TarInventory
 
 from tests.engines.standalone.support import standalone_kit

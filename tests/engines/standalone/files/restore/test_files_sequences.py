@@ -18,7 +18,7 @@ import pytest
 
 from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.restore.kept_data import Unwanted
-from hasteward.pipelines.discard import run as kept
+from hasteward_commands.kept import pipeline as kept
 
 from tests.engines.standalone.support import standalone_kit
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures

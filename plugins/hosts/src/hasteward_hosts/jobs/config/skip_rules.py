@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from hasteward.app.output.report import as_hasteward_error
-from hasteward.cli.inference.clusters import cluster_inputs
+from hasteward.cli.cluster_tables import cluster_inputs
 from hasteward.cli.inputs import Inputs
 from hasteward.config.tables import Table
 

@@ -17,9 +17,8 @@ from hasteward.adapters.restic.location import canonical
 from hasteward.app.observing.hook_programs import MARK, HookPrograms, HookStage
 from hasteward.app.run import Request
 from hasteward.cli.catalog import Catalog
+from hasteward.cli.cluster_tables import cluster_inputs, cluster_tables, cluster_values
 from hasteward.cli.command import Command
-from hasteward.cli.inference.clusters import cluster_inputs, cluster_tables, cluster_values
-from hasteward.cli.inference.repositories import REPOSITORY_SETTINGS, without_access
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.paint import Paint
 from hasteward.cli.shared import CLUSTER, CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
@@ -34,6 +33,7 @@ from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.text import without_passwords
 from hasteward.scheduling.promise import TaskKind
 from hasteward.scheduling.schedule import Schedule
+from hasteward_commands.inference.repositories import REPOSITORY_SETTINGS, without_access
 from hasteward_hosts.jobs.config.schedules import schedule_of
 from hasteward_hosts.jobs.config.skip_rules import reason_to_skip
 from hasteward_hosts.jobs.results import Job, Limits

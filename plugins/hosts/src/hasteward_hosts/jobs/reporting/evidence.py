@@ -9,7 +9,6 @@ from datetime import datetime, timedelta
 from itertools import product
 
 from hasteward.app.storage.contents import Listings, RepositoryContents
-from hasteward.cli.inference.repositories import named_repository
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.shared import NAME
 from hasteward.domain.backups.history import current_gaps
@@ -23,6 +22,7 @@ from hasteward.ports.request import RepositoryRequest
 from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Obstacle, Scheduled
 from hasteward.scheduling.promise import PATIENCE
 from hasteward_commands.fleet import rules
+from hasteward_commands.inference.repositories import named_repository
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.reporting.log_jobs import scheduled_logs
 from hasteward_hosts.jobs.state.former_clusters import FormerClusters

@@ -13,7 +13,6 @@ from datetime import timedelta
 from hasteward.app.execution import Execution
 from hasteward.app.observing.hook_programs import HookStage
 from hasteward.app.output.report import as_hasteward_error
-from hasteward.cli.inference.repositories import with_repository
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.shared import BASIC
 from hasteward.config.resolve import Settings, resolve_job
@@ -25,6 +24,7 @@ from hasteward.scheduling.attention import RECOVERY, RECOVERY_UNREAD
 from hasteward.scheduling.evidence import Evidence, Obstacle
 from hasteward.scheduling.point_in_time import NO_POSITION
 from hasteward.scheduling.promise import TaskKind
+from hasteward_commands.inference.repositories import with_repository
 from hasteward_commands.status.command import COMMAND as STATUS_COMMAND
 from hasteward_commands.status.machine import LocalMachine
 from hasteward_commands.status.reasons import ReasonData, reasons_of

@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import replace
 
 from hasteward.app.observing.run_parts import Assignment, failure_job_key, parts_of
-from hasteward.cli.inference.clusters import uncovered_data
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.notifications.assignment import describe_work, sends_messages
 from hasteward.config.tables import tables
@@ -15,6 +14,7 @@ from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.run import RunPart
 from hasteward.domain.suggestion import Suggestion
 from hasteward.scheduling.evidence import Uncovered
+from hasteward_commands.uncovered_data import uncovered_data
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.reporting.configuration import fixed_part
 from hasteward_hosts.jobs.reporting.log_jobs import has_stopped_log_job

@@ -1,1 +1,0 @@
-"""Infer the settings that were not typed: from tables, from Kubernetes and from snapshots."""

@@ -1,0 +1,28 @@
+"""The hooks by which core reaches its own essential plugins. They are private, and may change at any time."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from hasteward.hookspecs.markers import hookspec
+
+if TYPE_CHECKING:
+    from hasteward.domain.errors import InvalidInput
+
+
+class InternalHooks:
+    """Hooks that only built-in plugins may implement. `Any` stands for a type of the layers above."""
+
+    # The command line
+
+    @hookspec
+    def complete_settings(self, command: Any) -> None:
+        """Fill in the settings of the `TypedCommand` that the user has not typed. Raises InvalidInput."""
+
+    @hookspec
+    def explain_error(self, command: Any, error: InvalidInput) -> None:
+        """Improve the message or the hint of an error of the `TypedCommand`."""
+
+    @hookspec
+    def explain_empty(self, command: Any, answer: Any) -> Any:
+        """Return the `Answer` of a listing that has found nothing, with hints on what the user may mean."""

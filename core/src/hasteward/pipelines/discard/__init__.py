@@ -1,1 +1,0 @@
-"""List and remove the data that restores have kept."""

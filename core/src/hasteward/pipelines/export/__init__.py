@@ -1,1 +1,0 @@
-"""Write a snapshot to a file."""

@@ -1,1 +1,0 @@
-"""Undo an unfinished repair, or the last restore."""
