@@ -48,8 +48,8 @@ TESTS = {
     "hasteward.domain.recovery.*": [
         "core/domain/recovery",
         "core/pipelines/snapshots",
-        "core/pipelines/logs/test_breaks.py",
-        "core/pipelines/logs/test_recovering.py",
+        "plugins/pitr/logs/test_breaks.py",
+        "plugins/pitr/logs/test_recovering.py",
     ],
     "hasteward.domain.snapshots.lost_data": ["core/pipelines/backup"],
     "hasteward.domain.snapshots.pins": ["core/domain", "core/pipelines/backup/test_recurring_losses.py"],

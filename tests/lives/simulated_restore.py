@@ -12,13 +12,13 @@ from hasteward.domain.recovery.request import LATEST, Recipient, RecoveryPoint
 from hasteward.domain.snapshots.identity import to_tag
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.origins import DataOrigin
-from hasteward.pipelines.recover.hints import suggesting_alternatives
-from hasteward.pipelines.recover.history import ClusterHistory
-from hasteward.pipelines.recover.saved_logs import SavedRoute
 from hasteward.pipelines.restore.later_logs import LaterLogsGate
 from hasteward.pipelines.restore.origin import origin_of
 from hasteward.pipelines.snapshots.catalog import holdings_of
 from hasteward.pipelines.snapshots.dump_choice import choose_point
+from hasteward_pitr.recover.hints import suggesting_alternatives
+from hasteward_pitr.recover.history import ClusterHistory
+from hasteward_pitr.recover.saved_logs import SavedRoute
 
 from .simulated_engine import Contents, SimulatedLog
 from .simulated_server import Notes, SimulatedServer, Tables, replayed

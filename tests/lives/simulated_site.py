@@ -31,8 +31,6 @@ from hasteward.domain.snapshots.tags import NO_DATA, selection_tag
 from hasteward.pipelines.backup.pins import pins_for_break, record_pin
 from hasteward.pipelines.backup.previous_backups import EarlierBackups
 from hasteward.pipelines.backup.run import base_tags
-from hasteward.pipelines.logs.run import LogsOptions, save_logs
-from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.snapshots.manifests import ManifestReader
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, Run
@@ -45,6 +43,8 @@ from hasteward_commands.fleet.saved_logs import assess_logs
 from hasteward_commands.prune.leftovers import leftovers
 from hasteward_commands.prune.log_rules import decide_logs
 from hasteward_commands.prune.rules import decide, keep_bases, snapshots_of
+from hasteward_pitr.logs.run import LogsOptions, save_logs
+from hasteward_pitr.recover.history import ClusterHistory
 from hasteward_testing.clock import VirtualClock
 
 from .moves import Variant

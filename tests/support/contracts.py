@@ -52,6 +52,8 @@ CORE = files_of(*pure_modules(), "hasteward.streams")
 ENGINES = by_engine(files_of("*.analyse", "*.plan", "hasteward_standalone.files.plan"))
 PIPELINES = (
     "hasteward.pipelines",
+    "hasteward_pitr.logs",
+    "hasteward_pitr.recover",
     "hasteward_commands.*.pipeline",
     "hasteward_commands.backup.member",
     "hasteward_commands.backup.native",

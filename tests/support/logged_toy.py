@@ -11,14 +11,14 @@ from typing import Any
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotType
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN, LogChain, log_chains
 from hasteward.pipelines.backup.run import BackupOptions, backup
-from hasteward.pipelines.logs.run import LogsOptions, LogsResult, save_logs
-from hasteward.pipelines.logs.stored import NeedsListing
-from hasteward.pipelines.recover.history import ClusterHistory
-from hasteward.pipelines.recover.run import RecoveryResult, recover
 from hasteward.pipelines.restore.run import RestoreParameters
 from hasteward.ports.context import RestoreOptions
-from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
 from hasteward.testing import FakeRepository, ToyWorld
+from hasteward_pitr.logs.run import LogsOptions, LogsResult, save_logs
+from hasteward_pitr.logs.stored import NeedsListing
+from hasteward_pitr.port import RecoveryOptions, RecoveryTarget
+from hasteward_pitr.recover.history import ClusterHistory
+from hasteward_pitr.recover.run import RecoveryResult, recover
 from hasteward_testing.toy.logging_engine import LoggingToyEngine
 from hasteward_testing.toy.servers import END
 

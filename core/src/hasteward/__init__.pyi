@@ -314,15 +314,15 @@ from .domain.errors import Held as Held
 from .domain.errors import Overtaken as Overtaken
 
 # Point-in-time recovery
-from .ports.recovery import RecoveryOptions as RecoveryOptions
-from .ports.recovery import RecoveryTarget as RecoveryTarget
+from hasteward_pitr.port import RecoveryOptions as RecoveryOptions
+from hasteward_pitr.port import RecoveryTarget as RecoveryTarget
 from .domain.moment import parse_moment as parse_moment
-from .ports.recovery import PlannedRecovery as PlannedRecovery
-from .ports.recovery import RecoveredServer as RecoveredServer
-from .ports.recovery import LastCommit as LastCommit
-from .ports.recovery import KeptServer as KeptServer
-from .ports.recovery import RecoveryWindow as RecoveryWindow
-from .ports.recovery import LoggedChange as LoggedChange
+from hasteward_pitr.port import PlannedRecovery as PlannedRecovery
+from hasteward_pitr.port import RecoveredServer as RecoveredServer
+from hasteward_pitr.port import LastCommit as LastCommit
+from hasteward_pitr.port import KeptServer as KeptServer
+from hasteward_pitr.port import RecoveryWindow as RecoveryWindow
+from hasteward_pitr.port import LoggedChange as LoggedChange
 
 # Saving logs
 from .ports.logs import LogSource as LogSource
@@ -331,8 +331,8 @@ from .domain.snapshots.log_pieces import LogPosition as LogPosition
 from .domain.snapshots.log_pieces import LogRange as LogRange
 from .ports.logs import LogBreak as LogBreak
 from .ports.logs import LogEvidence as LogEvidence
-from .ports.log_setup import LogAdvice as LogAdvice
-from .ports.log_setup import LogJob as LogJob
+from hasteward_pitr.log_setup import LogAdvice as LogAdvice
+from hasteward_pitr.log_setup import LogJob as LogJob
 from .ports.logs import SavedChain as SavedChain
 from .ports.logs import SavedRange as SavedRange
 

@@ -12,7 +12,14 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
     from datetime import datetime
 
-    from hasteward import CompareOptions, RowComparison
+    from hasteward import (
+        CompareOptions,
+        LoggedChange,
+        PlannedRecovery,
+        RecoveryOptions,
+        RecoveryWindow,
+        RowComparison,
+    )
     from hasteward.domain.backups.contents import Contents
     from hasteward.domain.capability import DumpLayout, EngineInfo
     from hasteward.domain.check import Check
@@ -44,7 +51,6 @@ if TYPE_CHECKING:
     from hasteward.ports.discovery import FoundCluster, LocalCluster
     from hasteward.ports.drill import DrillOptions, ScratchServer
     from hasteward.ports.logs import LogSource, SavedChain
-    from hasteward.ports.recovery import LoggedChange, PlannedRecovery, RecoveryOptions, RecoveryWindow
 
 
 class EngineSpec(PluginSpec):

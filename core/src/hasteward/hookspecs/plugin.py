@@ -16,6 +16,7 @@ if TYPE_CHECKING:
         Execution,
         Inputs,
         Listings,
+        LogJob,
         Message,
         NamedRepository,
         Promises,
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
     from hasteward.ports.context import Reporter
     from hasteward.ports.discovery import FoundCluster, NamedCluster
     from hasteward.ports.kubernetes import Kubernetes
-    from hasteward.ports.log_setup import LogJob
     from hasteward.ports.protection import StoreProtection
     from hasteward.ports.request import Access, RepositoryRequest, Worker
 

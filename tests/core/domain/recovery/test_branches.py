@@ -8,11 +8,11 @@ from typing import NamedTuple
 import pytest
 
 from hasteward.domain.errors import Refused
-from hasteward.domain.recovery.break_verdict import judge_break
 from hasteward.domain.recovery.request import Recipient
 from hasteward.domain.recovery.timeline import name_of_end
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.listing import Snapshot
+from hasteward_pitr.domain.break_verdict import judge_break
 
 from tests.core.domain.recovery.servers import Server, logged, logs_of, naming, passed, primary, warned
 

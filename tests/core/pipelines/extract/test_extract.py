@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 
 from hasteward import Identity, Known, Plan, Unread, hookimpl
-from hasteward.adapters.lineage import StoredLineage
 from hasteward.domain.capability import Capability, DumpLayout, EngineInfo
 from hasteward.domain.errors import InvalidInput, Refused, Unproven
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, SnapshotType
@@ -35,6 +34,7 @@ from hasteward.ports.kubernetes import PODS
 from hasteward.streams.proof import Algorithm
 from hasteward.testing import ToyEngine, ToyWorld, load_engine
 from hasteward_commands.export.pipeline import export
+from hasteward_pitr.lineage import StoredLineage
 from hasteward_testing.conformance.base import Attempt, everything
 from hasteward_testing.faults import Killed
 from hasteward_testing.reporter import Approval

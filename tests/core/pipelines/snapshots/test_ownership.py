@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from hasteward.adapters.lineage import StoredLineage
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import Warned
@@ -21,6 +20,7 @@ from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.plugins import Engine
 from hasteward.ports.context import RestoreOptions
 from hasteward.testing import ToyEngine, ToyWorld
+from hasteward_pitr.lineage import StoredLineage
 
 PROD, STAGING = b"prod\n-- the end\n", b"staging\n-- the end\n"
 

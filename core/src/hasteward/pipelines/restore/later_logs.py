@@ -24,7 +24,7 @@ from hasteward.domain.snapshots.relation import DataState, is_same_server
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import Snapshot
 from hasteward.domain.suggestion import Hint, with_flags
-from hasteward.pipelines.logs.reading import saved_ranges
+from hasteward.pipelines.snapshots.log_ranges import saved_ranges
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.plugins import Engine

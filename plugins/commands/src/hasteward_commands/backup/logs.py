@@ -16,13 +16,13 @@ from hasteward.domain.snapshots.listing import SnapshotType, data_path
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.suggestion import Hint
-from hasteward.pipelines.logs.run import BrokenChain, LogsOptions, LogsResult, save_logs
-from hasteward.pipelines.logs.stored import NeedsListing
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands import permissions
 from hasteward_commands.backup.lost_connections import LostConnections
 from hasteward_commands.backup.request import BackupData, BackupRequest, BrokenLogsData, LogsData
 from hasteward_commands.error_order import repository_errors_first
+from hasteward_pitr.logs.run import BrokenChain, LogsOptions, LogsResult, save_logs
+from hasteward_pitr.logs.stored import NeedsListing
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData
-from hasteward.app.recovery import LogAccess
 from hasteward.app.world import is_out_of_reach
 from hasteward.domain.errors import HastewardError, Interrupted, InvalidInput
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward_pitr.queries import LogAccess
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -16,7 +16,7 @@ from hasteward_commands.restore.scratch import SCRATCH, scratch_options
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
-    from hasteward.ports.recovery import RecoveryTarget
+    from hasteward_pitr.port import RecoveryTarget
 
 ROWS = per_run("rows", Kind.BOOLEAN, "Count the missing, changed and new rows of each table.")
 TABLES = per_run(

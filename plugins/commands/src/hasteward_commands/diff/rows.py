@@ -7,11 +7,9 @@ from dataclasses import KW_ONLY, dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.adapters.lineage import default_lineage
 from hasteward.app.output.results import ClusterData
 from hasteward.domain.capability import Capability
 from hasteward.domain.recovery.request import LATEST
-from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands import permissions
 from hasteward_commands.diff.pipeline.parameters import CompareParameters, require_valid
@@ -24,6 +22,8 @@ from hasteward_commands.diff.row_results import (
     ComparedTableData,
     RowDiffData,
 )
+from hasteward_pitr.lineage import default_lineage
+from hasteward_pitr.recover.history import ClusterHistory
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from hasteward.app.clusters import Search, discovering_engines
 from hasteward.app.output.report import as_hasteward_error
-from hasteward.app.recovery import check_window
 from hasteward.app.threads import map_in_threads
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.check import Check, CheckStatus
@@ -17,6 +16,7 @@ from hasteward.domain.suggestion import Suggestion
 from hasteward.kit.kubernetes.permissions import missing_permissions
 from hasteward_commands.doctor.saved_logs import check_saved_logs
 from hasteward_commands.permissions import GRANT, required_permissions
+from hasteward_pitr.queries import check_window
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from hasteward.plugins import Engine
     from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.kubernetes import Kubernetes
-    from hasteward.ports.log_setup import LogJob
     from hasteward.ports.request import ClusterRequest, RepositoryRequest
+    from hasteward_pitr.log_setup import LogJob
 
 
 def check_engines(

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from hasteward.domain.check import Check
     from hasteward.domain.cluster import ClusterRef
     from hasteward.domain.option import Value
-    from hasteward.ports.log_setup import LogJob
+    from hasteward_pitr.log_setup import LogJob
 
 #: the first version whose exec over WebSocket can close stdin (v5.channel.k8s.io)
 _OLDEST_SERVER = (1, 30)

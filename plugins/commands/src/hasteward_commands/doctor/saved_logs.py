@@ -13,10 +13,10 @@ from hasteward.domain.errors import HastewardError
 from hasteward.domain.moment import format_moment
 from hasteward.domain.snapshots.log_chains import LogChain, log_chains
 from hasteward.domain.suggestion import Suggestion
-from hasteward.pipelines.logs.exclusions import exclusion_error, unallowed
-from hasteward.ports.log_setup import LogAdvice, LogJob
 from hasteward.ports.logs import LogSource
 from hasteward.ports.optional import provides
+from hasteward_pitr.log_setup import LogAdvice, LogJob
+from hasteward_pitr.logs.exclusions import exclusion_error, unallowed
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

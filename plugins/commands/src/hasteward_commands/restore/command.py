@@ -20,8 +20,8 @@ from hasteward_commands.restore.scratch import SCRATCH, scratch_options
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.ports.context import RestoreOptions
-    from hasteward.ports.recovery import RecoveryTarget
     from hasteward_commands.restore.request import RestoreRequest
+    from hasteward_pitr.port import RecoveryTarget
 
 _FULL_ID = "[0-9a-f]{64}"
 
@@ -149,7 +149,7 @@ def _flag_value(inputs: Inputs, setting: Setting) -> str:
 
 def recovery_target(inputs: Inputs, at: str, before: str) -> RecoveryTarget:
     """Return the target that the values of ``--at`` and ``--before`` name."""
-    from hasteward.ports.recovery import RecoveryTarget
+    from hasteward_pitr.port import RecoveryTarget
 
     is_latest = at.strip().lower() == "latest"
     time = inputs.moment(AT.name) if at and not is_latest else None

@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.recovery.request import LATEST
-from hasteward.pipelines.recover.history import ClusterHistory
-from hasteward.pipelines.recover.run import recover
 from hasteward.ports.drill import DrillOptions
-from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
 from hasteward_commands import permissions
 from hasteward_commands.restore.guards import guarded_context
 from hasteward_commands.restore.request import PointInTimeData, RestoreData, RestoreRequest
 from hasteward_commands.restore.temporary_repository import temporary_repository
+from hasteward_pitr.port import RecoveryOptions, RecoveryTarget
+from hasteward_pitr.recover.history import ClusterHistory
+from hasteward_pitr.recover.run import recover
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -7,7 +7,6 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.adapters.lineage import default_lineage
 from hasteward.app.output.document import Result, stamp
 from hasteward.app.output.event_lines import lacks_data
 from hasteward.app.output.report import error_data
@@ -24,6 +23,7 @@ from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands import permissions
 from hasteward_commands.error_order import repository_errors_first
 from hasteward_commands.restore.guards import guarded_context
+from hasteward_pitr.lineage import default_lineage
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 
 from hasteward.app.execution import Execution
 from hasteward.app.output.report import as_hasteward_error
-from hasteward.app.recovery import untargeted_options
 from hasteward.app.state import StateFile
 from hasteward.app.threads import call_with_timeout, map_in_threads
 from hasteward.cli.shared.selection import POINT_IN_TIME
@@ -20,12 +19,13 @@ from hasteward.config.resolve import Origin
 from hasteward.domain.errors import DependencyError, HastewardError, Refused, Untried
 from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward.domain.reading import Absent, Known, Reading, Unread
-from hasteward.domain.recovery.coverage import ServerWindow
 from hasteward.domain.snapshots.gaps import truncate_text
 from hasteward.domain.suggestion import Flags
-from hasteward.ports.recovery import RecoveryOptions
 from hasteward.ports.request import Confirmation
 from hasteward.scheduling.evidence import Evidence, PointInTime
+from hasteward_pitr.domain.coverage import ServerWindow
+from hasteward_pitr.port import RecoveryOptions
+from hasteward_pitr.queries import untargeted_options
 
 if TYPE_CHECKING:
     from hasteward.app.storage.contents import Listings

@@ -12,10 +12,10 @@ from hasteward.app.output.results import ClusterData
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.reading import Known, Reading, Unread
-from hasteward.domain.recovery.coverage import PeriodKind, ServerWindow, find_coverage
 from hasteward.domain.recovery.request import Holdings
 from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.units import counted
+from hasteward_pitr.domain.coverage import PeriodKind, ServerWindow, find_coverage
 
 if TYPE_CHECKING:
     from hasteward.app.storage.contents import RepositoryContents

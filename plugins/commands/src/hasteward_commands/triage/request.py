@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData, PlanData
-from hasteward.app.recovery import check_window
 from hasteward.domain.capability import Capability
 from hasteward.domain.check import CheckStatus
 from hasteward.domain.errors import ExitCode
@@ -16,6 +15,7 @@ from hasteward.pipelines.triage.run import triage_once
 from hasteward.ports.context import Depth
 from hasteward.ports.request import ClusterRequest
 from hasteward_commands import permissions
+from hasteward_pitr.queries import check_window
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

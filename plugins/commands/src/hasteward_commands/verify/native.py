@@ -7,7 +7,6 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.output.results import ClusterData
-from hasteward.app.recovery import untargeted_options
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExecLost, HastewardError, Refused, Unproven, Untried
 from hasteward.domain.events import PhaseStarted
@@ -24,10 +23,11 @@ from hasteward_commands import permissions
 from hasteward_commands.verify.archive_failures import store_verdict
 from hasteward_commands.verify.pipeline.verdict import VerdictWriter, VerifyResult
 from hasteward_commands.verify.request import VerifyData
+from hasteward_pitr.queries import untargeted_options
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.ports.recovery import RecoveryOptions
+    from hasteward_pitr.port import RecoveryOptions
 
 #: These errors come from limits of the scratch server, or from the moment of the test, so the archive itself
 #: may be intact.

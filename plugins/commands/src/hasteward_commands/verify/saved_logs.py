@@ -9,7 +9,6 @@ from itertools import islice
 from typing import TYPE_CHECKING, ClassVar, cast
 
 from hasteward.app.output.report import error_data
-from hasteward.app.recovery import untargeted_options
 from hasteward.app.storage.contents import by_cluster
 from hasteward.domain.backups.history import retirements
 from hasteward.domain.backups.naming import Naming
@@ -24,13 +23,14 @@ from hasteward_commands.fleet.saved_logs import assess_logs
 from hasteward_commands.verify.archive_failures import cause_of, store_verdict, verdict_on_machine
 from hasteward_commands.verify.native import NativeVerifyRequest, is_superseded
 from hasteward_commands.verify.request import LogReplayData, ReplayVerdict, VerifyData, VerifyRequest
+from hasteward_pitr.queries import untargeted_options
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.ports.context import RestoreSource
     from hasteward.ports.logs import SavedChain
-    from hasteward.ports.recovery import RecoveryOptions
     from hasteward_commands.verify.series import VerifyEachSeries
+    from hasteward_pitr.port import RecoveryOptions
 
 #: after these errors of the dump's test, the replay would only repeat them
 _ENDING = frozenset(

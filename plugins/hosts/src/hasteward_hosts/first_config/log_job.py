@@ -11,10 +11,10 @@ from hasteward.app.output.document import Result
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.host import HostRef
-from hasteward.ports.log_setup import LogAdvice
 from hasteward.ports.optional import provides
 from hasteward.ports.request import ClusterRequest
 from hasteward_commands.doctor.saved_logs import check_settings, has_logs, read_logs
+from hasteward_pitr.log_setup import LogAdvice
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -10,17 +10,17 @@ from datetime import datetime
 from itertools import chain
 from typing import TYPE_CHECKING, cast
 
-from hasteward.app.recovery import LogAccess
 from hasteward.domain.backups.sizes import sizes_of
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.recovery.live_losses import PartialRestore, part_of, partial_restores
 from hasteward.domain.recovery.survival import Fate, Survival
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.text import without_passwords
 from hasteward.domain.units import some_of
 from hasteward_commands.inference.snapshots import snapshot_options
+from hasteward_hosts.first_config.live_losses import PartialRestore, part_of, partial_restores
 from hasteward_hosts.first_config.survivors import Look, gone_since_saved_logs, look_at
+from hasteward_pitr.queries import LogAccess
 
 if TYPE_CHECKING:
     from hasteward.domain.option import Value

@@ -8,13 +8,11 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hasteward.app.recovery import LogAccess
 from hasteward.domain.backups.sizes import BackupPart, Sizes, sizes_of
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.hosts.machine import is_of_machine
 from hasteward.domain.reading import Known, Reading, Unread
-from hasteward.domain.recovery.live_losses import judge_losses
 from hasteward.domain.recovery.survival import (
     Fate,
     LiveData,
@@ -27,11 +25,13 @@ from hasteward.domain.recovery.survival import (
 from hasteward.domain.snapshots.identity import Identity, may_be_same
 from hasteward.domain.snapshots.lost_data import DataKind, LostData
 from hasteward.kit.reading import attempt, short
-from hasteward.pipelines.logs.survey import check_seam
 from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
-from hasteward.ports.recovery import RecoveryTarget
 from hasteward_commands.diff.pipeline.measurement import measure_live
+from hasteward_hosts.first_config.live_losses import judge_losses
+from hasteward_pitr.logs.survey import check_seam
+from hasteward_pitr.port import RecoveryTarget
+from hasteward_pitr.queries import LogAccess
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -10,8 +10,8 @@ if TYPE_CHECKING:
     from hasteward.app.storage.contents import Listings
     from hasteward.cli.inputs import Inputs
     from hasteward.domain.backups.retention_policy import ConfiguredRetention
-    from hasteward.ports.log_setup import LogJob
     from hasteward.scheduling.evidence import Evidence
+    from hasteward_pitr.log_setup import LogJob
 
 
 @hookimpl

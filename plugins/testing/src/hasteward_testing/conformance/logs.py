@@ -7,8 +7,8 @@ import io
 import pytest
 
 from hasteward.domain.snapshots.log_chains import log_chains
-from hasteward.pipelines.logs.run import LogsOptions, LogsResult, save_logs
 from hasteward.plugins import Engine
+from hasteward_pitr.logs.run import LogsOptions, LogsResult, save_logs
 from hasteward_testing.conformance.base import Conformance, failed_calls, lost_streams
 from hasteward_testing.world import World
 

@@ -48,9 +48,9 @@ from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.drill import DrillOptions, ScratchServer
 from hasteward.ports.host import Place
 from hasteward.ports.kubernetes import PODS, Resource
-from hasteward.ports.recovery import LoggedChange, PlannedRecovery, RecoveryOptions
 from hasteward.streams.proof import Algorithm
 from hasteward_commands.diff.port import CompareOptions, RowComparison
+from hasteward_pitr.port import LoggedChange, PlannedRecovery, RecoveryOptions
 from hasteward_testing.toy.compare import MemorySink, compare_dumps
 from hasteward_testing.toy.drill import ToyScratch
 from hasteward_testing.toy.heal import FILES, FILES_FORMAT, acts, fence, handlers, tell

@@ -11,7 +11,7 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.snapshots.log_pieces import LogPosition
 from hasteward.ports.context import EngineContext, RestoreSource
 from hasteward.ports.logs import SavedChain
-from hasteward.ports.recovery import LastCommit, RecoveryOptions, RecoveryTarget
+from hasteward_pitr.port import LastCommit, RecoveryOptions, RecoveryTarget
 from hasteward_testing.toy.log_source import ToyEvent, ToyLogSource, parse_events
 from hasteward_testing.toy.recover import ToyRecovered
 

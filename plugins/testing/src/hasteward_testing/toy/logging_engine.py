@@ -12,7 +12,7 @@ from hasteward.domain.reading import Known
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.hookspecs import hookimpl
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, EngineContext
-from hasteward.ports.recovery import LoggedChange, PlannedRecovery, RecoveryOptions, RecoveryWindow
+from hasteward_pitr.port import LoggedChange, PlannedRecovery, RecoveryOptions, RecoveryWindow
 from hasteward_testing.toy.engine import ToyEngine, place_of, read_rows
 from hasteward_testing.toy.heal import tell
 from hasteward_testing.toy.log_replay import choose, histories, replay, started_at

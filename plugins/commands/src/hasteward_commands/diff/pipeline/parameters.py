@@ -12,7 +12,7 @@ from hasteward.domain.suggestion import Flag, with_flags
 from hasteward.pipelines.restore.destination import require_one_database
 from hasteward.plugins import Engine
 from hasteward.ports.drill import DrillOptions
-from hasteward.ports.recovery import RecoveryTarget
+from hasteward_pitr.port import RecoveryTarget
 
 #: a comparison has a source, and the data that it is compared with
 SIDES = 2

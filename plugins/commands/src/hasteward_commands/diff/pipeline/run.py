@@ -18,9 +18,6 @@ from hasteward.domain.snapshots.lost_data import NAMED_LOSSES
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.suggestion import Hint, with_flags
 from hasteward.pipelines.extract.run import extract
-from hasteward.pipelines.recover.hints import target_flags
-from hasteward.pipelines.recover.history import ClusterHistory
-from hasteward.pipelines.recover.run import recover_snapshot
 from hasteward.pipelines.snapshots.dump_choice import is_capture
 from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.holders import last_with_rows
@@ -30,7 +27,6 @@ from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.ports.context import DumpSink
 from hasteward.ports.lineage import Lineage
-from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
 from hasteward_commands.diff.pipeline.context import PHASE, comparison_context
 from hasteward_commands.diff.pipeline.databases import choose_databases, require_databases
 from hasteward_commands.diff.pipeline.parameters import SIDES, CompareParameters
@@ -42,6 +38,10 @@ from hasteward_commands.diff.pipeline.sides import (
     source_first,
 )
 from hasteward_commands.diff.port import CompareOptions, RowComparison
+from hasteward_pitr.port import RecoveryOptions, RecoveryTarget
+from hasteward_pitr.recover.hints import target_flags
+from hasteward_pitr.recover.history import ClusterHistory
+from hasteward_pitr.recover.run import recover_snapshot
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,12 +12,12 @@ from hasteward.domain.recovery.owner import SnapshotOwner
 from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, Recipient
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, match_identity
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotType, entries
-from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, member_of
 from hasteward.pipelines.snapshots.manifests import require_proven
 from hasteward.pipelines.snapshots.ownership import if_identifying
 from hasteward.ports.lineage import Lineage
 from hasteward_commands.diff.pipeline.parameters import SIDES, CompareParameters, require_two_sides
+from hasteward_pitr.recover.history import ClusterHistory
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,22 +7,22 @@ from dataclasses import dataclass, replace
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
-from hasteward.domain.recovery.break_verdict import BreakVerdict, judge_break
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, describe, match_identity
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import LogChain
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.suggestion import Suggestion
-from hasteward.pipelines.logs.bases import BaseSearch, FoundBase, has_left_series
-from hasteward.pipelines.logs.exclusions import exclusion_error, unallowed
-from hasteward.pipelines.logs.stored import StoredLogs
 from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.logs import LogBreak, LogEvidence, LogSource
 from hasteward.ports.optional import provides
 from hasteward.ports.repository import Repository
+from hasteward_pitr.domain.break_verdict import BreakVerdict, judge_break
+from hasteward_pitr.logs.bases import BaseSearch, FoundBase, has_left_series
+from hasteward_pitr.logs.exclusions import exclusion_error, unallowed
+from hasteward_pitr.logs.stored import StoredLogs
 
 #: the refusals of an engine which show that the log lacks changes from now on
 _LOG_IS_INCOMPLETE = frozenset({"recovery.off", "recovery.log_filtered"})

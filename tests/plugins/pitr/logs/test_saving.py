@@ -13,8 +13,8 @@ from logged_toy import HOUR, LoggedToy, started
 from hasteward.domain.errors import DependencyError, Refused
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.selection import Selection
-from hasteward.pipelines.logs.exclusions import unallowed
 from hasteward.testing import FailNth, Killed, KillNth
+from hasteward_pitr.logs.exclusions import unallowed
 from hasteward_testing.faults import no_fault
 
 WITHOUT_ROWS = Selection(exclude_table_data=("secret",))

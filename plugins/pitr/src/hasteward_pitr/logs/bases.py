@@ -10,18 +10,18 @@ from typing import NamedTuple
 
 from hasteward.domain.backups.history import has_ended
 from hasteward.domain.errors import Refused
-from hasteward.domain.recovery.break_verdict import BreakVerdict
 from hasteward.domain.recovery.current_series import is_extra
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import LogChain, made_at
 from hasteward.domain.snapshots.log_pieces import ChainBase
 from hasteward.domain.snapshots.selection import Selection
-from hasteward.pipelines.logs.exclusions import exclusion_error, unallowed
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.ports.context import EngineContext
 from hasteward.ports.logs import LogSource
 from hasteward.ports.repository import Repository
+from hasteward_pitr.domain.break_verdict import BreakVerdict
+from hasteward_pitr.logs.exclusions import exclusion_error, unallowed
 
 #: how many backups a run examines; each costs a read of the repository
 _MAX_EXAMINED = 3

@@ -14,16 +14,16 @@ from hasteward.app.world import is_out_of_reach
 from hasteward.domain.check import Check, CheckStatus
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.moment import format_moment
-from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
+from hasteward_pitr.port import RecoveryOptions, RecoveryTarget
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.domain.recovery.request import PassedOver
-    from hasteward.pipelines.recover.history import ClusterHistory
-    from hasteward.pipelines.recover.saved_logs import SavedRoute
     from hasteward.ports.context import RestoreSource
     from hasteward.ports.logs import SavedChain
     from hasteward.ports.request import ClusterRequest, RepositoryRequest
+    from hasteward_pitr.recover.history import ClusterHistory
+    from hasteward_pitr.recover.saved_logs import SavedRoute
 
 
 @dataclass(frozen=True)
@@ -56,7 +56,7 @@ class LogAccess:
 
     @cached_property
     def _history(self) -> ClusterHistory:
-        from hasteward.pipelines.recover.history import ClusterHistory
+        from hasteward_pitr.recover.history import ClusterHistory
 
         if self.repository is None or not self._is_readable:
             raise InvalidInput(
@@ -70,9 +70,9 @@ class LogAccess:
 
     @cached_property
     def _route(self) -> SavedRoute:
-        from hasteward.adapters.lineage import default_lineage
         from hasteward.domain.recovery.request import LATEST
-        from hasteward.pipelines.recover.saved_logs import SavedRoute
+        from hasteward_pitr.lineage import default_lineage
+        from hasteward_pitr.recover.saved_logs import SavedRoute
 
         return SavedRoute(
             self._history, RecoveryTarget(), default_lineage(), self.snapshot or LATEST, is_test=self.is_test

@@ -11,10 +11,10 @@ from made_snapshots import at
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.reading import Absent, Known, Reading, Unread
-from hasteward.domain.recovery.coverage import Coverage, PeriodKind, ServerWindow, find_coverage
 from hasteward.domain.recovery.request import LATEST, Holdings
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotType, entries
 from hasteward.domain.snapshots.log_chains import log_chains
+from hasteward_pitr.domain.coverage import Coverage, PeriodKind, ServerWindow, find_coverage
 
 from tests.core.domain.recovery.servers import SHOP, Server, logged, primary
 

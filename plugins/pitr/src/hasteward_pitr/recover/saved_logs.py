@@ -17,12 +17,12 @@ from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, log_chains
 from hasteward.domain.snapshots.selection import WHOLE, Selection
-from hasteward.pipelines.logs.reading import saved_ranges
-from hasteward.pipelines.recover.history import ClusterHistory
+from hasteward.pipelines.snapshots.log_ranges import saved_ranges
 from hasteward.pipelines.snapshots.sections import StoredSections
 from hasteward.ports.lineage import Lineage
 from hasteward.ports.logs import SavedChain
-from hasteward.ports.recovery import RecoveryTarget
+from hasteward_pitr.port import RecoveryTarget
+from hasteward_pitr.recover.history import ClusterHistory
 
 _NO_LOGS = RecoveryPoint(None)
 

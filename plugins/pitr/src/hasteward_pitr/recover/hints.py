@@ -15,11 +15,11 @@ from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import log_chains
 from hasteward.domain.suggestion import Flags, Hint, Suggestion, with_flags
-from hasteward.pipelines.recover.history import ClusterHistory
 from hasteward.pipelines.restore.existing_table import existing_table_hint
 from hasteward.pipelines.snapshots.catalog import find_point
 from hasteward.pipelines.snapshots.manifests import manifest_of
-from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
+from hasteward_pitr.port import RecoveryOptions, RecoveryTarget
+from hasteward_pitr.recover.history import ClusterHistory
 
 #: The codes of gates about the live server. The restore of a backup has to pass the same gates.
 _RESTORE_GATES = ("restore.", "lock.", "snapshot.")

@@ -35,9 +35,6 @@ from hasteward.domain.snapshots.tags import SnapshotTags
 from hasteward.domain.suggestion import Flags, Hint, with_flags
 from hasteward.pipelines.backup.run import base_tags, save_proven
 from hasteward.pipelines.backup.sink import SnapshotSink
-from hasteward.pipelines.recover.hints import suggesting_alternatives, target_flags
-from hasteward.pipelines.recover.history import ClusterHistory
-from hasteward.pipelines.recover.saved_logs import SavedRoute
 from hasteward.pipelines.restore import destination
 from hasteward.pipelines.restore.backup_lacks import BackupLacks
 from hasteward.pipelines.restore.missing_rows import NOT_READ
@@ -54,7 +51,8 @@ from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.missing_rows import tables_without_rows
 from hasteward.ports.context import DumpOptions, DumpProof, RestoreOptions, RestoreOutcome
 from hasteward.ports.lineage import Lineage
-from hasteward.ports.recovery import (
+from hasteward.ports.repository import Repository
+from hasteward_pitr.port import (
     KeptServer,
     LastCommit,
     LoggedChange,
@@ -63,7 +61,9 @@ from hasteward.ports.recovery import (
     RecoveryOptions,
     RecoveryTarget,
 )
-from hasteward.ports.repository import Repository
+from hasteward_pitr.recover.hints import suggesting_alternatives, target_flags
+from hasteward_pitr.recover.history import ClusterHistory
+from hasteward_pitr.recover.saved_logs import SavedRoute
 
 #: how long a prune keeps a recovered snapshot
 _LIFETIME = timedelta(days=7)

@@ -14,8 +14,8 @@ from logged_toy import HOUR, LoggedToy
 from hasteward.domain.errors import Refused
 from hasteward.domain.snapshots.listing import entries
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN, LogChain
-from hasteward.pipelines.logs.run import LogsResult
 from hasteward.testing import Killed, KillNth
+from hasteward_pitr.logs.run import LogsResult
 from hasteward_testing.faults import no_fault
 from hasteward_testing.toy.servers import END
 

@@ -15,8 +15,8 @@ from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN
 from hasteward.domain.snapshots.log_pieces import ChainBase
 from hasteward.domain.snapshots.selection import Selection
-from hasteward.pipelines.logs.stored import StoredLogs
-from hasteward.pipelines.logs.survey import ServerFacts
+from hasteward_pitr.logs.stored import StoredLogs
+from hasteward_pitr.logs.survey import ServerFacts
 
 #: the least time between two such backups
 PAUSE = timedelta(hours=1)

@@ -15,7 +15,6 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.moment import format_moment
 from hasteward.domain.plan import Plan, Step
-from hasteward.domain.recovery.break_verdict import WayBack
 from hasteward.domain.snapshots.gaps import truncate_text
 from hasteward.domain.snapshots.identity import may_be_same, to_tag
 from hasteward.domain.snapshots.listing import SnapshotEntry, data_path, entries
@@ -24,11 +23,18 @@ from hasteward.domain.snapshots.log_histories import reachable_parts
 from hasteward.domain.snapshots.log_pieces import BreakRecord, ChainId, LogPiece
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import SnapshotTags, SnapshotType, text_tag
-from hasteward.pipelines.logs import follow_up
-from hasteward.pipelines.logs.bases import FoundBase
-from hasteward.pipelines.logs.pieces import PIECE_BYTES, PieceWriter, with_evidence
-from hasteward.pipelines.logs.stored import StoredLogs
-from hasteward.pipelines.logs.survey import (
+from hasteward.pipelines.snapshots.dump_choice import dump_filter
+from hasteward.pipelines.snapshots.ownership import read_identity
+from hasteward.plugins import Engine
+from hasteward.ports.context import EngineContext
+from hasteward.ports.logs import LogBreak, LogSource
+from hasteward.ports.repository import Repository
+from hasteward_pitr.domain.break_verdict import WayBack
+from hasteward_pitr.logs import follow_up
+from hasteward_pitr.logs.bases import FoundBase
+from hasteward_pitr.logs.pieces import PIECE_BYTES, PieceWriter, with_evidence
+from hasteward_pitr.logs.stored import StoredLogs
+from hasteward_pitr.logs.survey import (
     ChainEnds,
     ChainGoesOn,
     LogSurvey,
@@ -36,12 +42,6 @@ from hasteward.pipelines.logs.survey import (
     NoChain,
     ServerFacts,
 )
-from hasteward.pipelines.snapshots.dump_choice import dump_filter
-from hasteward.pipelines.snapshots.ownership import read_identity
-from hasteward.plugins import Engine
-from hasteward.ports.context import EngineContext
-from hasteward.ports.logs import LogBreak, LogSource
-from hasteward.ports.repository import Repository
 
 _LOG_IS_DAMAGED = "recovery.log_broken"
 _MAX_REASON_BYTES = 300

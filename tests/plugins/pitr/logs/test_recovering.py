@@ -21,15 +21,15 @@ from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotType, entries
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import selection_tag
-from hasteward.pipelines.logs.reading import open_piece
-from hasteward.pipelines.recover.hints import suggesting_alternatives
-from hasteward.pipelines.recover.run import RecoveryResult, recover
-from hasteward.pipelines.recover.saved_logs import SavedRoute
 from hasteward.pipelines.restore.run import RestoreParameters, restore
+from hasteward.pipelines.snapshots.log_ranges import open_piece
 from hasteward.ports.context import RestoreOptions, RestoreOutcome
-from hasteward.ports.recovery import PlannedRecovery, RecoveryOptions, RecoveryTarget
 from hasteward.ports.repository import LockPurpose
 from hasteward.testing import FailNth, FakeRepository, ToyEngine, load_engine
+from hasteward_pitr.port import PlannedRecovery, RecoveryOptions, RecoveryTarget
+from hasteward_pitr.recover.hints import suggesting_alternatives
+from hasteward_pitr.recover.run import RecoveryResult, recover
+from hasteward_pitr.recover.saved_logs import SavedRoute
 from hasteward_testing.toy.logging_engine import LoggingToyEngine
 from hasteward_testing.toy.servers import END
 

@@ -10,7 +10,7 @@ import pytest
 from hasteward import LiveData, LostData, Manifest
 from hasteward.domain.backups.loss_history import AcceptedLoss, History, Turnover, encode_history
 from hasteward.domain.backups.sizes import BackupPart, sizes_of
-from hasteward.domain.recovery.live_losses import judge_losses, partial_restores
+from hasteward_hosts.first_config.live_losses import judge_losses, partial_restores
 
 BLANK = Manifest("run", "", "toy", "db", "box", "backup", "dump", "toy", 0, (), "", "", "", "", "")
 ROWS = {"customers": "50000 a b #500", "orders": "9000 c d #90", "kinds": "40 e #2", "flags": "40 f #2"}

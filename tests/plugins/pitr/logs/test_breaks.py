@@ -17,9 +17,9 @@ from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN
 from hasteward.domain.snapshots.selection import WHOLE, Selection
-from hasteward.pipelines.logs.run import BrokenChain
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.testing import Killed, KillNth, load_engine
+from hasteward_pitr.logs.run import BrokenChain
 from hasteward_testing.faults import no_fault
 from hasteward_testing.toy.log_source import ToyLogSource
 from hasteward_testing.toy.logging_engine import LoggingToyEngine

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 from made_snapshots import at
 
-from hasteward.domain.recovery.break_verdict import BreakVerdict, WayBack, judge_break, newest_data
 from hasteward.domain.recovery.timeline import name_of_end
 from hasteward.domain.snapshots.listing import Snapshot
+from hasteward_pitr.domain.break_verdict import BreakVerdict, WayBack, judge_break, newest_data
 
 from tests.core.domain.recovery.servers import SHOP, Server, logged, logs_of, passed, primary
 

@@ -1,0 +1,1 @@
+"""Save the logs of a database, and recover it to a point in time."""

@@ -1,0 +1,1 @@
+"""Rules about saved logs, without I/O or a clock."""
