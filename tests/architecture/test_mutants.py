@@ -75,12 +75,12 @@ TESTS = {
         "plugins/commands/fleet/test_facts.py",
     ],
     "hasteward_operator.policies.scheduled_tasks": [
-        "core/scheduling/test_promise.py",
+        "plugins/monitoring/scheduling/test_promise.py",
         "plugins/operator/policies/test_rules.py",
     ],
-    "hasteward.scheduling.attention": [
-        "core/scheduling/test_attention.py",
-        "core/scheduling/test_attention_reasons.py",
+    "hasteward_monitoring.scheduling.attention": [
+        "plugins/monitoring/scheduling/test_attention.py",
+        "plugins/monitoring/scheduling/test_attention_reasons.py",
     ],
 }
 #: The modules of `analyse` that decide whose data is newest. Their tests are in tests/engines/ENGINE/analyse.

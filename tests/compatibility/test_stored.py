@@ -22,8 +22,8 @@ from toy_cli import Cli
 
 from hasteward.cli.main import main
 from hasteward.ports.kubernetes import CONFIG_MAPS
-from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.policies.kinds import BACKUPS, REPOSITORIES, RESTORES
 from hasteward_operator.policies.repository import _expected_ids
 from hasteward_operator.runners.task_records import HistoryLimits, TaskRecords

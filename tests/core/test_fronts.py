@@ -18,8 +18,8 @@ from hasteward import ClusterRef, FoundCluster, HostRef
 from hasteward.app import front
 from hasteward.cli.termination_message import VARIABLE
 from hasteward.ports.kubernetes import SECRETS
-from hasteward.scheduling.tasks import Task, TaskKind
 from hasteward.testing import FakeKubernetes
+from hasteward_monitoring.scheduling.tasks import Task, TaskKind
 from hasteward_operator.claims.codec import decoded, encoded
 from hasteward_operator.claims.messages import HEADER, Done, Frame, Order
 from hasteward_operator.policies.kinds import REPOSITORIES

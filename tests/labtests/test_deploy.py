@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 import yaml
 
-from hasteward.scheduling.tasks import TaskKind
 from hasteward_lab.lab import Lab
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.runners.job_body import JobSettings, job_body
 
 pytestmark = pytest.mark.servers

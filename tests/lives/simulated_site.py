@@ -34,7 +34,6 @@ from hasteward.pipelines.backup.run import base_tags
 from hasteward.pipelines.snapshots.manifests import ManifestReader
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, Run
-from hasteward.scheduling.attention import attention_reasons
 from hasteward.testing import FakeRepository, ToyWorld
 from hasteward_commands.copy.log_rules import missing_logs
 from hasteward_commands.copy.rules import missing_backups
@@ -43,6 +42,7 @@ from hasteward_commands.fleet.saved_logs import assess_logs
 from hasteward_commands.prune.leftovers import leftovers
 from hasteward_commands.prune.log_rules import decide_logs
 from hasteward_commands.prune.rules import decide, keep_bases, snapshots_of
+from hasteward_monitoring.scheduling.attention import attention_reasons
 from hasteward_pitr.logs.run import LogsOptions, save_logs
 from hasteward_pitr.recover.history import ClusterHistory
 from hasteward_testing.clock import VirtualClock

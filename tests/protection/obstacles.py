@@ -15,8 +15,8 @@ from killed_repairs import kill_repair, use_pausing_toy
 from hasteward import EngineInfo, HastewardError, RecoveryWindow, Refused, hookimpl
 from hasteward.domain.errors import ExitCode
 from hasteward.ports.kubernetes import ApiForbidden
-from hasteward.scheduling.census import encode_census
 from hasteward.testing import ToyEngine
+from hasteward_monitoring.scheduling.census import encode_census
 from hasteward_testing.entry import FakeEntryPoint
 from hasteward_testing.toy.engine import BOXES
 from hasteward_testing.toy.world import CLUSTER

@@ -27,10 +27,10 @@ from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.plugins import load
 from hasteward.ports.kubernetes import EVENTS, PODS, Json, Resource
 from hasteward.ports.request import Confirmation
-from hasteward.scheduling.metrics import Metrics
-from hasteward.scheduling.tasks import TaskKind
 from hasteward_commands.status.request import StatusRequest
 from hasteward_commands.status.results import StatusData
+from hasteward_monitoring.scheduling.metrics import Metrics
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.clusters import Clusters
 from hasteward_operator.controller import Controller
 from hasteward_operator.health.triage_pool import TriagePool

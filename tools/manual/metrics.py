@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import groupby
 
-from hasteward.scheduling.metric_families import ATTENTION, FAMILIES, PREFIX, Family, MetricType
-from hasteward.scheduling.metrics import STATUSES
+from hasteward_monitoring.scheduling.metric_families import ATTENTION, FAMILIES, PREFIX, Family, MetricType
+from hasteward_monitoring.scheduling.metrics import STATUSES
 
 #: section titles by the first word of a metric's name
 ABOUT = {

@@ -279,7 +279,7 @@ from .domain.events import Gap as Gap
 from .domain.run import RunInfo as RunInfo
 from .domain.run import RunOutcome as RunOutcome
 from .domain.run import RunPart as RunPart
-from .app.observing.notifications import Message as Message
+from hasteward_monitoring.notifications import Message as Message
 from hasteward_commands.runs.records import Runs as Runs
 from hasteward_commands.runs.records import RunRecord as RunRecord
 from hasteward_hosts.jobs.listing import scheduled_jobs as scheduled_jobs
@@ -290,17 +290,17 @@ from .app.output.results import ClusterData as ClusterData
 from .domain.backups.retention_policy import ConfiguredRetention as ConfiguredRetention
 from .domain.backups.retention_policy import Policy as Policy
 from .ports.protection import StoreProtection as StoreProtection
-from .app.output.repositories import NamedRepository as NamedRepository
-from .app.output.repositories import RepositoryData as RepositoryData
-from .app.output.promises import BrokenData as BrokenData
-from .app.output.promises import ClusterPolicyData as ClusterPolicyData
-from .app.output.promises import Promises as Promises
-from .app.storage.contents import Listings as Listings
-from .scheduling.evidence import Evidence as Evidence
-from .scheduling.evidence import FailedRun as FailedRun
-from .scheduling.evidence import Obstacle as Obstacle
-from .scheduling.evidence import Scheduled as Scheduled
-from .scheduling.evidence import Uncovered as Uncovered
+from hasteward_commands.repositories.results import NamedRepository as NamedRepository
+from hasteward_commands.repositories.results import RepositoryData as RepositoryData
+from hasteward_monitoring.promises import BrokenData as BrokenData
+from hasteward_monitoring.promises import ClusterPolicyData as ClusterPolicyData
+from hasteward_monitoring.promises import Promises as Promises
+from hasteward_monitoring.listings import Listings as Listings
+from hasteward_monitoring.scheduling.evidence import Evidence as Evidence
+from hasteward_monitoring.scheduling.evidence import FailedRun as FailedRun
+from hasteward_monitoring.scheduling.evidence import Obstacle as Obstacle
+from hasteward_monitoring.scheduling.evidence import Scheduled as Scheduled
+from hasteward_monitoring.scheduling.evidence import Uncovered as Uncovered
 
 # More errors
 from .domain.errors import ExitCode as ExitCode
@@ -359,7 +359,7 @@ from .cli.render.plain_hints import read_command as read_command
 # Text and small files
 from .cli.paint import Paint as Paint
 from .cli.common_text import dry_run as dry_run
-from .cli.render.prometheus import gauge as gauge
+from hasteward_monitoring.prometheus import gauge as gauge
 from .domain.units import size as size
 from .domain.units import rounded_size as rounded_size
 from .domain.units import short_age as short_age

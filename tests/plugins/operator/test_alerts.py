@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
-from hasteward.scheduling.metric_families import ATTENTION, FAMILIES, PREFIX
+from hasteward_monitoring.scheduling.metric_families import ATTENTION, FAMILIES, PREFIX
 
 MONITORING = Path(__file__).parents[3] / "deploy" / "monitoring"
 ALERTS = MONITORING / "alerts.yaml"

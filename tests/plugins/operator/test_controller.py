@@ -24,8 +24,8 @@ from hasteward.plugins import load
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, EVENTS, LEASES
 from hasteward.ports.request import Confirmation
-from hasteward.scheduling.metrics import Metrics
-from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward_monitoring.scheduling.metrics import Metrics
+from hasteward_monitoring.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward_operator.clusters import Clusters
 from hasteward_operator.controller import Controller
 from hasteward_operator.health.triage_pool import TriagePool

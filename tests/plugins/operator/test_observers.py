@@ -14,9 +14,9 @@ import hasteward as hw
 from hasteward.app import front
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.hookspecs import PLUGIN_GROUP
-from hasteward.scheduling.tasks import Task, TaskKind
 from hasteward_commands.copy.request import CopyRequest
 from hasteward_commands.prune.request import PruneRequest
+from hasteward_monitoring.scheduling.tasks import Task, TaskKind
 from hasteward_operator.claims.messages import Order
 from hasteward_operator.runners.job_body import JobSettings
 from hasteward_operator.runners.task_records import HistoryLimits

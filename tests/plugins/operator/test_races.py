@@ -23,7 +23,7 @@ from hasteward.domain.errors import HastewardError
 from hasteward.plugins import load
 from hasteward.ports.kubernetes import ApiUnavailable, Resource
 from hasteward.ports.request import Confirmation
-from hasteward.scheduling.metrics import Metrics
+from hasteward_monitoring.scheduling.metrics import Metrics
 from hasteward_operator.clusters import Clusters
 from hasteward_operator.controller import Controller
 from hasteward_operator.health.triage_pool import TriagePool

@@ -16,7 +16,7 @@ from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.reading import Known
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiForbidden, ApiUnavailable
-from hasteward.scheduling.tasks import TaskKind
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.policies.kinds import POLICIES, REPOSITORIES
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_operator.runners.jobs import JOBS

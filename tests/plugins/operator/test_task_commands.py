@@ -21,8 +21,8 @@ from hasteward.hookspecs import hookimpl
 from hasteward.plugins import Plugins, load
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import ClusterRequest
-from hasteward.scheduling.schedule import Schedule
-from hasteward.scheduling.tasks import Task, TaskKind
+from hasteward_monitoring.scheduling.schedule import Schedule
+from hasteward_monitoring.scheduling.tasks import Task, TaskKind
 from hasteward_operator.objects.models import DatabaseRestoreSpec
 from hasteward_operator.policies.kinds import REPOSITORIES
 from hasteward_operator.policies.rules import ClusterPolicy

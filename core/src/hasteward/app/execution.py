@@ -11,11 +11,13 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager, ExitStack, closing
 from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import cached_property, partial
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from hasteward.adapters.system import zone_tag
 from hasteward.app import output_file, traits
+from hasteward.app.observing.assignment import Assignment
 from hasteward.app.observing.loader import observers_of
 from hasteward.app.output.document import dumps
 from hasteward.app.output.event_lines import Line, ProgressLine, WarningLine
@@ -66,7 +68,6 @@ from hasteward.ports.request import (
 
 if TYPE_CHECKING:
     from hasteward.adapters.restic.process import Launcher
-    from hasteward.app.observing.run_parts import Assignment
     from hasteward.ports.repository import Repository
 
 
@@ -543,8 +544,6 @@ class Execution:
 
         These are the run itself and its findings, any nested work such as jobs, and the status of the host.
         """
-        from hasteward.app.observing.run_parts import Assignment, parts_of
-
         info = self._info
         answer = finished.answer()
         cluster = (info.engine, info.namespace, info.cluster)
@@ -559,7 +558,8 @@ class Execution:
         if nested_parts is not None:
             # the nested parts already report the failures and findings
             answer = replace(answer, success=True, warnings=())
-        parts = parts_of(self.describe(work, answer), answer)
+        own_parts = built_in().collect("run_parts", work=self.describe(work, answer), answer=answer)
+        parts: list[RunPart] = list(chain.from_iterable(own_parts))
         parts.extend(nested_parts or ())
         if finished.status != ExitCode.INTERRUPTED:
             parts.extend(self.status_parts())

@@ -25,7 +25,7 @@ from hasteward.ports.request import (
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from hasteward.app.observing.run_parts import Assignment
+    from hasteward.app.observing.assignment import Assignment
     from hasteward.app.output.results import Envelope
     from hasteward.app.run import Request
 
@@ -185,7 +185,7 @@ class Session(Inputs):
 
     def _describe_work(self, work: Assignment, answer: Envelope) -> Assignment:
         """Add what notifications need to `work`: names, repository, selection and the last success."""
-        from hasteward.cli.notifications.assignment import describe_work, identify_command
+        from hasteward.cli.assignment import describe_work, identify_command
 
         described = describe_work(work, self.settings, self.console.suggest)
         return identify_command(described, self.settings, answer)

@@ -8,6 +8,7 @@ from hasteward.hookspecs.markers import hookspec
 
 if TYPE_CHECKING:
     from hasteward.domain.errors import InvalidInput
+    from hasteward.domain.run import RunPart
 
 
 class InternalHooks:
@@ -26,3 +27,10 @@ class InternalHooks:
     @hookspec
     def explain_empty(self, command: Any, answer: Any) -> Any:
         """Return the `Answer` of a listing that has found nothing, with hints on what the user may mean."""
+
+    # The end of a run
+
+    @hookspec
+    def run_parts(self, work: Any, answer: Any) -> list[RunPart]:
+        """Return what observers report separately, for the run's `Assignment` and its `Envelope`."""
+        raise NotImplementedError

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
-    from hasteward.scheduling.evidence import Uncovered
+    from hasteward_monitoring.scheduling.evidence import Uncovered
 
 
 def uncovered_data(inputs: Inputs) -> list[Uncovered]:

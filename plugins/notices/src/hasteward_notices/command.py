@@ -36,7 +36,7 @@ class NotifyRequest:
 
     def perform(self, run: Execution) -> NotifyData:
         """Send the test message to every URL. Raises RunFailed afterwards if any URL has failed."""
-        from hasteward.app.observing.notifications import Message, scheme, send
+        from hasteward_monitoring.notifications import Message, scheme, send
         from hasteward_notices.messages import origin
 
         body = "You will get a notification here when a run fails, and when the problem is resolved."
@@ -60,7 +60,7 @@ def _text(data: NotifyData, paint: Paint) -> Iterable[str]:
 
 
 def _work(inputs: Inputs) -> Work:
-    from hasteward.app.observing.notifications import checked_urls
+    from hasteward_monitoring.notifications import checked_urls
 
     urls = checked_urls(inputs.settings.items("notify"), "notify (HASTEWARD_NOTIFY)")
     if not urls:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
-from hasteward.adapters.ping import ping, post
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.run import RunInfo, RunOutcome
 from hasteward.hookspecs import ObserverSpec, hookimpl
-from hasteward.scheduling.attention import FULL
+from hasteward_monitoring.ping import ping, post
+from hasteward_monitoring.scheduling.attention import FULL
 from hasteward_notices.memory import notification_state
 
 #: jobs are included, because they make backups

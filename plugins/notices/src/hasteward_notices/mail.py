@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from hasteward.hookspecs import hookimpl
 
 if TYPE_CHECKING:
-    from hasteward.app.observing.notifications import Message
+    from hasteward_monitoring.notifications import Message
 
 
 @hookimpl

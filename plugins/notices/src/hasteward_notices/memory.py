@@ -10,10 +10,10 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from hasteward.app.observing.notifications import NotificationState
 from hasteward.app.state import StateFile
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.run import RunPart
+from hasteward_monitoring.notifications import NotificationState
 
 
 @dataclass(slots=True)

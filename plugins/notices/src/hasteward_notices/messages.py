@@ -7,11 +7,11 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from hasteward.app.observing.notifications import NO_URL, SENT_IN_PART, scheme, send
 from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.hookspecs import ObserverSpec, hookimpl
 from hasteward.plugins import Plugins, built_in
+from hasteward_monitoring.notifications import NO_URL, SENT_IN_PART, scheme, send
 from hasteward_notices.memory import notification_state, receipt_for
 
 #: for importing apprise on a busy machine

@@ -32,13 +32,13 @@ def configured_observers(
         return
     commands = _validated_commands(options["hook_verbs"])
     if programs:
-        from hasteward.app.observing.hook_programs import HookPrograms, HookStage
+        from hasteward_monitoring.hook_programs import HookPrograms, HookStage
 
         by_moment = {HookStage(name): argv for name, argv in programs.items()}
         yield "hooks", HookPrograms(by_moment, commands, options["hook_timeout"], os.environ, log)
     if ping or notice:
         # only now, because importing urllib takes 30 ms
-        from hasteward.adapters.ping import checked_url
+        from hasteward_monitoring.ping import checked_url
         from hasteward_notices.http import Notice, Ping
 
         seconds = options["notice_timeout"]
@@ -72,7 +72,7 @@ def _message_observer(options: Mapping[str, Any]) -> Messages:
 
     Raises InvalidInput if none of them is a URL, or if every plugin that could send is switched off.
     """
-    from hasteward.app.observing.notifications import checked_urls, require_sender
+    from hasteward_monitoring.notifications import checked_urls, require_sender
     from hasteward_notices.messages import Messages
 
     urls = checked_urls(options["notify"], "notify (HASTEWARD_NOTIFY)")

@@ -12,8 +12,8 @@ from contextlib import suppress
 from typing import Any
 from urllib.parse import unquote
 
-from hasteward.app.observing.notifications import SENT_IN_PART, Message, scheme
 from hasteward.domain.errors import RunFailed
+from hasteward_monitoring.notifications import SENT_IN_PART, Message, scheme
 
 #: where a chat would read a name or a server's words as a mention of people, or as a link with another text
 _MARKUP = re.compile(r"<(?=[!@#]|\w+:[^>\s]*\|)|(?<!\w)@(?=\w)")

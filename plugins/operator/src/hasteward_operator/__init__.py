@@ -14,12 +14,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from hasteward.app.execution import Execution
-    from hasteward.app.output.promises import Promises
-    from hasteward.app.output.repositories import NamedRepository
     from hasteward.domain.backups.retention_policy import ConfiguredRetention
     from hasteward.ports.context import Reporter
     from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.request import Access, ClusterRequest
+    from hasteward_commands.repositories.results import NamedRepository
+    from hasteward_monitoring.promises import Promises
 
 
 @hookimpl

@@ -17,7 +17,7 @@ from hasteward.plugins import Engine
 from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.ports.kubernetes import ApiNotFound, Json
 from hasteward.ports.request import Access, ClusterRequest
-from hasteward.scheduling.tasks import Task
+from hasteward_monitoring.scheduling.tasks import Task
 from hasteward_operator.policies.effective_policy import policy_in_effect
 from hasteward_operator.policies.kinds import POLICIES
 from hasteward_operator.policies.objects import not_installed, policy_spec

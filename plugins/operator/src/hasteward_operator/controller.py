@@ -16,9 +16,9 @@ from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiUnavailable, Resource
-from hasteward.scheduling.queue import Queue
-from hasteward.scheduling.tasks import Outcome, Purpose, Series, Subject, Task, TaskKind
 from hasteward_commands.verify.archive_failures import FAILURE
+from hasteward_monitoring.scheduling.queue import Queue
+from hasteward_monitoring.scheduling.tasks import Outcome, Purpose, Series, Subject, Task, TaskKind
 from hasteward_operator.clusters import Clusters, ManagedCluster
 from hasteward_operator.health.triage_schedule import TriageSchedule
 from hasteward_operator.objects.reconciler import ObjectReconciler

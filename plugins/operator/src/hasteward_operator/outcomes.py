@@ -15,9 +15,9 @@ from hasteward.app.output.document import dumps, stamp
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP, SHRUNK
 from hasteward.domain.units import counted, size
-from hasteward.scheduling.attention import DAMAGED
-from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 from hasteward_commands.triage.request import TriageData
+from hasteward_monitoring.scheduling.attention import DAMAGED
+from hasteward_monitoring.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 from hasteward_operator.policies.records import LAST_SUCCESS_ANNOTATIONS
 from hasteward_operator.policies.rules import PREFIX, ClusterPolicy
 from hasteward_operator.repairs.attempts import has_succeeded

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from http import HTTPStatus
 
 from hasteward.ports.context import Clock
-from hasteward.scheduling.http import Response, Route
+from hasteward_monitoring.scheduling.http import Response, Route
 from hasteward_operator.watch.cached_client import CachedClient
 
 #: the liveness probe fails after this time without a response of the API server; up to 90 s is normal

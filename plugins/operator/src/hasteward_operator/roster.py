@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.kubernetes import Json
-from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward_monitoring.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward_operator.policies.missing_clusters import (
     MISSING_FIELD,
     PROTECTED_FIELD,

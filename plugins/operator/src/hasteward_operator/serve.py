@@ -22,8 +22,8 @@ from hasteward.domain.option import Value
 from hasteward.ports.interruption import signal_name
 from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, ApiForbidden, ApiNotFound
 from hasteward.ports.request import Access, Confirmation
-from hasteward.scheduling.http import Listener, metrics
-from hasteward.scheduling.metrics import Metrics
+from hasteward_monitoring.scheduling.http import Listener, metrics
+from hasteward_monitoring.scheduling.metrics import Metrics
 from hasteward_operator.clusters import Clusters
 from hasteward_operator.controller import Controller
 from hasteward_operator.health.triage_pool import TriagePool

@@ -9,8 +9,8 @@ from typing import assert_never
 from hasteward.domain.option import Value
 from hasteward.plugins import Plugins
 from hasteward.ports.discovery import FoundCluster
-from hasteward.scheduling.tasks import Purpose, Task, TaskKind
 from hasteward_commands.restore.command import AT, BEFORE
+from hasteward_monitoring.scheduling.tasks import Purpose, Task, TaskKind
 from hasteward_operator.description import Description
 from hasteward_operator.policies.kinds import location_of
 from hasteward_operator.policies.records import cluster_records

@@ -10,7 +10,6 @@ import pytest
 from nightly_site import LIVE, Site, unreadable
 
 from hasteward import Gap, Selection
-from hasteward.app.observing.notifications import reason_part, with_completed_commands
 from hasteward.domain.backups.history import kept_after_losses, open_gaps
 from hasteward.domain.backups.loss_history import History
 from hasteward.domain.backups.losses import Backup, Comparison
@@ -21,10 +20,11 @@ from hasteward.domain.snapshots.lost_data import LostData, MovedTable, describe_
 from hasteward.domain.snapshots.manifest import MAX_BYTES
 from hasteward.pipelines.backup.run import BackupResult
 from hasteward.pipelines.snapshots.manifests import encode_within_limit, read_manifest
-from hasteward.scheduling.attention import attention_reasons
-from hasteward.scheduling.evidence import Gaps
 from hasteward_commands.gap_output import gap_facts, gaps_of
 from hasteward_commands.gap_text import gap_advice
+from hasteward_monitoring.notifications import reason_part, with_completed_commands
+from hasteward_monitoring.scheduling.attention import attention_reasons
+from hasteward_monitoring.scheduling.evidence import Gaps
 
 ORDERS = range(1000)
 USERS = range(10_000, 10_200)

@@ -10,7 +10,6 @@ from made_snapshots import at, backup, data, gap, with_manifest
 from hasteward.domain.backups.naming import Naming
 from hasteward.domain.snapshots.listing import Snapshot, entries
 from hasteward.domain.snapshots.verdict import DrillVerdict, VerdictResult
-from hasteward.scheduling.evidence import Damaged, Gaps, Obstacle, Scheduled
 from hasteward_commands.fleet.rules import (
     BackupState,
     SeriesAssessment,
@@ -19,6 +18,7 @@ from hasteward_commands.fleet.rules import (
     newest_series,
     series_name,
 )
+from hasteward_monitoring.scheduling.evidence import Damaged, Gaps, Obstacle, Scheduled
 
 NAMING = Naming("near", repository_flags="-r near", cluster_flags="-c box")
 FLAGS = "-c box -r near"

@@ -21,12 +21,19 @@ from hasteward.domain.snapshots.log_pieces import (
     LogRange,
 )
 from hasteward.domain.snapshots.tags import NO_DATA, selection_of, selection_tag, text_tag
-from hasteward.scheduling.attention import attention_reasons, breaks_promise
-from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, PointInTime, Promised, Scheduled
-from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
-from hasteward.scheduling.saved_logs import logs_until
 from hasteward_commands.fleet.saved_logs import RETIRED_LOGS, assess_logs
 from hasteward_commands.status.reasons import notes_of
+from hasteward_monitoring.scheduling.attention import attention_reasons, breaks_promise
+from hasteward_monitoring.scheduling.evidence import (
+    Evidence,
+    Fact,
+    FailedRun,
+    PointInTime,
+    Promised,
+    Scheduled,
+)
+from hasteward_monitoring.scheduling.promise import Promise, PromiseRecord, TaskKind
+from hasteward_monitoring.scheduling.saved_logs import logs_until
 
 OFTEN = "*/5 * * * *"
 NAMING = Naming("near", "", "-c box")

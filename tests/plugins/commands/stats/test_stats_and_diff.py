@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 
 from hasteward.cli.paint import Paint
-from hasteward.cli.render import prometheus
 from hasteward.domain.snapshots.listing import SnapshotTags, manifest_path
 from hasteward.domain.snapshots.manifest import Manifest, Section
 from hasteward.pipelines.snapshots.manifests import encode_manifest
@@ -27,6 +26,7 @@ from hasteward_commands.check.text import metrics as check_metrics
 from hasteward_commands.stats.request import ClusterStatsData, SizeData, StatsData
 from hasteward_commands.stats.text import bars, stats, total
 from hasteward_commands.stats.text import metrics as stats_metrics
+from hasteward_monitoring import prometheus
 from hasteward_testing.repository import FakeRepository
 
 DAY = timedelta(days=1)

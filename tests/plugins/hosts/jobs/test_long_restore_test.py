@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from office import Office, until
 
-from hasteward.scheduling.schedule import Schedule
 from hasteward_hosts.jobs.results import Limits
+from hasteward_monitoring.scheduling.schedule import Schedule
 
 
 def office_with_slow_test(folder: Path, *, backups: int) -> Office:

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.scheduling.tasks import TaskKind
 from hasteward_lab.conformance import Hasteward
 from hasteward_lab.lab import Lab
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.runners.job_body import JobSettings, job_body
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(900)]

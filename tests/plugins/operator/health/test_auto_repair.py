@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
-from hasteward.scheduling.tasks import Outcome
 from hasteward_commands.triage.request import TriageData, triage_data
+from hasteward_monitoring.scheduling.tasks import Outcome
 from hasteward_operator.health.auto_repair import AutoRepairDecision, current_tallies, decide_repair
 from hasteward_operator.health.triage_history import Observation, TriageHistory
 from hasteward_operator.repairs.attempts import CLUSTER, UNNAMED, RepairAttempt, Tallies, tallies_after

@@ -11,7 +11,7 @@ from killed_repairs import hold_lease, kill_repair, use_pausing_toy
 from hasteward.domain.errors import ExitCode
 from hasteward.kit.repair.journal import StoredJournal, load_journal
 from hasteward.ports.kubernetes import CONFIG_MAPS
-from hasteward.scheduling.tasks import TaskKind
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_testing.toy.world import CLUSTER
 
 REPAIR = "hasteward repair -e toy -c box -n db"

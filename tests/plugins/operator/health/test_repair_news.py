@@ -7,7 +7,7 @@ from fast_operator import NAMESPACE, FastOperator, Fate
 
 from hasteward.domain.errors import ExitCode
 from hasteward.ports.kubernetes import Json
-from hasteward.scheduling.tasks import TaskKind
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_operator.runners.jobs import JOBS
 

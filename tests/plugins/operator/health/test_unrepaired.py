@@ -13,8 +13,8 @@ import pytest
 from fast_operator import FastOperator, alerts, promtool
 
 from hasteward import ClusterRef, EngineContext, TriageReport, hookimpl
-from hasteward.scheduling.tasks import TaskKind
 from hasteward_cnpg.diagnose import report
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_testing.entry import FakeEntryPoint
 from hasteward_testing.toy.engine import ToyEngine
 

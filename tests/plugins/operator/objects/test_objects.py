@@ -29,8 +29,8 @@ from hasteward.domain.events import Gap
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import selection_tag
 from hasteward.ports.kubernetes import EVENTS, LEASES, NAMESPACES, SECRETS, ApiNotFound, Json, Resource
-from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec
 from hasteward_operator.policies.kinds import BACKUPS, REPOSITORIES, RESTORES, status_of
 from hasteward_operator.policies.rules import PREFIX

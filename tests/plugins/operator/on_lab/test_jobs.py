@@ -15,8 +15,8 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access
-from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward_lab.lab import Lab
+from hasteward_monitoring.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward_operator.policies.rules import ClusterPolicy
 from hasteward_operator.runners.job_body import JobSettings
 from hasteward_operator.runners.jobs import JOBS, JobRunner

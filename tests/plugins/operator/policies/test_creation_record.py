@@ -10,7 +10,7 @@ from fast_operator import FastOperator, Fate
 
 from hasteward.domain.errors import ExitCode, RepositoryMissing
 from hasteward.ports.kubernetes import LEASES, SECRETS, ApiForbidden, ApiUnavailable
-from hasteward.scheduling.tasks import TaskKind
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.policies.kinds import REPOSITORIES, status_of
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_testing.clock import VirtualClock

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 
 from hasteward.domain.backups.retention_policy import Policy as Retention
 from hasteward.domain.snapshots.selection import Selection
-from hasteward.scheduling.promise import Promise, TaskKind
-from hasteward.scheduling.schedule import Schedule
+from hasteward_monitoring.scheduling.promise import Promise, TaskKind
+from hasteward_monitoring.scheduling.schedule import Schedule
 from hasteward_operator.policies.rules import (
     PREFIX,
     SETTINGS,

@@ -10,12 +10,12 @@ from fast_operator import BACKED_UP, FastOperator, Fate
 from receivers import Inbox, Mailbox
 
 from hasteward import ClusterRef
-from hasteward.app.observing.notifications import notice_part, reason_part
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.snapshots.gaps import BackupGap
-from hasteward.scheduling.attention import HEALTH, attention_reasons
-from hasteward.scheduling.evidence import Fact, Gaps, RefusedRepair, Triaged
 from hasteward.testing import VirtualClock
+from hasteward_monitoring.notifications import notice_part, reason_part
+from hasteward_monitoring.scheduling.attention import HEALTH, attention_reasons
+from hasteward_monitoring.scheduling.evidence import Fact, Gaps, RefusedRepair, Triaged
 from hasteward_operator.policies.kinds import POLICIES
 from hasteward_operator.publishing.messenger import Messenger
 

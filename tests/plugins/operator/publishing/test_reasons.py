@@ -16,8 +16,8 @@ from hasteward.app.output.document import stamp
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.ports.kubernetes import ApiForbidden, ApiUnavailable
-from hasteward.scheduling.tasks import TaskKind
 from hasteward_commands.gap_output import gap_facts
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.policies.kinds import REPOSITORIES
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_operator.runners.jobs import JOBS

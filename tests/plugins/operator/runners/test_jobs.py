@@ -17,8 +17,8 @@ from hasteward.plugins import load
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import EVENTS, PODS, Json
 from hasteward.ports.request import Confirmation
-from hasteward.scheduling.schedule import Schedule
-from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward_monitoring.scheduling.schedule import Schedule
+from hasteward_monitoring.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward_operator.description import Description
 from hasteward_operator.policies.kinds import REPOSITORIES
 from hasteward_operator.policies.objects import policy_spec

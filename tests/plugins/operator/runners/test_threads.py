@@ -17,8 +17,8 @@ from hasteward.domain.errors import ExitCode
 from hasteward.plugins import load
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, SECRETS, ApiUnavailable, Json, Resource
-from hasteward.scheduling.schedule import Schedule
-from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward_monitoring.scheduling.schedule import Schedule
+from hasteward_monitoring.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward_operator.policies.kinds import REPOSITORIES
 from hasteward_operator.policies.rules import ClusterPolicy
 from hasteward_operator.runners.task_records import HistoryLimits

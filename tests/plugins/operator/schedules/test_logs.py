@@ -10,7 +10,7 @@ from fast_operator import NAMESPACE, FastOperator, Fate
 from receivers import Mailbox
 
 from hasteward.domain.errors import ExitCode
-from hasteward.scheduling.tasks import TaskKind
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_operator.runners.jobs import JOBS
 from hasteward_testing.toy.engine import BOXES

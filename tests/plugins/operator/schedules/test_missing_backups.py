@@ -24,8 +24,8 @@ from hasteward.domain.reading import Known
 from hasteward.domain.snapshots.gaps import SHRUNK, BackupGap
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import SECRETS, Json
-from hasteward.scheduling.census import Span, encode_census
-from hasteward.scheduling.tasks import TaskKind
+from hasteward_monitoring.scheduling.census import Span, encode_census
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.policies.kinds import REPOSITORIES
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_testing.clock import VirtualClock

@@ -8,7 +8,7 @@ import pytest
 from fast_operator import FastOperator, Fate
 
 from hasteward.domain.errors import ExitCode
-from hasteward.scheduling.tasks import TaskKind
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_testing.toy.engine import BOXES
 

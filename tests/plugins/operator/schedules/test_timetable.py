@@ -10,8 +10,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.scheduling.schedule import Schedule
-from hasteward.scheduling.tasks import Series, Task, TaskKind
+from hasteward_monitoring.scheduling.schedule import Schedule
+from hasteward_monitoring.scheduling.tasks import Series, Task, TaskKind
 from hasteward_operator.policies.rules import ClusterPolicy, Maintenance, Method, Mode
 from hasteward_operator.schedules.timetable import Timetable, copy_tasks, repair_task
 

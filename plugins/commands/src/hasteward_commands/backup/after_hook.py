@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
 from hasteward.adapters.files import try_lock
-from hasteward.app.observing.hook_programs import run_hook
 from hasteward.app.state import StateFile, state_folder, unwritable
 from hasteward.domain.errors import Refused, RunFailed
+from hasteward_monitoring.hook_programs import run_hook
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

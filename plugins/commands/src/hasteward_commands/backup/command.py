@@ -108,7 +108,7 @@ def _schedule(settings: Settings) -> str:
     text = settings.text("schedule")
     if not text:
         return ""
-    from hasteward.scheduling.schedule import Schedule
+    from hasteward_monitoring.scheduling.schedule import Schedule
 
     # `H` stands for a number that is derived from a hash, so the text alone does not give the time
     if re.search(r"(^|[\s,])H", text, re.IGNORECASE):

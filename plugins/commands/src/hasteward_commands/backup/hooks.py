@@ -8,8 +8,6 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.adapters.ping import checked_url, ping, ping_url
-from hasteward.app.observing.hook_programs import MARK, HookStage, environment
 from hasteward.domain.errors import ExitCode, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.hosts.command_secrets import masked_text
@@ -18,6 +16,8 @@ from hasteward.domain.suggestion import Hint
 from hasteward.domain.text import others_may_read
 from hasteward.pipelines.snapshots.hold import must_wait, shared_lock
 from hasteward_commands.backup.after_hook import HookProgram, run_afterwards
+from hasteward_monitoring.hook_programs import MARK, HookStage, environment
+from hasteward_monitoring.ping import checked_url, ping, ping_url
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

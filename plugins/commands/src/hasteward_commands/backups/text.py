@@ -6,7 +6,6 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.prometheus import cluster_labels, gauge
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshots.gaps import FORKED, INCOMPLETE, REJECTED, SHRUNK, truncate_text
@@ -15,6 +14,7 @@ from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.domain.units import counted, size
 from hasteward_commands.gap_text import gap_advice
+from hasteward_monitoring.prometheus import cluster_labels, gauge
 
 if TYPE_CHECKING:
     from hasteward_commands.backups.request import BackupsData, SnapshotData

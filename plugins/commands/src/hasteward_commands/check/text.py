@@ -6,11 +6,11 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from hasteward.cli.render.hints import indented_hint
-from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.units import counted
 from hasteward_commands.check.damage import DamagedPart
 from hasteward_commands.check.rotation import Share
+from hasteward_monitoring.prometheus import gauge
 
 if TYPE_CHECKING:
     from hasteward.cli.paint import Paint

@@ -87,12 +87,12 @@ def _unlisted_cluster(inputs: Inputs) -> tuple[ClusterRequest, ...]:
 def _work(inputs: Inputs) -> Work:
     """Build the request for what the settings select: a ``--via`` server, one cluster, or all clusters."""
     from hasteward.cli.cluster_tables import cluster_inputs, cluster_tables
-    from hasteward.cli.notifications.probe import REMEDY, notify_problems
     from hasteward.config.resolve import Origin
     from hasteward_commands.doctor.request import CheckData, DoctorRequest
     from hasteward_commands.doctor.text import doctor
     from hasteward_commands.inference.explanations import no_cluster
     from hasteward_commands.uncovered_data import uncovered_data
+    from hasteward_monitoring.url_probe import REMEDY, notify_problems
 
     text = partial(doctor, quiet=is_quiet(inputs.settings))
     inputs.warn_of_unread_file()

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, NamedTuple
 from hasteward.adapters.restic.location import redact_location
 from hasteward.app.output.report import as_hasteward_error
 from hasteward.app.output.results import ClusterData
-from hasteward.app.storage.contents import AT_ONCE, RepositoryContents, contents_of
 from hasteward.app.threads import map_in_threads
 from hasteward.domain.backups.history import kept_after_losses
 from hasteward.domain.backups.naming import Naming
@@ -24,7 +23,6 @@ from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.pins import DEFAULT_DAYS
 from hasteward.domain.snapshots.tags import tag_text
 from hasteward.domain.suggestion import Suggestion
-from hasteward.scheduling.evidence import Damaged, Evidence, Fact, Obstacle, Scheduled
 from hasteward_commands.fleet import rules
 from hasteward_commands.fleet.results import (
     DAYS,
@@ -36,6 +34,8 @@ from hasteward_commands.fleet.results import (
 )
 from hasteward_commands.fleet.rules import BackupState
 from hasteward_commands.fleet.saved_logs import stored_logs
+from hasteward_monitoring.listings import AT_ONCE, RepositoryContents, contents_of
+from hasteward_monitoring.scheduling.evidence import Damaged, Evidence, Fact, Obstacle, Scheduled
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -11,7 +11,6 @@ from typing import ClassVar
 from hasteward.app.execution import Execution
 from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData, PlanData
-from hasteward.app.storage.contents import by_cluster
 from hasteward.cli.cluster_tables import clusters_of_plugins
 from hasteward.config.file import ConfigFile
 from hasteward.domain.backups.history import retirements
@@ -31,11 +30,12 @@ from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.units import some_of
 from hasteward.ports.repository import Repository
 from hasteward.ports.request import RepositoryRequest
-from hasteward.scheduling.attention import attention_reasons
-from hasteward.scheduling.evidence import SavedLogs
-from hasteward.scheduling.saved_logs import LOGS_BROKEN, LOGS_LATE
 from hasteward_commands.fleet import rules
 from hasteward_commands.fleet.saved_logs import assess_logs
+from hasteward_monitoring.listings import by_cluster
+from hasteward_monitoring.scheduling.attention import attention_reasons
+from hasteward_monitoring.scheduling.evidence import SavedLogs
+from hasteward_monitoring.scheduling.saved_logs import LOGS_BROKEN, LOGS_LATE
 
 _PATH = "hasteward/retired.json"
 

@@ -24,10 +24,10 @@ from hasteward.domain.snapshots.relation import DataState, Relation, relate
 from hasteward.domain.snapshots.tags import tag_text
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.domain.suggestion import Hint, Suggestion
-from hasteward.scheduling.attention import DAMAGED, DIFFERS, Reason, attention_reasons
-from hasteward.scheduling.evidence import Damaged, Fact, Gaps, Obstacle, Scheduled
-from hasteward.scheduling.promise import PATIENCE
-from hasteward.scheduling.schedule import Schedule
+from hasteward_monitoring.scheduling.attention import DAMAGED, DIFFERS, Reason, attention_reasons
+from hasteward_monitoring.scheduling.evidence import Damaged, Fact, Gaps, Obstacle, Scheduled
+from hasteward_monitoring.scheduling.promise import PATIENCE
+from hasteward_monitoring.scheduling.schedule import Schedule
 
 #: how many recent backups are used to estimate how long a backup waits for others
 _WAIT_SAMPLES = 5

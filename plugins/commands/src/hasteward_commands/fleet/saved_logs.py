@@ -8,14 +8,14 @@ from datetime import UTC, datetime
 from itertools import pairwise
 from typing import NamedTuple
 
-from hasteward.app.storage.contents import RepositoryContents
 from hasteward.domain.backups.naming import Naming
 from hasteward.domain.recovery.timeline import Timeline
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.log_chains import RENEWAL, RETIRED_LOGS, LogChain, made_at
 from hasteward.domain.snapshots.selection import Selection
-from hasteward.scheduling.evidence import SavedLogs
 from hasteward_commands.fleet.rules import RecordedSchedule
+from hasteward_monitoring.listings import RepositoryContents
+from hasteward_monitoring.scheduling.evidence import SavedLogs
 from hasteward_pitr.domain.break_verdict import newest_data, way_back_to
 
 _NEVER = datetime.min.replace(tzinfo=UTC)

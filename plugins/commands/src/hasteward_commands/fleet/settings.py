@@ -10,7 +10,6 @@ from dataclasses import replace
 from datetime import timedelta
 
 from hasteward.app.output.results import ClusterData
-from hasteward.app.storage.contents import repository_name
 from hasteward.cli.cluster_tables import cluster_inputs, cluster_tables
 from hasteward.cli.inputs import Inputs
 from hasteward.config.resolve import Origin, Settings
@@ -20,10 +19,11 @@ from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.snapshots.pins import DEFAULT_DAYS
 from hasteward.domain.text import without_passwords
 from hasteward.ports.request import RepositoryRequest
-from hasteward.scheduling.schedule import UTC_ZONE, Schedule
 from hasteward_commands.fleet.request import Fleet
 from hasteward_commands.fleet.rules import WEEKLY
 from hasteward_commands.repositories.command import configured_repositories
+from hasteward_monitoring.listings import repository_name
+from hasteward_monitoring.scheduling.schedule import UTC_ZONE, Schedule
 
 #: restic retries an unreachable server until the stall timeout, which is short because a user is waiting
 _STALL_SECONDS = 20.0

@@ -9,12 +9,12 @@ from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.units import counted, short_age, size
-from hasteward.scheduling.attention import GAP
 from hasteward_commands.fleet.results import ALARMING, FleetClusterData, FleetData, RepositoryState
 from hasteward_commands.fleet.rules import BackupState
+from hasteward_monitoring.prometheus import gauge
+from hasteward_monitoring.scheduling.attention import GAP
 
 if TYPE_CHECKING:
     from hasteward.app.output.results import ClusterData

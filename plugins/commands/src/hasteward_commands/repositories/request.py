@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.adapters.restic.location import redact_location
 from hasteward.app.output.document import Result
 from hasteward.app.output.report import as_hasteward_error
-from hasteward.app.output.repositories import NamedRepository, RepositoryData
 from hasteward.app.threads import map_in_threads
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.listing import SnapshotType, entries
 from hasteward.ports.kubernetes import ApiForbidden
 from hasteward.ports.request import Access, RepositoryRequest
+from hasteward_commands.repositories.results import NamedRepository, RepositoryData
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

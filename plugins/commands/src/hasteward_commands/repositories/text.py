@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.app.output.repositories import RepositoryData
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.units import counted, size
 from hasteward_commands.repositories.request import RepositoriesData, State
+from hasteward_commands.repositories.results import RepositoryData
 
 if TYPE_CHECKING:
     from hasteward.cli.paint import Paint

@@ -18,8 +18,8 @@ from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.gaps import digest
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter, SnapshotType, entries
 from hasteward.ports.request import RepositoryRequest
-from hasteward.scheduling.census import Span, encode_census
 from hasteward_commands.stats.rules import daily_sizes, growth
+from hasteward_monitoring.scheduling.census import Span, encode_census
 
 #: each restic process uses a CPU core
 _MAX_RESTIC_PROCESSES = 4

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from hasteward.cli.render.prometheus import cluster_labels, gauge
 from hasteward.cli.render.units import moment, signed, table
 from hasteward.domain.units import counted, size
+from hasteward_monitoring.prometheus import cluster_labels, gauge
 
 if TYPE_CHECKING:
     from hasteward.cli.paint import Paint

@@ -10,8 +10,8 @@ from hasteward.domain.suggestion import Suggestion
 from hasteward.kit.repair.interrupted_runs import OpenRepair, abandoned_scratch, open_repair
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, Kubernetes
-from hasteward.scheduling.attention import REPAIR
-from hasteward.scheduling.evidence import AbandonedScratch, Fact, InterruptedRepair, Obstacle
+from hasteward_monitoring.scheduling.attention import REPAIR
+from hasteward_monitoring.scheduling.evidence import AbandonedScratch, Fact, InterruptedRepair, Obstacle
 
 #: the operator's annotations, for roles that may read neither journals nor Leases
 _REPAIR_ANNOTATION = "interrupted-repair"

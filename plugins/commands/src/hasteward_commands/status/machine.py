@@ -7,7 +7,6 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from hasteward.app.output.results import ClusterData
-from hasteward.app.storage.contents import Listings, RepositoryContents, contents_of
 from hasteward.cli.cluster_tables import cluster_inputs, named_clusters
 from hasteward.cli.inputs import Inputs
 from hasteward.config.tables import Table
@@ -18,7 +17,6 @@ from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.domain.units import counted
 from hasteward.plugins import Plugins
 from hasteward.ports.request import ClusterRequest
-from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
 from hasteward_commands.fleet.results import FleetClusterData
 from hasteward_commands.fleet.settings import repositories_of, stall_seconds
 from hasteward_commands.inference.explanations import no_cluster
@@ -28,6 +26,8 @@ from hasteward_commands.status.reasons import NoteData
 from hasteward_commands.status.recoverable import RecoverableData, recoverable_of
 from hasteward_commands.status.results import ClusterStatusData
 from hasteward_commands.verify.archive_failures import verdict_on_machine
+from hasteward_monitoring.listings import Listings, RepositoryContents, contents_of
+from hasteward_monitoring.scheduling.evidence import Evidence, Obstacle, Scheduled
 
 
 class LocalMachine:

@@ -22,13 +22,12 @@ from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.snapshots.gaps import truncate_text
 from hasteward.domain.suggestion import Flags
 from hasteward.ports.request import Confirmation
-from hasteward.scheduling.evidence import Evidence, PointInTime
+from hasteward_monitoring.scheduling.evidence import Evidence, PointInTime
 from hasteward_pitr.domain.coverage import ServerWindow
 from hasteward_pitr.port import RecoveryOptions
 from hasteward_pitr.queries import untargeted_options
 
 if TYPE_CHECKING:
-    from hasteward.app.storage.contents import Listings
     from hasteward.app.world import World
     from hasteward.cli.inputs import Inputs
     from hasteward.domain.cluster import ClusterRef
@@ -36,6 +35,7 @@ if TYPE_CHECKING:
     from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.logs import SavedChain
     from hasteward.ports.request import ClusterRequest
+    from hasteward_monitoring.listings import Listings
 
 #: the annotation with which a user asks for point-in-time recovery, or declines it
 WANTED = "point-in-time"

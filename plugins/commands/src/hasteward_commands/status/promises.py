@@ -8,13 +8,13 @@ from dataclasses import replace
 from datetime import datetime
 
 from hasteward.app.execution import Execution
-from hasteward.app.output.promises import BrokenData, ClusterPolicyData, Promises
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.suggestion import Suggestion
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access
-from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
 from hasteward_commands.status.reasons import first_start_time
+from hasteward_monitoring.promises import BrokenData, ClusterPolicyData, Promises
+from hasteward_monitoring.scheduling.evidence import Evidence, Obstacle, Scheduled
 
 
 def _as_evidence(broken: BrokenData) -> Evidence:

@@ -12,19 +12,19 @@ from hasteward.app.output.results import ClusterData
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.moment import format_moment
 from hasteward.domain.suggestion import Flags, Hint, Suggestion
-from hasteward.scheduling.attention import GAP, Reason, attention_reasons, rank
-from hasteward.scheduling.evidence import Evidence, Fact, FirstStart, Remark, SavedLogs
-from hasteward.scheduling.first_start import first_runs
-from hasteward.scheduling.point_in_time import recovery_notes
-from hasteward.scheduling.promise import utc_minute
-from hasteward.scheduling.replay_tests import (
+from hasteward_monitoring.scheduling.attention import GAP, Reason, attention_reasons, rank
+from hasteward_monitoring.scheduling.evidence import Evidence, Fact, FirstStart, Remark, SavedLogs
+from hasteward_monitoring.scheduling.first_start import first_runs
+from hasteward_monitoring.scheduling.point_in_time import recovery_notes
+from hasteward_monitoring.scheduling.promise import utc_minute
+from hasteward_monitoring.scheduling.replay_tests import (
     REPLAY_FAILED,
     TEST_AFTER_BACKUP,
     are_logs_untested,
     failed_replay,
     is_cured,
 )
-from hasteward.scheduling.saved_logs import logs_until
+from hasteward_monitoring.scheduling.saved_logs import logs_until
 
 UNLISTED = "status.unlisted"
 

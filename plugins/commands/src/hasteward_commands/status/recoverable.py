@@ -18,8 +18,8 @@ from hasteward.domain.units import counted
 from hasteward_pitr.domain.coverage import PeriodKind, ServerWindow, find_coverage
 
 if TYPE_CHECKING:
-    from hasteward.app.storage.contents import RepositoryContents
     from hasteward.cli.paint import Paint
+    from hasteward_monitoring.listings import RepositoryContents
 
 
 @dataclass(frozen=True, slots=True)

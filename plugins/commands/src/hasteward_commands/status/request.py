@@ -9,7 +9,6 @@ from functools import partial
 from typing import TYPE_CHECKING, ClassVar, NamedTuple
 
 from hasteward.app.clusters import Search
-from hasteward.app.output.promises import ClusterPolicyData
 from hasteward.app.output.results import ClusterData
 from hasteward.app.threads import map_in_threads
 from hasteward.domain.capability import Capability
@@ -22,9 +21,6 @@ from hasteward.plugins import INSTALL_AN_ENGINE, Engine
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import NO_KUBERNETES
 from hasteward.ports.request import Access, ClusterRequest
-from hasteward.scheduling.attention import HEALTH
-from hasteward.scheduling.evidence import Evidence, Fact, Obstacle, Scheduled, Triaged, Uncovered
-from hasteward.scheduling.saved_logs import logs_until
 from hasteward_commands.permissions import connect
 from hasteward_commands.status.health import check_health, check_health_with_timeout, published_health
 from hasteward_commands.status.leftovers import has_traces, leftover_facts
@@ -46,6 +42,10 @@ from hasteward_commands.status.reasons import (
 from hasteward_commands.status.results import ClusterStatusData, StatusData, UnlistedData
 from hasteward_commands.triage.state import TriageState
 from hasteward_commands.verify.archive_failures import verdict_on_object
+from hasteward_monitoring.promises import ClusterPolicyData
+from hasteward_monitoring.scheduling.attention import HEALTH
+from hasteward_monitoring.scheduling.evidence import Evidence, Fact, Obstacle, Scheduled, Triaged, Uncovered
+from hasteward_monitoring.scheduling.saved_logs import logs_until
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

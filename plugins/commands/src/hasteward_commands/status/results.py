@@ -6,12 +6,12 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from hasteward.app.output.document import Result
-from hasteward.app.output.promises import BrokenData, ClusterPolicyData
 from hasteward.app.output.results import ClusterData
 from hasteward.domain.errors import ExitCode
 from hasteward_commands.fleet.results import FleetData
 from hasteward_commands.status.reasons import MachineNoteData, NoteData, ReasonData, UncoveredData
 from hasteward_commands.status.recoverable import RecoverableData
+from hasteward_monitoring.promises import BrokenData, ClusterPolicyData
 
 
 @dataclass(frozen=True, slots=True)

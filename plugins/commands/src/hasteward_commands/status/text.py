@@ -10,22 +10,22 @@ from itertools import groupby
 from typing import TYPE_CHECKING
 
 from hasteward.cli.render.hints import indented_hint
-from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.suggestion import Hint
 from hasteward.domain.units import short_age
-from hasteward.scheduling.attention import DAMAGED, GAP, HEALTH
-from hasteward.scheduling.promise import TaskKind
 from hasteward_commands.fleet import text as fleet_text
 from hasteward_commands.status.reasons import UNLISTED
 from hasteward_commands.status.recoverable import recoverable_lines
 from hasteward_commands.triage.state import TriageState
+from hasteward_monitoring.prometheus import gauge
+from hasteward_monitoring.scheduling.attention import DAMAGED, GAP, HEALTH
+from hasteward_monitoring.scheduling.promise import TaskKind
 
 if TYPE_CHECKING:
-    from hasteward.app.output.promises import ClusterPolicyData
     from hasteward.cli.paint import Paint
     from hasteward_commands.status.reasons import ReasonData
     from hasteward_commands.status.results import ClusterStatusData, StatusData
+    from hasteward_monitoring.promises import ClusterPolicyData
 
 _HEADER = ("NAMESPACE", "CLUSTER", "ENGINE", "STATUS")
 _MEMBER_HEADER = ("HEALTHY", "PRIMARY")

@@ -20,9 +20,9 @@ from hasteward.domain.reading import Known, Unread
 from hasteward.domain.snapshots.gaps import truncate_text
 from hasteward.domain.suggestion import Suggestion
 from hasteward.ports.discovery import ClusterObject, FoundCluster, annotated_time
-from hasteward.scheduling.evidence import FailedRun, ReplayTest
-from hasteward.scheduling.promise import TaskKind
-from hasteward.scheduling.replay_tests import REPLAY_FAILED
+from hasteward_monitoring.scheduling.evidence import FailedRun, ReplayTest
+from hasteward_monitoring.scheduling.promise import TaskKind
+from hasteward_monitoring.scheduling.replay_tests import REPLAY_FAILED
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

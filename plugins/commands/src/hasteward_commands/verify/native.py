@@ -18,11 +18,11 @@ from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.ports.context import DumpOptions
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
-from hasteward.scheduling.replay_tests import REPLAY_FAILED, TEST_AFTER_BACKUP, what_is_at_stake
 from hasteward_commands import permissions
 from hasteward_commands.verify.archive_failures import store_verdict
 from hasteward_commands.verify.pipeline.verdict import VerdictWriter, VerifyResult
 from hasteward_commands.verify.request import VerifyData
+from hasteward_monitoring.scheduling.replay_tests import REPLAY_FAILED, TEST_AFTER_BACKUP, what_is_at_stake
 from hasteward_pitr.queries import untargeted_options
 
 if TYPE_CHECKING:

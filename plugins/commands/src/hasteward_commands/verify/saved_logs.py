@@ -9,7 +9,6 @@ from itertools import islice
 from typing import TYPE_CHECKING, ClassVar, cast
 
 from hasteward.app.output.report import error_data
-from hasteward.app.storage.contents import by_cluster
 from hasteward.domain.backups.history import retirements
 from hasteward.domain.backups.naming import Naming
 from hasteward.domain.errors import ExitCode, HastewardError, Unproven, Untried
@@ -18,11 +17,12 @@ from hasteward.domain.snapshots.log_chains import log_chains
 from hasteward.domain.suggestion import Hint
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
-from hasteward.scheduling.replay_tests import REPLAY_FAILED, failed_replay
 from hasteward_commands.fleet.saved_logs import assess_logs
 from hasteward_commands.verify.archive_failures import cause_of, store_verdict, verdict_on_machine
 from hasteward_commands.verify.native import NativeVerifyRequest, is_superseded
 from hasteward_commands.verify.request import LogReplayData, ReplayVerdict, VerifyData, VerifyRequest
+from hasteward_monitoring.listings import by_cluster
+from hasteward_monitoring.scheduling.replay_tests import REPLAY_FAILED, failed_replay
 from hasteward_pitr.queries import untargeted_options
 
 if TYPE_CHECKING:

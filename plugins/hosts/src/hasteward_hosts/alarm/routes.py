@@ -12,8 +12,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 from urllib.parse import urlencode
 
-from hasteward.adapters.ping import checked_url, with_suffix
-from hasteward.app.observing.notifications import checked_urls
+from hasteward_monitoring.notifications import checked_urls
+from hasteward_monitoring.ping import checked_url, with_suffix
 
 _SMTP_PORT = 25
 _ESCAPES = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n", "\r": "\\r"})

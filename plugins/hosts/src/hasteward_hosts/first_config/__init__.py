@@ -8,14 +8,14 @@ from hasteward.hookspecs import CommandSpec, hookimpl
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
-    from hasteward.scheduling.evidence import Evidence
+    from hasteward_monitoring.scheduling.evidence import Evidence
 
 
 @hookimpl
 def evidence(inputs: Inputs) -> list[Evidence]:
     """Report the servers and container data on this machine that no backup covers."""
-    from hasteward.scheduling.evidence import Evidence
     from hasteward_hosts.first_config.uncovered_data import uncovered
+    from hasteward_monitoring.scheduling.evidence import Evidence
 
     facts = tuple(uncovered(inputs))
     return [Evidence("", facts)] if facts else []

@@ -11,7 +11,6 @@ from pathlib import Path
 from hasteward.adapters.restic.location import backend_of, local_path
 from hasteward.adapters.restic.password import from_file
 from hasteward.cli.inputs import Inputs
-from hasteward.cli.notifications.probe import warn_of_notify_problems
 from hasteward.cli.session import Session
 from hasteward.cli.shared import REPOSITORY
 from hasteward.config import password
@@ -22,6 +21,7 @@ from hasteward.domain.errors import InvalidInput
 from hasteward_hosts.first_config.notifications import HOST, mail_url
 from hasteward_hosts.first_config.recovery import known_settings
 from hasteward_hosts.first_config.request import FirstConfigRequest, SetMailRequest
+from hasteward_monitoring.url_probe import warn_of_notify_problems
 
 #: the backends that take their credentials from environment variables
 _NEED_VARIABLES = {"s3", "b2", "azure", "gs", "swift"}

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote
 
 from hasteward.adapters.files import atomic_file
-from hasteward.app.observing.notifications import scheme
 from hasteward.domain.errors import InvalidInput, RunFailed
 from hasteward.domain.suggestion import Hint, Placeholder, Suggestion
+from hasteward_monitoring.notifications import scheme
 
 if TYPE_CHECKING:
     from hasteward.cli.render.console import Console

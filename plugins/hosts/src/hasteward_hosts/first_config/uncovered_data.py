@@ -19,10 +19,10 @@ from hasteward.domain.errors import HastewardError
 from hasteward.domain.hosts.container import LABEL_PREFIX, Container
 from hasteward.domain.hosts.prefix import container_name, stays_here
 from hasteward.domain.suggestion import Flag, Flags, ShellCommand, Suggestion
-from hasteward.scheduling.evidence import Uncovered
 from hasteward_hosts.containers.discovery import Containers
 from hasteward_hosts.first_config.file import assignments, table_name
 from hasteward_hosts.first_config.survey import survey
+from hasteward_monitoring.scheduling.evidence import Uncovered
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

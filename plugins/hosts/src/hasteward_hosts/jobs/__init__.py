@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 from hasteward.hookspecs import CommandSpec, hookimpl
 
 if TYPE_CHECKING:
-    from hasteward.app.storage.contents import Listings
     from hasteward.cli.inputs import Inputs
     from hasteward.domain.backups.retention_policy import ConfiguredRetention
-    from hasteward.scheduling.evidence import Evidence
+    from hasteward_monitoring.listings import Listings
+    from hasteward_monitoring.scheduling.evidence import Evidence
     from hasteward_pitr.log_setup import LogJob
 
 

@@ -25,11 +25,11 @@ from typing import TYPE_CHECKING, NamedTuple
 from hasteward.adapters.programs import ProgramExit
 from hasteward.adapters.system import SystemClock, leave_no_core_dump
 from hasteward.app.output.results import Envelope
-from hasteward.app.relay import Relay, replay
 from hasteward.app.world import World
 from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.units import duration
 from hasteward.ports.interruption import Stopped
+from hasteward_commands.relay import Relay, replay
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

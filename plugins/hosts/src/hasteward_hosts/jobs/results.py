@@ -17,18 +17,18 @@ from hasteward.domain.moment import format_moment
 from hasteward.domain.run import RunPart
 from hasteward.ports.optional import provides
 from hasteward.ports.request import Confirmation
-from hasteward.scheduling.promise import TaskKind
 from hasteward_commands.backup.request import BackupData
 from hasteward_hosts.jobs.state.history import JobHistory, has_only_waited
+from hasteward_monitoring.scheduling.promise import TaskKind
 
 if TYPE_CHECKING:
     from datetime import datetime
 
     from hasteward.app.execution import Execution
-    from hasteward.app.observing.hook_programs import HookPrograms
     from hasteward.app.world import World
     from hasteward.ports.context import Reporter
-    from hasteward.scheduling.schedule import Schedule
+    from hasteward_monitoring.hook_programs import HookPrograms
+    from hasteward_monitoring.scheduling.schedule import Schedule
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 from hasteward.domain.errors import ExitCode
 from hasteward.ports.request import ClusterRequest
-from hasteward.scheduling.queue import Queue
-from hasteward.scheduling.tasks import Outcome, Task
 from hasteward_hosts.jobs.state.history import kind_of
+from hasteward_monitoring.scheduling.queue import Queue
+from hasteward_monitoring.scheduling.tasks import Outcome, Task
 
 if TYPE_CHECKING:
     from hasteward.ports.context import Clock

@@ -7,16 +7,16 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from hasteward.app.observing.run_parts import gaps_of
 from hasteward.cli.command import Text
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.console import complete_line, one_line
 from hasteward.cli.render.hints import indented_hint
-from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import seconds, table
 from hasteward.cli.suggestions import Suggester
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.suggestion import Hint
+from hasteward_monitoring.findings import gaps_of
+from hasteward_monitoring.prometheus import gauge
 
 if TYPE_CHECKING:
     from hasteward.app.output.results import Envelope

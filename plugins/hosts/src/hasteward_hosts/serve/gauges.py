@@ -11,18 +11,12 @@ from itertools import product
 from typing import TYPE_CHECKING
 
 from hasteward.app import traits
-from hasteward.app.storage.contents import Listings
 from hasteward.cli.cluster_tables import named_clusters
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.suggestion import Suggestion
 from hasteward.ports.optional import provides
 from hasteward.ports.request import ClusterRequest
-from hasteward.scheduling.attention import attention_reasons, breaks_promise
-from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Promised, ReplayTest, Scheduled
-from hasteward.scheduling.metrics import Metrics
-from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
-from hasteward.scheduling.saved_logs import is_log_job, logs_until
 from hasteward_commands.fleet.saved_logs import stored_logs
 from hasteward_commands.status.point_in_time import recovery_of_named
 from hasteward_commands.verify.archive_failures import verdict_on_machine
@@ -31,15 +25,28 @@ from hasteward_hosts.jobs.reporting.evidence import JobRecord, job_evidence
 from hasteward_hosts.jobs.reporting.log_jobs import scheduled_logs
 from hasteward_hosts.jobs.results import code_of, why_skipped
 from hasteward_hosts.jobs.state.history import JobAttempt, JobHistory, kind_of, next_time
+from hasteward_monitoring.listings import Listings
+from hasteward_monitoring.scheduling.attention import attention_reasons, breaks_promise
+from hasteward_monitoring.scheduling.evidence import (
+    Evidence,
+    Fact,
+    FailedRun,
+    Promised,
+    ReplayTest,
+    Scheduled,
+)
+from hasteward_monitoring.scheduling.metrics import Metrics
+from hasteward_monitoring.scheduling.promise import Promise, PromiseRecord, TaskKind
+from hasteward_monitoring.scheduling.saved_logs import is_log_job, logs_until
 
 if TYPE_CHECKING:
     from hasteward.app.output.results import Envelope
     from hasteward.cli.inputs import Inputs
     from hasteward.ports.context import Clock
-    from hasteward.scheduling.queue import Queue
-    from hasteward.scheduling.tasks import Subject
     from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
     from hasteward_hosts.jobs.results import Job
+    from hasteward_monitoring.scheduling.queue import Queue
+    from hasteward_monitoring.scheduling.tasks import Subject
 
 _STALL_SECONDS = 60.0
 

@@ -29,7 +29,6 @@ from hasteward.config.setting import KnownSettings, engine_settings
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import PhaseStarted, StepDone
 from hasteward.ports.interruption import signal_name
-from hasteward.scheduling.http import Listener, metrics
 from hasteward_commands.backup.after_hook import run_pending_hooks
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob, has_run_hooks
 from hasteward_hosts.jobs.reporting.configuration import blame_configuration
@@ -42,6 +41,7 @@ from hasteward_hosts.jobs.sessions import carry_out
 from hasteward_hosts.jobs.state.history import JobHistory, next_time
 from hasteward_hosts.jobs.state.locks import JobLocks
 from hasteward_hosts.serve.gauges import Gauges
+from hasteward_monitoring.scheduling.http import Listener, metrics
 
 #: the longest time between two readings of the file
 _PACE_SECONDS = 60.0

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 from hasteward.hookspecs import CommandSpec, hookimpl
 
 if TYPE_CHECKING:
-    from hasteward.app.storage.contents import Listings
     from hasteward.cli.inputs import Inputs
-    from hasteward.scheduling.evidence import Evidence
+    from hasteward_monitoring.listings import Listings
+    from hasteward_monitoring.scheduling.evidence import Evidence
 
 
 @hookimpl

@@ -81,13 +81,13 @@ def _install_work(inputs: Inputs) -> Work:
     """Check the configuration file and the environment, and return the work of ``timer install``."""
     from hasteward.adapters.restic.program import find_program
     from hasteward.cli.catalog import Catalog
-    from hasteward.cli.notifications.probe import warn_of_notify_problems
     from hasteward.config.resolve import resolve_job
     from hasteward_hosts.jobs.config.tables import Jobs
     from hasteward_hosts.jobs.reporting.alarm import update_alarm
     from hasteward_hosts.timer.request import InstallTimerRequest
     from hasteward_hosts.timer.schedulers import schedulers
     from hasteward_hosts.timer.text import installed
+    from hasteward_monitoring.url_probe import warn_of_notify_problems
 
     settings = inputs.settings
     if settings.file.path is None:

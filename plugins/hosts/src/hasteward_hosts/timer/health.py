@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING
 
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.suggestion import Hint, Placeholder, Suggestion
-from hasteward.scheduling.evidence import Evidence, Obstacle, Remark
 from hasteward_hosts.alarm.folder import DEATHS, Alarm
 from hasteward_hosts.jobs.state.locks import JobLocks
 from hasteward_hosts.timer.schedulers import Systemd, SystemScheduler, schedulers
 from hasteward_hosts.timer.units import TimerCall, installed_call
+from hasteward_monitoring.scheduling.evidence import Evidence, Obstacle, Remark
 
 if TYPE_CHECKING:
-    from hasteward.app.storage.contents import RepositoryContents
     from hasteward.cli.inputs import Inputs
+    from hasteward_monitoring.listings import RepositoryContents
 
 #: after these the timer is alive: a job has failed, a hook has refused, or somebody has stopped the run
 _ALIVE = frozenset({ExitCode.OK, ExitCode.PARTIAL, ExitCode.REFUSED, ExitCode.INTERRUPTED})

@@ -9,18 +9,18 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from hasteward.app.storage.contents import RepositoryContents
 from hasteward.cli.inputs import Inputs
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshots.tags import SnapshotTags, text_tag
 from hasteward.domain.suggestion import Suggestion
-from hasteward.scheduling.evidence import Evidence, FirstStart, Obstacle
-from hasteward.scheduling.promise import GRACE
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.state.history import JobHistory, next_time
 from hasteward_hosts.jobs.state.takeover import takeover_time
 from hasteward_hosts.timer.schedulers import Crontab
 from hasteward_hosts.timer.units import MARK
+from hasteward_monitoring.listings import RepositoryContents
+from hasteward_monitoring.scheduling.evidence import Evidence, FirstStart, Obstacle
+from hasteward_monitoring.scheduling.promise import GRACE
 
 #: a line that is no comment, such as ``30 4 * * * root /usr/local/bin/hasteward run --quiet``
 _OWN_CALL = re.compile(r"[^#]*\bhasteward[\"']?\s([^#]*\s)?(run|serve|backup)\b")

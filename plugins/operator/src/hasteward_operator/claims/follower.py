@@ -12,11 +12,11 @@ from hasteward import __version__
 from hasteward.app import traits
 from hasteward.app.execution import Execution
 from hasteward.app.output_file import Writer
-from hasteward.app.relay import replay
 from hasteward.domain.errors import DependencyError, HastewardError, Interrupted, InvalidInput, Unproven
 from hasteward.ports.interruption import signal_name
 from hasteward.ports.optional import provides
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
+from hasteward_commands.relay import replay
 from hasteward_operator.claims.codec import decoded, encoded
 from hasteward_operator.claims.connection import Connection
 from hasteward_operator.claims.job import WorkerJob

@@ -28,7 +28,7 @@ from hasteward.ports.kubernetes import (
     Resource,
 )
 from hasteward.ports.request import PasswordSecret, RepositoryRequest
-from hasteward.scheduling.tasks import TaskKind
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.command import COMMAND, job_settings
 from hasteward_operator.policies.rules import PREFIX
 from hasteward_operator.runners.job_body import JobSettings, job_body, main_container

@@ -18,9 +18,9 @@ from hasteward import __version__
 from hasteward.app.execution import Execution
 from hasteward.app.output.document import Result
 from hasteward.app.output_file import Writer
-from hasteward.app.relay import Relay, replay
 from hasteward.app.run import run
 from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Interrupted, RunFailed
+from hasteward_commands.relay import Relay, replay
 from hasteward_operator.claims.codec import decoded, encoded
 from hasteward_operator.claims.messages import (
     FROM_WORKER,

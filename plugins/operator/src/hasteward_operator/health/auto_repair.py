@@ -21,7 +21,7 @@ from datetime import datetime, timedelta
 
 from hasteward.domain.report import Authority, Health, Remediation
 from hasteward.pipelines.repair.decision import GateRefusal, GateRule
-from hasteward.scheduling.promise import utc_minute
+from hasteward_monitoring.scheduling.promise import utc_minute
 from hasteward_operator.health.triage_history import PRELIMINARY, Observation, TriageHistory
 from hasteward_operator.repairs.attempts import CLUSTER, UNNAMED, RepairAttempt, Tallies, Tally
 from hasteward_operator.repairs.refusals import CHOICES, Refusal

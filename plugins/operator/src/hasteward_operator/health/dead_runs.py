@@ -19,11 +19,11 @@ from hasteward.domain.errors import HastewardError
 from hasteward.kit.repair.interrupted_runs import OpenRepair, abandoned_scratch, open_repair
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import Kubernetes
-from hasteward.scheduling.backoff import backoff
-from hasteward.scheduling.queue import Queue
-from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
-from hasteward.scheduling.timers import Timers
 from hasteward_commands.status.leftovers import DeadRuns, has_traces
+from hasteward_monitoring.scheduling.backoff import backoff
+from hasteward_monitoring.scheduling.queue import Queue
+from hasteward_monitoring.scheduling.tasks import Outcome, Purpose, Task, TaskKind
+from hasteward_monitoring.scheduling.timers import Timers
 from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.policies.rules import PREFIX, Mode
 from hasteward_operator.publishing.announcer import Announcer

@@ -11,12 +11,12 @@ from hasteward.domain.errors import HastewardError
 from hasteward.kit.kubernetes.lease import lease_holder
 from hasteward.kit.repair.journal import journal_summary
 from hasteward.ports.kubernetes import Kubernetes
-from hasteward.scheduling.promise import PATIENCE
-from hasteward.scheduling.queue import Queue
-from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
-from hasteward.scheduling.timers import Timers
 from hasteward_commands.status.point_in_time import wanted_by
 from hasteward_commands.triage.request import TriageData
+from hasteward_monitoring.scheduling.promise import PATIENCE
+from hasteward_monitoring.scheduling.queue import Queue
+from hasteward_monitoring.scheduling.tasks import Outcome, Purpose, Task, TaskKind
+from hasteward_monitoring.scheduling.timers import Timers
 from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.health.auto_repair import current_tallies, decide_repair
 from hasteward_operator.health.dead_runs import DeadRunWatch, is_repair_queued

@@ -26,8 +26,8 @@ from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP, SHRUNK
 from hasteward.domain.suggestion import kubectl, suggestions_in
 from hasteward.domain.units import some_of
 from hasteward.ports.kubernetes import Json, Resource
-from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward_commands.gap_output import gaps_of
+from hasteward_monitoring.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward_operator.objects.authorization import KnownClusters, ObjectObstacle, authorize
 from hasteward_operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec, Phase
 from hasteward_operator.outcomes import describe_success, failure_of, with_hint

@@ -11,8 +11,8 @@ from typing import NamedTuple
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import ApiConflict, ApiNotFound, Json, Kubernetes
-from hasteward.scheduling.queue import Queue
-from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward_monitoring.scheduling.queue import Queue
+from hasteward_monitoring.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward_operator.objects import phases
 from hasteward_operator.objects.authorization import FOREIGN, KnownClusters
 from hasteward_operator.objects.models import Phase

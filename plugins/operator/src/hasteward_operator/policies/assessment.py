@@ -10,16 +10,16 @@ from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.app.output.promises import BrokenData, Promises
 from hasteward.app.output.results import ClusterData
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Absent, Forbidden, Known, Reading, Unread
 from hasteward.domain.suggestion import kubectl
 from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
-from hasteward.scheduling.attention import attention_reasons, breaks_promise, promise_of
-from hasteward.scheduling.evidence import Evidence, Fact, Obstacle, Scheduled, Uncovered
-from hasteward.scheduling.promise import (
+from hasteward_monitoring.promises import BrokenData, Promises
+from hasteward_monitoring.scheduling.attention import attention_reasons, breaks_promise, promise_of
+from hasteward_monitoring.scheduling.evidence import Evidence, Fact, Obstacle, Scheduled, Uncovered
+from hasteward_monitoring.scheduling.promise import (
     GRACE,
     MAINTENANCE_KINDS,
     POLICY,

@@ -12,10 +12,10 @@ from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.domain.suggestion import Suggestion, kubectl
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import Json
-from hasteward.scheduling.attention import HEALTH
-from hasteward.scheduling.evidence import Damaged, Fact, Gaps, NearlyFull, Obstacle, Promised
-from hasteward.scheduling.promise import POLICY, STATUS, Promise, PromiseRecord, TaskKind
 from hasteward_commands.status.reasons import UNLISTED
+from hasteward_monitoring.scheduling.attention import HEALTH
+from hasteward_monitoring.scheduling.evidence import Damaged, Fact, Gaps, NearlyFull, Obstacle, Promised
+from hasteward_monitoring.scheduling.promise import POLICY, STATUS, Promise, PromiseRecord, TaskKind
 from hasteward_operator.policies.kinds import location_of
 from hasteward_operator.policies.records import Records, is_missing
 from hasteward_operator.policies.rules import PREFIX, ClusterPolicy

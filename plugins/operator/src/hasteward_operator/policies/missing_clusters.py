@@ -14,8 +14,8 @@ from hasteward.domain.snapshots.gaps import digest
 from hasteward.domain.suggestion import Flags, Suggestion, kubectl, quoted
 from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.ports.kubernetes import Json
-from hasteward.scheduling.evidence import Obstacle
-from hasteward.scheduling.promise import POLICY, utc_minute
+from hasteward_monitoring.scheduling.evidence import Obstacle
+from hasteward_monitoring.scheduling.promise import POLICY, utc_minute
 from hasteward_operator.policies.facts import SHOW_POLICIES, SHOW_RIGHTS
 from hasteward_operator.policies.kinds import location_of
 from hasteward_operator.policies.rules import PREFIX, ClusterPolicy

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any
 from hasteward.app.output.document import dumps, stamp
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.ports.discovery import FoundCluster, annotated_time
-from hasteward.scheduling.promise import WRITING_KINDS, Promise, PromiseRecord, TaskKind
 from hasteward_commands.gap_output import gaps_of
+from hasteward_monitoring.scheduling.promise import WRITING_KINDS, Promise, PromiseRecord, TaskKind
 from hasteward_operator.policies.rules import (
     PREFIX,
     ClusterPolicy,

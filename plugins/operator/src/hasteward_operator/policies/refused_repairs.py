@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hasteward.ports.discovery import FoundCluster
-from hasteward.scheduling.evidence import Fact, RefusedRepair
+from hasteward_monitoring.scheduling.evidence import Fact, RefusedRepair
 from hasteward_operator.policies.rules import ClusterPolicy, Mode
 
 #: Its first line is the refusal, and the others are the hint.

@@ -10,7 +10,6 @@ import re
 from hasteward.adapters.restic.location import backend_of, local_path, redact_location
 from hasteward.adapters.stores.files import groups_for
 from hasteward.adapters.stores.variables import credentials_for
-from hasteward.app.output.repositories import NamedRepository, RepositoryData
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.restic_options import ResticOptions
 from hasteward.domain.snapshots.gaps import digest
@@ -20,6 +19,7 @@ from hasteward.ports.kubernetes import SECRETS, ApiNotFound, Json, Kubernetes
 from hasteward.ports.request import Access, PasswordSecret, RepositoryRequest
 from hasteward_commands.init.creation_record import ACCEPTED_ID
 from hasteward_commands.repositories.request import State
+from hasteward_commands.repositories.results import NamedRepository, RepositoryData
 from hasteward_operator.policies import objects
 from hasteward_operator.policies.kinds import REPOSITORIES, location_of
 from hasteward_operator.policies.models import (

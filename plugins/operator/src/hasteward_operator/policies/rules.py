@@ -18,7 +18,7 @@ from hasteward.domain.errors import InvalidInput
 from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward.domain.option import MOST_SECONDS
 from hasteward.domain.snapshots.selection import WHOLE, Selection
-from hasteward.scheduling.schedule import UTC_ZONE, Schedule, time_zone
+from hasteward_monitoring.scheduling.schedule import UTC_ZONE, Schedule, time_zone
 
 #: clusters with the same policy share the schedules of their repositories
 _parse_schedule = lru_cache(maxsize=4096)(Schedule.parse)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from datetime import datetime
 
-from hasteward.scheduling.promise import POLICY, TEST_KINDS, Breach, Promise, TaskKind
-from hasteward.scheduling.schedule import Schedule
-from hasteward.scheduling.tasks import Task
+from hasteward_monitoring.scheduling.promise import POLICY, TEST_KINDS, Breach, Promise, TaskKind
+from hasteward_monitoring.scheduling.schedule import Schedule
+from hasteward_monitoring.scheduling.tasks import Task
 from hasteward_operator.policies.rules import ClusterPolicy, Method, PolicyGap
 
 

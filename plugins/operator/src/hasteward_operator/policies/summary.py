@@ -7,12 +7,12 @@ from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.app.output.promises import ClusterPolicyData, PolicyTaskData
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Absent, Forbidden, Known, Reading, Unread
 from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.ports.kubernetes import ApiForbidden
-from hasteward.scheduling.promise import PromiseRecord, TaskKind
+from hasteward_monitoring.promises import ClusterPolicyData, PolicyTaskData
+from hasteward_monitoring.scheduling.promise import PromiseRecord, TaskKind
 from hasteward_operator.policies.records import cluster_records, is_missing
 from hasteward_operator.policies.rules import ClusterPolicy
 from hasteward_operator.policies.scheduled_tasks import promises

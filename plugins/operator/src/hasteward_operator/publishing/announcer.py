@@ -9,13 +9,13 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import NamedTuple
 
-from hasteward.app.observing.notifications import notice_part, reason_part
 from hasteward.app.output.document import stamp
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.context import Reporter
 from hasteward.ports.discovery import ClusterObject, FoundCluster, annotated_time
 from hasteward.ports.kubernetes import Json, Kubernetes
-from hasteward.scheduling.attention import (
+from hasteward_monitoring.notifications import notice_part, reason_part
+from hasteward_monitoring.scheduling.attention import (
     ABANDONED,
     FAILOVER_OFF,
     GAP,
@@ -28,11 +28,11 @@ from hasteward.scheduling.attention import (
     breaks_promise,
     promise_of,
 )
-from hasteward.scheduling.evidence import Promised
-from hasteward.scheduling.metrics import Metrics
-from hasteward.scheduling.promise import PATIENCE, POLICY, STATUS
-from hasteward.scheduling.saved_logs import logs_until
-from hasteward.scheduling.tasks import Subject, TaskKind
+from hasteward_monitoring.scheduling.evidence import Promised
+from hasteward_monitoring.scheduling.metrics import Metrics
+from hasteward_monitoring.scheduling.promise import PATIENCE, POLICY, STATUS
+from hasteward_monitoring.scheduling.saved_logs import logs_until
+from hasteward_monitoring.scheduling.tasks import Subject, TaskKind
 from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.outcomes import (
     EventText,

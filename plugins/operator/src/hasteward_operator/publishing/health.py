@@ -11,12 +11,12 @@ from hasteward.app.output.document import stamp
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.report import Health
 from hasteward.domain.suggestion import with_flags
-from hasteward.scheduling.evidence import Fact, Triaged
-from hasteward.scheduling.metrics import Metrics
-from hasteward.scheduling.tasks import Task
 from hasteward_commands.status.leftovers import DeadRuns
 from hasteward_commands.status.point_in_time import RecoveryCheck, recovery_of_listed, wanted_by
 from hasteward_commands.triage.state import TriageState, state_and_reason
+from hasteward_monitoring.scheduling.evidence import Fact, Triaged
+from hasteward_monitoring.scheduling.metrics import Metrics
+from hasteward_monitoring.scheduling.tasks import Task
 from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.outcomes import (
     EventText,

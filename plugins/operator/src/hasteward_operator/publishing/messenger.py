@@ -14,21 +14,21 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from hasteward.adapters.ping import checked_url, ping, ping_url
-from hasteward.app.observing.notifications import (
+from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.run import RunPart
+from hasteward.domain.text import NotText, text_of
+from hasteward.plugins import Plugins, built_in
+from hasteward.ports.context import Clock
+from hasteward_monitoring.notifications import (
     SENT_IN_PART,
     NotificationState,
     checked_urls,
     require_sender,
     send,
 )
-from hasteward.domain.errors import HastewardError, InvalidInput
-from hasteward.domain.run import RunPart
-from hasteward.domain.text import NotText, text_of
-from hasteward.plugins import Plugins, built_in
-from hasteward.ports.context import Clock
-from hasteward.scheduling.attention import HEALTH, REFUSED
-from hasteward.scheduling.tasks import Subject, Task, TaskKind
+from hasteward_monitoring.ping import checked_url, ping, ping_url
+from hasteward_monitoring.scheduling.attention import HEALTH, REFUSED
+from hasteward_monitoring.scheduling.tasks import Subject, Task, TaskKind
 
 #: what changes within this time goes into one message
 _GATHER_SECONDS = 60.0

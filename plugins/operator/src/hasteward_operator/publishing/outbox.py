@@ -9,7 +9,7 @@ from itertools import islice
 
 from hasteward.app.threads import map_in_threads
 from hasteward.domain.errors import HastewardError
-from hasteward.scheduling.timers import Timers
+from hasteward_monitoring.scheduling.timers import Timers
 
 _FIRST_RETRY_DELAY = timedelta(seconds=2)
 _LATER_RETRY_DELAY = timedelta(minutes=1)

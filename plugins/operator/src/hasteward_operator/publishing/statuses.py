@@ -10,9 +10,9 @@ from datetime import datetime
 from hasteward.app.output.document import stamp
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes, Resource
-from hasteward.scheduling.attention import Reason, attention_reasons, breaks_promise, rank
-from hasteward.scheduling.promise import STATUS
 from hasteward_commands.status.reasons import UNLISTED
+from hasteward_monitoring.scheduling.attention import Reason, attention_reasons, breaks_promise, rank
+from hasteward_monitoring.scheduling.promise import STATUS
 from hasteward_operator.outcomes import with_hint
 from hasteward_operator.policies.facts import SHOW_POLICIES, not_carried_out
 from hasteward_operator.policies.kinds import status_of

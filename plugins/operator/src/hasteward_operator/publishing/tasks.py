@@ -6,15 +6,15 @@ from collections import Counter
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from hasteward.app.observing.notifications import notice_part
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.suggestion import Suggestion
 from hasteward.ports.discovery import FoundCluster
-from hasteward.scheduling.metrics import Metrics
-from hasteward.scheduling.promise import PromiseRecord
-from hasteward.scheduling.queue import Queue
-from hasteward.scheduling.tasks import Outcome, Purpose, Subject, Task, TaskKind
 from hasteward_commands.gap_output import gaps_of
+from hasteward_monitoring.notifications import notice_part
+from hasteward_monitoring.scheduling.metrics import Metrics
+from hasteward_monitoring.scheduling.promise import PromiseRecord
+from hasteward_monitoring.scheduling.queue import Queue
+from hasteward_monitoring.scheduling.tasks import Outcome, Purpose, Subject, Task, TaskKind
 from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.outcomes import (
     DAYS,

@@ -12,7 +12,7 @@ from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.ports.context import Reporter
 from hasteward.ports.discovery import ClusterObject, FoundCluster
 from hasteward.ports.kubernetes import ApiNotFound, Kubernetes
-from hasteward.scheduling.tasks import Subject
+from hasteward_monitoring.scheduling.tasks import Subject
 from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.outcomes import (
     EventText,

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime, timedelta
 
-from hasteward.scheduling.backoff import backoff
-from hasteward.scheduling.tasks import Outcome
+from hasteward_monitoring.scheduling.backoff import backoff
+from hasteward_monitoring.scheduling.tasks import Outcome
 from hasteward_operator.repairs.refusals import Refusal, concerns_cluster, has_given_way, refusal_of
 
 #: stands for a member in the repairs that have none: of an outage, or to finish another repair

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from hasteward.domain.errors import ExitCode
 from hasteward.pipelines.repair.decision import GateRule
-from hasteward.scheduling.tasks import Outcome
+from hasteward_monitoring.scheduling.tasks import Outcome
 
 #: The evidence of these gates is complete, and holds for all members. Only a person may choose.
 CHOICES = frozenset({GateRule.DIVERGED, GateRule.LEADER_NOT_PRIMARY, GateRule.MAJORITY_LOST})

@@ -11,7 +11,7 @@ from collections.abc import Collection
 
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.context import Clock
-from hasteward.scheduling.tasks import Task
+from hasteward_monitoring.scheduling.tasks import Task
 from hasteward_operator.runners.task_records import TaskRecords
 
 BEAT_SECONDS = 10.0

@@ -9,7 +9,7 @@ from typing import Any
 from hasteward.domain.quota import parse_quantity
 from hasteward.kit.kubernetes.helper_pods import NO_SIDECAR_ANNOTATIONS, NO_SIDECAR_LABELS
 from hasteward.ports.kubernetes import Json
-from hasteward.scheduling.tasks import TaskKind
+from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.runners.task_records import HistoryLimits
 
 CONTAINER = "hasteward"

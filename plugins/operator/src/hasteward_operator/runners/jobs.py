@@ -13,8 +13,8 @@ from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiForbidden, Json, Kubernetes, Resource
-from hasteward.scheduling.promise import PromiseRecord
-from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
+from hasteward_monitoring.scheduling.promise import PromiseRecord
+from hasteward_monitoring.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 from hasteward_operator.outcomes import RECENT, largest_backup
 from hasteward_operator.policies.kinds import REPOSITORIES
 from hasteward_operator.policies.models import Restic

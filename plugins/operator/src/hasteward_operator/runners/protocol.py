@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from typing import Protocol
 
 from hasteward.ports.discovery import FoundCluster
-from hasteward.scheduling.tasks import Outcome, Task
+from hasteward_monitoring.scheduling.tasks import Outcome, Task
 from hasteward_operator.policies.rules import ClusterPolicy
 
 

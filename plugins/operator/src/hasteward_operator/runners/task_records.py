@@ -17,7 +17,7 @@ from typing import Any
 from hasteward.app.output.summary import Summary, parse, text_of
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.kubernetes import ApiConflict, ApiNotFound, Json, Kubernetes, Resource
-from hasteward.scheduling.tasks import Outcome, Purpose, Series, Task, TaskKind
+from hasteward_monitoring.scheduling.tasks import Outcome, Purpose, Series, Task, TaskKind
 from hasteward_operator.policies.rules import PREFIX
 
 _KIND = f"{PREFIX}kind"

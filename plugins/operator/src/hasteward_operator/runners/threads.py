@@ -22,7 +22,7 @@ from hasteward.domain.events import Event, PhaseStarted, Progress, Warned
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, ApiUnavailable, Kubernetes
-from hasteward.scheduling.tasks import Outcome, Task
+from hasteward_monitoring.scheduling.tasks import Outcome, Task
 from hasteward_operator.description import Description
 from hasteward_operator.policies.rules import ClusterPolicy
 from hasteward_operator.policies.scheduled_tasks import deadline_of

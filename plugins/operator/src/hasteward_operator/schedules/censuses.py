@@ -9,8 +9,8 @@ from datetime import datetime
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import RepositoryMissing
-from hasteward.scheduling.census import Census, decode_census
-from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward_monitoring.scheduling.census import Census, decode_census
+from hasteward_monitoring.scheduling.tasks import Outcome, Task, TaskKind
 
 #: the errors which prove that the repository is not at its location; all others prove nothing
 REPOSITORY_GONE_CODES = frozenset({RepositoryMissing.code, "repository.changed"})

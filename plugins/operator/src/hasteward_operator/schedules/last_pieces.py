@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward_monitoring.scheduling.tasks import Outcome, Task, TaskKind
 
 #: a little less than an hour, because runs do not start to the second
 _LISTING_INTERVAL = timedelta(minutes=55)

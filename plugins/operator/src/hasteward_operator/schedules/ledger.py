@@ -14,16 +14,16 @@ from datetime import datetime, timedelta
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.lost_connection import CONNECTION_LOST, with_loss
 from hasteward.domain.snapshots.gaps import NOT_RETRIED
-from hasteward.scheduling.attention import attention_reasons
-from hasteward.scheduling.census import VANISHED, Census, reconcile
-from hasteward.scheduling.evidence import Fact
-from hasteward.scheduling.promise import MAINTENANCE_KINDS, WRITING_KINDS, Promise, PromiseRecord
-from hasteward.scheduling.queue import Queue
-from hasteward.scheduling.schedule import Schedule
-from hasteward.scheduling.tasks import Outcome, Series, Subject, Task, TaskKind
-from hasteward.scheduling.timers import Timers
 from hasteward_commands.gap_output import gaps_of
 from hasteward_commands.verify.archive_failures import verdict_on_object
+from hasteward_monitoring.scheduling.attention import attention_reasons
+from hasteward_monitoring.scheduling.census import VANISHED, Census, reconcile
+from hasteward_monitoring.scheduling.evidence import Fact
+from hasteward_monitoring.scheduling.promise import MAINTENANCE_KINDS, WRITING_KINDS, Promise, PromiseRecord
+from hasteward_monitoring.scheduling.queue import Queue
+from hasteward_monitoring.scheduling.schedule import Schedule
+from hasteward_monitoring.scheduling.tasks import Outcome, Series, Subject, Task, TaskKind
+from hasteward_monitoring.scheduling.timers import Timers
 from hasteward_operator.clusters import ManagedCluster
 from hasteward_operator.outcomes import failure_of, hint_of
 from hasteward_operator.policies.facts import (

@@ -11,12 +11,12 @@ from hasteward.app.output.document import stamp
 from hasteward.domain.errors import ExitCode
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
-from hasteward.scheduling.attention import DAMAGED
-from hasteward.scheduling.metrics import Metrics
-from hasteward.scheduling.promise import WRITING_KINDS
-from hasteward.scheduling.tasks import Outcome, Task, TaskKind
-from hasteward.scheduling.timers import Timers
 from hasteward_commands.init.creation_record import ACCEPTED_ID
+from hasteward_monitoring.scheduling.attention import DAMAGED
+from hasteward_monitoring.scheduling.metrics import Metrics
+from hasteward_monitoring.scheduling.promise import WRITING_KINDS
+from hasteward_monitoring.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward_monitoring.scheduling.timers import Timers
 from hasteward_operator.outcomes import failure_of, number_in
 from hasteward_operator.policies.kinds import REPOSITORIES, location_of
 from hasteward_operator.policies.rules import PREFIX, belongs_to

@@ -15,10 +15,10 @@ from dataclasses import replace
 from datetime import datetime
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.scheduling.promise import MAINTENANCE_KINDS
-from hasteward.scheduling.schedule import Schedule
-from hasteward.scheduling.tasks import Series, Task, TaskKind
-from hasteward.scheduling.timers import Timers
+from hasteward_monitoring.scheduling.promise import MAINTENANCE_KINDS
+from hasteward_monitoring.scheduling.schedule import Schedule
+from hasteward_monitoring.scheduling.tasks import Series, Task, TaskKind
+from hasteward_monitoring.scheduling.timers import Timers
 from hasteward_operator.policies.rules import ClusterPolicy, Mode
 from hasteward_operator.policies.scheduled_tasks import promises
 

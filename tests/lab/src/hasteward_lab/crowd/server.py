@@ -23,7 +23,6 @@ from aiohttp import web
 
 from hasteward.app.output.summary import Summary, text_of
 from hasteward.domain.errors import ExitCode
-from hasteward.scheduling.promise import PromiseRecord, TaskKind
 from hasteward_lab.api import app
 from hasteward_lab.api.auth import bootstrap
 from hasteward_lab.api.auth.identity import User
@@ -33,6 +32,7 @@ from hasteward_lab.api.resources import DEFINITIONS, JOBS, NAMESPACES, PODS
 from hasteward_lab.api.store import Event, Store, now
 from hasteward_lab.kubeconfig import render
 from hasteward_lab.pki import Authority
+from hasteward_monitoring.scheduling.promise import PromiseRecord, TaskKind
 from hasteward_operator.policies.objects import policy_spec
 from hasteward_operator.policies.records import ANNOTATION, annotation_of
 from hasteward_operator.policies.rules import PREFIX, PolicySpec, cluster_policy

@@ -9,9 +9,9 @@ from itertools import pairwise
 
 from hasteward.cli.inputs import Inputs
 from hasteward.domain.errors import HastewardError
-from hasteward.scheduling.schedule import Schedule
 from hasteward_hosts.jobs.config.tables import Jobs
 from hasteward_hosts.jobs.state.history import JobHistory
+from hasteward_monitoring.scheduling.schedule import Schedule
 from hasteward_pitr.log_setup import LogJob
 
 #: enough runs to meet the night's pause of a schedule such as ``*/5 8-18 * * *``

@@ -10,8 +10,8 @@ from hasteward.adapters.system import local_zone
 from hasteward.config.resolve import Origin, Resolved, Settings
 from hasteward.config.tables import Table
 from hasteward.domain.errors import InvalidInput
-from hasteward.scheduling.schedule import LOCAL_ZONE, UTC_ZONE, Schedule, time_zone
 from hasteward_hosts.jobs.settings import NEVER
+from hasteward_monitoring.scheduling.schedule import LOCAL_ZONE, UTC_ZONE, Schedule, time_zone
 
 
 def schedule_of(job: Table, own: Resolved | None, top: Settings) -> Schedule | None:

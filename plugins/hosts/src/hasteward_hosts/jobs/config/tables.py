@@ -14,7 +14,6 @@ from functools import cached_property, partial
 from typing import Any, cast
 
 from hasteward.adapters.restic.location import canonical
-from hasteward.app.observing.hook_programs import MARK, HookPrograms, HookStage
 from hasteward.app.run import Request
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.cluster_tables import cluster_inputs, cluster_tables, cluster_values
@@ -31,8 +30,6 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.text import without_passwords
-from hasteward.scheduling.promise import TaskKind
-from hasteward.scheduling.schedule import Schedule
 from hasteward_commands.inference.repositories import REPOSITORY_SETTINGS, without_access
 from hasteward_hosts.jobs.config.schedules import schedule_of
 from hasteward_hosts.jobs.config.skip_rules import reason_to_skip
@@ -42,6 +39,9 @@ from hasteward_hosts.jobs.state.first_backup import AWAITS_FIRST_BACKUP, awaits_
 from hasteward_hosts.jobs.state.former_clusters import FormerClusters
 from hasteward_hosts.jobs.state.history import job_key
 from hasteward_hosts.jobs.text import JobView, explanation
+from hasteward_monitoring.hook_programs import MARK, HookPrograms, HookStage
+from hasteward_monitoring.scheduling.promise import TaskKind
+from hasteward_monitoring.scheduling.schedule import Schedule
 
 #: the keys of a job in addition to the settings of its command
 _JOB_KEYS = ("command", "clusters", "repositories")

@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 from dataclasses import replace
 
-from hasteward.app.observing.run_parts import Assignment
+from hasteward.app.observing.assignment import Assignment
 from hasteward.app.output.results import Envelope
 from hasteward.cli.inputs import Inputs
 from hasteward.domain.run import RunPart
 from hasteward.domain.suggestion import Suggestion
-from hasteward.scheduling.evidence import Evidence, Obstacle
 from hasteward_hosts.jobs.state.watch_state import watch_key
+from hasteward_monitoring.scheduling.evidence import Evidence, Obstacle
 
 _TOPIC = "configuration"
 

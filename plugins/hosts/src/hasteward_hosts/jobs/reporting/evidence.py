@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from itertools import product
 
-from hasteward.app.storage.contents import Listings, RepositoryContents
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.shared import NAME
 from hasteward.domain.backups.history import current_gaps
@@ -19,14 +18,15 @@ from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.domain.snapshots.tags import selection_of
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.request import RepositoryRequest
-from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Obstacle, Scheduled
-from hasteward.scheduling.promise import PATIENCE
 from hasteward_commands.fleet import rules
 from hasteward_commands.inference.repositories import named_repository
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.reporting.log_jobs import scheduled_logs
 from hasteward_hosts.jobs.state.former_clusters import FormerClusters
 from hasteward_hosts.jobs.state.history import JobAttempt, JobHistory
+from hasteward_monitoring.listings import Listings, RepositoryContents
+from hasteward_monitoring.scheduling.evidence import Evidence, Fact, FailedRun, Obstacle, Scheduled
+from hasteward_monitoring.scheduling.promise import PATIENCE
 
 #: the repository shows whether any machine has done these jobs, so a skip does not count as done
 _SHOWN_BY_REPOSITORY = frozenset({"backup", "verify", "check"})

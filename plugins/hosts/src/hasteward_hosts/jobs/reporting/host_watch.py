@@ -11,7 +11,6 @@ from dataclasses import replace
 from datetime import timedelta
 
 from hasteward.app.execution import Execution
-from hasteward.app.observing.hook_programs import HookStage
 from hasteward.app.output.report import as_hasteward_error
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.shared import BASIC
@@ -20,10 +19,6 @@ from hasteward.domain.run import RunPart
 from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP
 from hasteward.domain.suggestion import Suggestion
 from hasteward.ports.request import Confirmation
-from hasteward.scheduling.attention import RECOVERY, RECOVERY_UNREAD
-from hasteward.scheduling.evidence import Evidence, Obstacle
-from hasteward.scheduling.point_in_time import NO_POSITION
-from hasteward.scheduling.promise import TaskKind
 from hasteward_commands.inference.repositories import with_repository
 from hasteward_commands.status.command import COMMAND as STATUS_COMMAND
 from hasteward_commands.status.machine import LocalMachine
@@ -36,6 +31,11 @@ from hasteward_hosts.jobs.reporting.configuration import reload_evidence
 from hasteward_hosts.jobs.reporting.status_parts import UNREAD, StatusParts
 from hasteward_hosts.jobs.state.history import KILLED, JobHistory, next_time
 from hasteward_hosts.jobs.state.watch_state import NEXT_START, WatchState, configuration_digest, watch_key
+from hasteward_monitoring.hook_programs import HookStage
+from hasteward_monitoring.scheduling.attention import RECOVERY, RECOVERY_UNREAD
+from hasteward_monitoring.scheduling.evidence import Evidence, Obstacle
+from hasteward_monitoring.scheduling.point_in_time import NO_POSITION
+from hasteward_monitoring.scheduling.promise import TaskKind
 
 #: how long a reason waits for a job that is running or due; a first backup may take many hours
 _WAIT_FOR_JOBS = timedelta(days=1)

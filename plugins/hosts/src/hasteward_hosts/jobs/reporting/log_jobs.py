@@ -6,11 +6,11 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime
 
 from hasteward.domain.suggestion import Hint, Suggestion
-from hasteward.scheduling.evidence import Scheduled
-from hasteward.scheduling.promise import GRACE, PATIENCE, Deadline, TaskKind
 from hasteward_hosts.jobs.config.tables import PlannedJob
 from hasteward_hosts.jobs.state.first_backup import AWAITS_FIRST_BACKUP
 from hasteward_hosts.jobs.state.history import JobAttempt, JobHistory, has_only_waited, next_time
+from hasteward_monitoring.scheduling.evidence import Scheduled
+from hasteward_monitoring.scheduling.promise import GRACE, PATIENCE, Deadline, TaskKind
 
 
 def scheduled_logs(

@@ -6,14 +6,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from hasteward.app.observing.run_parts import Assignment, failure_job_key, parts_of
+from hasteward.app.observing.assignment import Assignment
+from hasteward.cli.assignment import describe_work, sends_messages
 from hasteward.cli.inputs import Inputs
-from hasteward.cli.notifications.assignment import describe_work, sends_messages
 from hasteward.config.tables import tables
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.run import RunPart
 from hasteward.domain.suggestion import Suggestion
-from hasteward.scheduling.evidence import Uncovered
 from hasteward_commands.uncovered_data import uncovered_data
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.reporting.configuration import fixed_part
@@ -22,6 +21,8 @@ from hasteward_hosts.jobs.results import JobsData
 from hasteward_hosts.jobs.state.history import JobHistory
 from hasteward_hosts.jobs.state.watch_state import WatchState, configuration_digest, watch_key
 from hasteward_hosts.jobs.text import JobView, key_hints
+from hasteward_monitoring.findings import failure_job_key, parts_of
+from hasteward_monitoring.scheduling.evidence import Uncovered
 
 
 def job_parts(

@@ -10,18 +10,18 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from hasteward.app.observing.notifications import notice_part, reason_part, with_completed_commands
-from hasteward.app.observing.run_parts import damage_key, gap_key
 from hasteward.cli.suggestions import complete_command
 from hasteward.config.resolve import Settings
 from hasteward.domain.run import RunPart
 from hasteward.domain.text import without_passwords
-from hasteward.scheduling.attention import DAMAGED, FULL, Reason
-from hasteward.scheduling.evidence import Uncovered
 from hasteward_commands.status.reasons import ReasonData
 from hasteward_commands.status.results import StatusData
 from hasteward_hosts.jobs.config.tables import PlannedJob
 from hasteward_hosts.jobs.state.history import JobHistory
+from hasteward_monitoring.findings import damage_key, gap_key
+from hasteward_monitoring.notifications import notice_part, reason_part, with_completed_commands
+from hasteward_monitoring.scheduling.attention import DAMAGED, FULL, Reason
+from hasteward_monitoring.scheduling.evidence import Uncovered
 
 UNREAD = "repository.unread"
 

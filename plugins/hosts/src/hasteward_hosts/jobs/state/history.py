@@ -16,11 +16,11 @@ from hasteward.adapters.files import try_lock
 from hasteward.app.state import StateFile
 from hasteward.domain.errors import DependencyError, ExitCode, InvalidInput
 from hasteward.domain.snapshots.gaps import NOT_RETRIED
-from hasteward.scheduling.promise import TaskKind
+from hasteward_monitoring.scheduling.promise import TaskKind
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.scheduling.schedule import Schedule
+    from hasteward_monitoring.scheduling.schedule import Schedule
 
 KILLED = "job.killed"
 _CANCELLED = "job.cancelled"
@@ -240,8 +240,8 @@ def _with_count_and_retry(
 
     A cancelled job is not retried, nor is a backup whose error is in `NOT_RETRIED`.
     """
-    from hasteward.scheduling.queue import is_retried, retry_delay
-    from hasteward.scheduling.tasks import Outcome
+    from hasteward_monitoring.scheduling.queue import is_retried, retry_delay
+    from hasteward_monitoring.scheduling.tasks import Outcome
 
     last = last or JobAttempt(failure.begun, ExitCode.OK)
     kind = kind_of(command)

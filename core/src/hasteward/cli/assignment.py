@@ -1,0 +1,81 @@
+"""Describe the work of a command or a job for notifications, with the names of the configuration file."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+from datetime import datetime
+from functools import partial
+
+from hasteward.app.observing.assignment import Assignment
+from hasteward.app.output.results import Envelope
+from hasteward.app.state import StateFile
+from hasteward.cli.render.console import Suggest
+from hasteward.cli.render.hints import labelled_lines
+from hasteward.cli.shared import SELECTION
+from hasteward.config.resolve import Origin, Settings
+from hasteward.domain.errors import DependencyError
+from hasteward.domain.suggestion import with_commands
+from hasteward.domain.text import without_passwords
+
+#: the settings that choose a part of a cluster, besides options of its engine
+_SELECTING = {setting.name for setting in SELECTION} | {"instance", "method"}
+
+
+def sends_messages(settings: Settings) -> bool:
+    """Return whether `notify` is set, so that facts which only notifications show are worth collecting."""
+    return "notify" in settings and bool(settings.items("notify"))
+
+
+def describe_work(work: Assignment, settings: Settings, suggest: Suggest) -> Assignment:
+    """Return `work` with the names, repository and selection from `settings`, for notifications."""
+
+    def advice(hint: str) -> list[str]:
+        """Format a hint as ``hint:`` and ``next:`` lines, with commands that can be pasted."""
+        return [with_commands(line, suggest) for line in labelled_lines(hint)]
+
+    location = without_passwords(settings.text("backups_path")) if "backups_path" in settings else ""
+    return replace(
+        work,
+        name=_table_name(settings, "cluster") or work.name,
+        advice=advice,
+        completed=suggest,
+        for_repository=partial(suggest, about_repository=True),
+        repository=_table_name(settings, "backups_path") or location,
+        location=location,
+        selection=_selection(settings, *Origin),
+    )
+
+
+def identify_command(work: Assignment, settings: Settings, answer: Envelope) -> Assignment:
+    """Return `work` with a key and the time of the last success, for a command that is not a job.
+
+    By the key, notifications recognize later runs of the same work. A job has a name for that; here the
+    repository and the explicit selection stand in. There is no job history either, so a backup that sends
+    notifications records its last success in a state file.
+    """
+    given = _selection(settings, Origin.FLAG, Origin.ENVIRONMENT)
+    work = replace(work, key=f"{work.key} {work.location or settings.file.path} {given}")
+    if answer.command != "backup" or not sends_messages(settings) or settings.flag("dry_run"):
+        return work
+    file = StateFile("succeeded", work.key)
+    with suppress(DependencyError, KeyError, TypeError, ValueError):
+        if answer.success:
+            file.write({"time": answer.timestamp})
+        return replace(work, succeeded=datetime.fromisoformat(file.read()["time"]))
+    return work
+
+
+def _table_name(settings: Settings, name: str) -> str:
+    """Return the name of the configuration table that a setting comes from; "" if there is none."""
+    return settings.resolved(name).table if name in settings else ""
+
+
+def _selection(settings: Settings, *origins: Origin) -> str:
+    """Return the settings from `origins` that select the data, as sorted ``name=value`` pairs."""
+    pairs = []
+    for value in settings.all():
+        selects_data = value.setting.engine or value.setting.name in _SELECTING
+        if selects_data and value.origin in origins and value.origin is not Origin.DEFAULT:
+            pairs.append(f"{value.setting.name}={value.shown}")
+    return " ".join(sorted(pairs))

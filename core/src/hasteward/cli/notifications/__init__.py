@@ -1,1 +1,0 @@
-"""Describe a command for notifications, and check that they can be delivered."""
