@@ -11,7 +11,6 @@ from own_machine import Machine
 from real_restic import PASSWORD, environment, open_at, program, scratch, write_repository  # noqa: F401  fixtures
 from toy_cli import CLUSTER
 
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.snapshots.listing import LOG_TYPES, Snapshot, SnapshotTags
 from hasteward.domain.snapshots.log_chains import log_chains
 from hasteward.domain.snapshots.log_pieces import (
@@ -22,6 +21,7 @@ from hasteward.domain.snapshots.log_pieces import (
     LogPosition,
     LogRange,
 )
+from hasteward_restic.repository import ResticRepository
 
 from tests.compatibility.released_files import check_out
 from tests.compatibility.test_recovered import Release

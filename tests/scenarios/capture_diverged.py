@@ -9,9 +9,6 @@ from pathlib import Path
 
 from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
-from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import find_program
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshots.listing import SnapshotType
@@ -19,6 +16,9 @@ from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.plugins import installed_entry_points
 from hasteward.plugins import load as load_plugins
 from hasteward.ports.context import EngineContext, Run
+from hasteward_restic.password import Password
+from hasteward_restic.program import find_program
+from hasteward_restic.repository import ResticRepository
 from hasteward_testing.reporter import Approval, RecordingReporter
 
 

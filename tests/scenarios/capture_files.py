@@ -9,9 +9,6 @@ from pathlib import Path
 
 from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
-from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import find_program
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.cluster import ClusterRef
 from hasteward.kit.kubernetes.helper_pods import Helper, Mount, helper_pod
@@ -25,6 +22,9 @@ from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.collect.triage import cluster_body
 from hasteward_cnpg.facts.objects import helper_facts
 from hasteward_cnpg.resources import DATA_DIRECTORY, MOUNT
+from hasteward_restic.password import Password
+from hasteward_restic.program import find_program
+from hasteward_restic.repository import ResticRepository
 from hasteward_testing.reporter import Approval, RecordingReporter
 
 CLUSTER = ClusterRef("cnpg", "db", "pg")

@@ -12,9 +12,6 @@ from pathlib import Path
 from hasteward import EngineSpec, hookimpl
 from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
-from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import find_program
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.cluster import ClusterRef
@@ -24,6 +21,9 @@ from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, EngineContext, Run
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.proof import Algorithm
+from hasteward_restic.password import Password
+from hasteward_restic.program import find_program
+from hasteward_restic.repository import ResticRepository
 from hasteward_testing.reporter import Approval
 
 

@@ -15,11 +15,11 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import ResticProgram, find_program
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward_lab.repository import write_repository
+from hasteward_restic.password import Password
+from hasteward_restic.program import ResticProgram, find_program
+from hasteward_restic.repository import ResticRepository
 
 PASSWORD = "correct horse battery"
 _FETCHED_RESTIC = Path(__file__).parents[2] / ".tools" / "bin" / "restic"

@@ -14,11 +14,11 @@ import pytest
 
 from hasteward import CommandSpec, hookimpl
 from hasteward.app.front import Access, RepositoryRequest, World
-from hasteward.app.world import Secret
 from hasteward.cli.main import main
 from hasteward.domain.events import Progress, Warned
 from hasteward.domain.reading import Known
 from hasteward.hookspecs import ENGINE_GROUP, PLUGIN_GROUP
+from hasteward.ports.storage import Secret
 from hasteward.testing import FakeKubernetes, FakeRepository, ToyEngine, ToyWorld, VirtualClock
 from hasteward_lab.conformance.printed_commands import check_printed_commands
 from hasteward_testing.toy.engine import HEAD

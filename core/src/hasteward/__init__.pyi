@@ -95,7 +95,7 @@ from .kit.processes.questions import capture_each as capture_each
 from .kit.processes.questions import Question as Question
 from .kit.processes.answers import split_answers as split_answers
 from .kit.processes.answers import Answer as Answer
-from .kit.reading import short as short
+from .ports.reading import short as short
 from .kit.processes.streaming import download as download
 from .kit.processes.streaming import start_download as start_download
 from .kit.processes.streaming import Download as Download
@@ -107,8 +107,8 @@ from .kit.processes.orphans import end_orphans as end_orphans
 
 # Facts that may be unknown
 from .domain.reading import Forbidden as Forbidden
-from .kit.reading import attempt as attempt
-from .kit.kubernetes.waiting import Wait as Wait
+from .ports.reading import attempt as attempt
+from .pipelines.common.waiting import Wait as Wait
 from .domain.reading import why_not as why_not
 
 # More on triage
@@ -214,7 +214,7 @@ from .kit.kubernetes.helper_pods import start_helper as start_helper
 from .kit.kubernetes.helper_pods import end_helper as end_helper
 from .kit.kubernetes.helper_pods import is_helper as is_helper
 from .kit.kubernetes.admission import BESIDE_MEMBER as BESIDE_MEMBER
-from .kit.kubernetes.helper_failures import helper_failure as helper_failure
+from .pipelines.common.helper_failures import helper_failure as helper_failure
 from .kit.kubernetes.trial_pods import require_helpers as require_helpers
 from .kit.scratch.capture_pod import capture_pod as capture_pod
 
@@ -289,7 +289,7 @@ from hasteward_hosts.jobs.listing import ScheduledJob as ScheduledJob
 from .app.output.results import ClusterData as ClusterData
 from .domain.backups.retention_policy import ConfiguredRetention as ConfiguredRetention
 from .domain.backups.retention_policy import Policy as Policy
-from .ports.protection import StoreProtection as StoreProtection
+from hasteward_commands.protection_port import StoreProtection as StoreProtection
 from hasteward_commands.repositories.results import NamedRepository as NamedRepository
 from hasteward_commands.repositories.results import RepositoryData as RepositoryData
 from hasteward_monitoring.promises import BrokenData as BrokenData
@@ -365,9 +365,9 @@ from .domain.units import rounded_size as rounded_size
 from .domain.units import short_age as short_age
 from .domain.units import counted as counted
 from .domain.units import some_of as some_of
-from .kit.small_file import read_small as read_small
+from .adapters.small_file import read_small as read_small
 from .kit.machine import identify_machine as identify_machine
-from .kit.fstab import unmounted_volume as unmounted_volume
+from .adapters.fstab import unmounted_volume as unmounted_volume
 from .domain.text import text_of as text_of
 from .domain.text import NotText as NotText
 

@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 from command_lines import settings
 
-from hasteward.adapters.restic import password as ways
+from hasteward.adapters import passwords as ways
 from hasteward.app.front import World
-from hasteward.app.world import Secret
 from hasteward.cli.session import Session
 from hasteward.cli.shared import BASIC, REPOSITORY, secret_variables
 from hasteward.config.password import WAYS, password_source
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
 from hasteward.plugins import built_in
 from hasteward.ports.kubernetes import SECRETS, ApiForbidden
+from hasteward.ports.storage import Secret
 from hasteward_testing.kubernetes import FakeKubernetes
 from hasteward_testing.repository import FakeRepository
 

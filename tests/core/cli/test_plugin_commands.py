@@ -30,12 +30,12 @@ from hasteward import (
     Suggestion,
     hookimpl,
 )
-from hasteward.app.world import PinnedRepository
 from hasteward.cli.command import Answer
 from hasteward.hookspecs import PLUGIN_GROUP
 from hasteward.plugins import load, registry
 from hasteward.plugins.bundled import Bundle, bundle
 from hasteward.ports.request import PasswordText
+from hasteward_restic.pinned_repository import PinnedRepository
 from hasteward_testing.repository import FakeRepository
 
 WEIGHTS = Path(__file__).parents[2] / "downstream" / "hasteward-weights" / "src"

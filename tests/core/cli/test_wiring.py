@@ -11,12 +11,15 @@ import pytest
 from command_lines import settings
 
 from hasteward.app.front import World
-from hasteward.app.world import Lazy, PinnedRepository, Secret, known_repositories
+from hasteward.app.world import Lazy
 from hasteward.cli.main import main
 from hasteward.cli.session import Session
 from hasteward.cli.shared import BASIC, REPOSITORY
 from hasteward.domain.errors import InvalidInput, Refused, WrongPassword
 from hasteward.ports.kubernetes import ApiForbidden, ApiUnavailable
+from hasteward.ports.storage import Secret
+from hasteward_restic.pinned_repository import PinnedRepository
+from hasteward_restic.storage.adapter import known_repositories
 from hasteward_testing.repository import FakeRepository
 
 NAMES = [one.name for one in (*BASIC, *REPOSITORY)]

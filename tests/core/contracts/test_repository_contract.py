@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import find_program
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import InvalidInput, RepositoryMissing, RunFailed
 from hasteward.domain.snapshots.listing import PROOF, SnapshotTags
 from hasteward.ports.repository import Repository
+from hasteward_restic.password import Password
+from hasteward_restic.program import find_program
+from hasteward_restic.repository import ResticRepository
 from hasteward_testing.repository import FakeRepository
 
 TOOLS = Path(__file__).parents[3] / ".tools" / "bin"

@@ -9,8 +9,8 @@ from logged_history import LoggedServer, without
 from made_snapshots import at
 from toy_cli import CLUSTER, STORE, Cli
 
-from hasteward.domain.backups.space import expected_growth
 from hasteward.domain.snapshots.listing import SnapshotType, entries
+from hasteward_restic.free_space import expected_growth
 
 
 @pytest.fixture

@@ -19,7 +19,7 @@ from botocore import xform_name
 from botocore.config import Config
 from stores import ALL_PERMISSIONS, s3_server
 
-from hasteward.adapters.restic.program import ResticProgram, find_program
+from hasteward_restic.program import ResticProgram, find_program
 
 ROOT = Path(__file__).parents[3]
 PAGE = ROOT / "docs" / "operate" / "immutable.md"

@@ -11,12 +11,12 @@ from uuid import uuid4
 import pytest
 from stores import needs, rest_server
 
-from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import ResticProgram
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import PasswordText, RepositoryRequest, run
 from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward_commands.check.request import CheckRequest, RepositoryCheckData
+from hasteward_restic.password import Password
+from hasteward_restic.program import ResticProgram
+from hasteward_restic.repository import ResticRepository
 
 pytestmark = pytest.mark.servers
 PASSWORD = "a password"

@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.adapters.stores.address import Address, proxy_for
-from hasteward.adapters.stores.credentials import (
+from hasteward.domain.errors import InvalidInput
+from hasteward_restic.stores.address import Address, proxy_for
+from hasteward_restic.stores.credentials import (
     ContainerAgent,
     CredentialProcess,
     InstanceMetadata,
@@ -19,8 +20,7 @@ from hasteward.adapters.stores.credentials import (
     role_of,
     source_of,
 )
-from hasteward.adapters.stores.variables import credentials_for, with_credentials
-from hasteward.domain.errors import InvalidInput
+from hasteward_restic.stores.variables import credentials_for, with_credentials
 
 IRSA = {"AWS_ROLE_ARN": "arn:role", "AWS_WEB_IDENTITY_TOKEN_FILE": "/token", "AWS_REGION": "eu-west-3"}
 KEYS = {"AWS_ACCESS_KEY_ID": "aws", "AWS_SECRET_ACCESS_KEY": "s"}

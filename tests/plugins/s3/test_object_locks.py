@@ -14,13 +14,13 @@ from uuid import uuid4
 import pytest
 from stores import needs, rest_server
 
-from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import ResticProgram
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Confirmation, PasswordText, RecoverRequest, RepositoryRequest, run
 from hasteward.domain.errors import HastewardError, InvalidInput, PermissionDenied
 from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward_lab.repository import write_repository
+from hasteward_restic.password import Password
+from hasteward_restic.program import ResticProgram
+from hasteward_restic.repository import ResticRepository
 from hasteward_s3.bucket import Bucket
 from hasteward_s3.object_locks import protection
 

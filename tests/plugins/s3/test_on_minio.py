@@ -24,12 +24,12 @@ import pytest
 from botocore.config import Config
 from stores import Minio, minio_server, needs
 
-from hasteward.adapters.stores.credentials import Role, WebIdentity
 from hasteward.app.front import PasswordText, RepositoryRequest
 from hasteward.app.output.summary import parse
 from hasteward.domain.errors import HastewardError
 from hasteward_hosts.first_config.file import text_of
 from hasteward_lab.repository import write_repository
+from hasteward_restic.stores.credentials import Role, WebIdentity
 from hasteward_s3.bucket import Bucket, ObjectLock
 from hasteward_s3.client import credentials_from
 from hasteward_s3.object_locks import protection

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 from stores import needs
 
-from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import ResticProgram
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Finished, PasswordText, Policy, PruneRequest, RepositoryRequest, run
 from hasteward.domain.snapshots.listing import SnapshotTags
+from hasteward_restic.password import Password
+from hasteward_restic.program import ResticProgram
+from hasteward_restic.repository import ResticRepository
 from hasteward_s3.bucket import Bucket
 
 pytestmark = [pytest.mark.servers, needs("weed")]

@@ -18,10 +18,10 @@ from uuid import uuid4
 import pytest
 from stores import needs
 
-from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import ResticProgram
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.snapshots.listing import SnapshotTags
+from hasteward_restic.password import Password
+from hasteward_restic.program import ResticProgram
+from hasteward_restic.repository import ResticRepository
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), needs("weed")]
 PASSWORD = "a password"

@@ -19,7 +19,7 @@ from typing import Any
 from fault_sweep import points as table
 from fault_sweep.gates import ApiProxy, Gate, LockGate, StoreGate, StreamGate, has_port, processes, wait_for
 from fault_sweep.rest_server import Sender
-from hasteward.adapters.restic.known_repositories import default_state_file
+from hasteward_restic.known_repositories import default_state_file
 
 WHERE = ("-e", "cnpg", "-c", "pg", "-n", "db")
 PASSWORD = "correct horse battery"

@@ -20,7 +20,6 @@ def preload() -> None:
     import hasteward.adapters.kubernetes.configuration
     import hasteward.adapters.kubernetes.exec
     import hasteward.adapters.kubernetes.rest
-    import hasteward.adapters.restic.repository
     import hasteward.cli.main
     from hasteward.plugins import installed_entry_points, load
 

@@ -26,7 +26,7 @@ from hasteward.app.output.results import Envelope, PlanData
 from hasteward.app.own_paths import own_paths
 from hasteward.app.prefix_secrets import HidingHost
 from hasteward.app.recorder import Recorder
-from hasteward.app.world import Lazy, Secret, World, is_out_of_reach
+from hasteward.app.world import Lazy, World, is_out_of_reach, storage
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
@@ -65,10 +65,11 @@ from hasteward.ports.request import (
     RepositoryRequest,
     Worker,
 )
+from hasteward.ports.storage import Secret
 
 if TYPE_CHECKING:
-    from hasteward.adapters.restic.process import Launcher
     from hasteward.ports.repository import Repository
+    from hasteward.ports.storage import ResticCommands
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,12 +90,6 @@ class Finished:
         if self.error is not None:
             raise self.error
         return self.data
-
-
-def launcher_of(repository: Repository) -> Launcher:
-    """Open the repository, and return the launcher that runs restic commands on it."""
-    repository.open()
-    return cast("Launcher", cast("Any", repository).launcher)
 
 
 def _repositories_of(request: Any) -> tuple[RepositoryRequest, ...]:
@@ -244,10 +239,8 @@ class Execution:
         whether a backup has to wait for another command.
         """
         if beside is not None and request.credentials is beside.credentials:
-            from hasteward.adapters.restic.pair import require_separate_credentials
-
             credentials = os.environ if request.credentials is None else request.credentials
-            require_separate_credentials(beside.location, request.location, credentials)
+            storage().require_separate_credentials(beside.location, request.location, credentials)
         secret = self.secret(request.password, request.access)
         # if there are several, only restic's adapter knows whose password was rejected
         self.password_source = "" if self._repositories else secret.source
@@ -292,9 +285,11 @@ class Execution:
                 return hint
         return ""
 
-    def launcher(self, request: RepositoryRequest) -> Launcher:
+    def launcher(self, request: RepositoryRequest) -> ResticCommands:
         """Open the repository, check that its id is the pinned id, and return its restic launcher."""
-        return launcher_of(self.repository(request))
+        repository = self.repository(request)
+        repository.open()
+        return cast("ResticCommands", cast("Any", repository).launcher)
 
     def secret(self, password: Password, access: Access) -> Secret:
         """Read a password, and hide it in all output from now on. Raises InvalidInput, RunFailed and the Api*
@@ -310,7 +305,7 @@ class Execution:
 
     def _read_secret(self, password: Password, access: Access) -> Secret:
         """Read a password from its file, command or Secret. Warn if other users can read the file."""
-        from hasteward.adapters.restic import password as ways
+        from hasteward.adapters import passwords as ways
 
         match password:
             case PasswordFile(name, source):

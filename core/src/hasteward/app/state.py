@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Any
 
 from hasteward.adapters.files import atomic_file, read_json
+from hasteward.adapters.xdg import xdg_path
 from hasteward.app.output.document import dumps
 from hasteward.domain.errors import DependencyError
-from hasteward.kit.xdg import xdg_path
 
 
 def state_folder(name: str) -> Path | None:

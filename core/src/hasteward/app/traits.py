@@ -13,7 +13,6 @@ from hasteward.ports.request import ClusterRequest
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-    from hasteward.adapters.restic.disk import Disk
     from hasteward.domain.errors import ExitCode
     from hasteward.domain.option import Value
     from hasteward.domain.run import RunPart
@@ -172,14 +171,6 @@ class RecoverableRepository(Protocol):
         """Set the function that returns the hint."""
 
 
-class WithDisk(Protocol):
-    """A repository that may be a directory of this machine."""
-
-    @property
-    def disk(self) -> Disk | None:
-        """The directory of a local repository; None for a remote repository."""
-
-
 def cluster_of(request: object) -> ClusterRequest | None:
     """Return the one cluster on which a request works, if there is one."""
     cluster = request.cluster if provides(request, WithCluster) else None
@@ -191,8 +182,3 @@ def subject_of(request: object) -> tuple[str, str, str]:
     if cluster := cluster_of(request):
         return cluster.cluster.engine, cluster.cluster.namespace, cluster.cluster.name
     return request.about if provides(request, WithSubject) else ("", "", "")
-
-
-def local_disk(repository: object) -> Disk | None:
-    """Return the directory of a local repository, or None for any other."""
-    return repository.disk if provides(repository, WithDisk) else None

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from hasteward.adapters.passwords import COMMAND_SECONDS
 from hasteward.adapters.programs import run_program
-from hasteward.adapters.restic.password import COMMAND_SECONDS
 from hasteward.config import variables
 from hasteward.domain.errors import InvalidInput, RunFailed
 

@@ -10,7 +10,7 @@ import sys
 from pathlib import Path, PurePath
 
 from hasteward import __version__
-from hasteward.adapters.stores.variables import ALL_CREDENTIALS
+from hasteward.app.world import storage
 from hasteward.cli.flags import joined_flags
 from hasteward.cli.local_paths import local_paths
 from hasteward.cli.parsing.parser import Invocation
@@ -46,7 +46,8 @@ class _DockerRun:
         self._options = [f"--hostname={platform.node()}", "--network=host", "--volume=hasteward:/tmp"]
         if hasattr(os, "getuid"):
             self._options.append(f"--user={os.getuid()}:{os.getgid()}")
-        self._options += [f"--env={name}" for name in sorted(os.environ) if name.startswith(ALL_CREDENTIALS)]
+        credentials = storage().credential_prefixes
+        self._options += [f"--env={name}" for name in sorted(os.environ) if name.startswith(credentials)]
         self._words = asked.command_words()
         self._manual_steps: list[str] = []
         settings = typed_settings(asked, os.environ)

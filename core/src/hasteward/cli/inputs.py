@@ -369,7 +369,7 @@ class Inputs:
 
     def lookup(self, location: str) -> Lookup | None:
         """Return the plugin's resolver for a location like ``kubernetes:NAME``; None for a path or a URL."""
-        from hasteward.adapters.restic.location import backend_of
+        from hasteward.adapters.location import backend_of
 
         if not re.match(r"[a-z][a-z0-9+.-]*:", location) or backend_of(location):
             return None

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from hasteward.adapters.restic.location import local_path
+from hasteward.adapters.location import local_path
 from hasteward.config.resolve import Origin, Resolved, Settings
 
 #: the files that hasteward itself reads, besides those with `is_path`; others are where the database is

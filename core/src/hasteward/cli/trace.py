@@ -9,12 +9,13 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, cast
 
-from hasteward.app.world import Secret, World
+from hasteward.app.world import World
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.context import Clock
 from hasteward.ports.kubernetes import Kubernetes, PodRef, Resource
 from hasteward.ports.repository import Repository
 from hasteward.ports.request import Access, RepositoryRequest
+from hasteward.ports.storage import Secret
 
 _LONGEST = 80
 

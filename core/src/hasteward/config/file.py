@@ -11,14 +11,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from hasteward.adapters.small_file import read_small
+from hasteward.adapters.xdg import xdg_path
 from hasteward.config.setting import Setting, Value
 from hasteward.config.toml_errors import explain_toml_error
 from hasteward.config.values import from_toml
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.text import NotText, others_may_read, text_of
-from hasteward.kit.small_file import read_small
-from hasteward.kit.xdg import xdg_path
 
 #: the kinds of named tables, such as ``[clusters.shop]``
 TABLES = ("clusters", "repositories", "jobs")

@@ -7,9 +7,9 @@ import shlex
 from contextlib import suppress
 from pathlib import Path
 
+from hasteward.adapters.small_file import read_small
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.text import NotText, text_of
-from hasteward.kit.small_file import read_small
 
 _LINE = re.compile(r"(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)")
 

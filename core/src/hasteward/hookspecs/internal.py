@@ -9,10 +9,18 @@ from hasteward.hookspecs.markers import hookspec
 if TYPE_CHECKING:
     from hasteward.domain.errors import InvalidInput
     from hasteward.domain.run import RunPart
+    from hasteward.ports.storage import Storage
 
 
 class InternalHooks:
     """Hooks that only built-in plugins may implement. `Any` stands for a type of the layers above."""
+
+    # Adapters
+
+    @hookspec
+    def storage(self) -> Storage:
+        """Return the program that keeps repositories."""
+        raise NotImplementedError
 
     # The command line
 

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
         Message,
         NamedRepository,
         Promises,
+        StoreProtection,
     )
     from hasteward.domain.backups.retention_policy import ConfiguredRetention
     from hasteward.domain.events import PhaseStarted
@@ -28,7 +29,6 @@ if TYPE_CHECKING:
     from hasteward.ports.context import Reporter
     from hasteward.ports.discovery import FoundCluster, NamedCluster
     from hasteward.ports.kubernetes import Kubernetes
-    from hasteward.ports.protection import StoreProtection
     from hasteward.ports.request import Access, RepositoryRequest, Worker
 
 

@@ -15,11 +15,11 @@ from hasteward.domain.report import Assessment, Authority, Diagnosis, Health, Se
 from hasteward.domain.suggestion import Suggestion
 from hasteward.kit.processes.programs import check_programs
 from hasteward.kit.processes.questions import capture
-from hasteward.kit.reading import attempt, short
 from hasteward.ports.context import (
     EngineContext,
 )
 from hasteward.ports.kubernetes import PodRef
+from hasteward.ports.reading import attempt, short
 from hasteward.simple.commands import REPORT_BRIEFLY, CommandEnd, first_programs, script_for
 from hasteward.simple.definition import EngineDefinition
 from hasteward.simple.target import SimpleTarget, TargetState

@@ -17,7 +17,6 @@ from hasteward.domain.events import PhaseStarted, Warned
 from hasteward.domain.plan import Plan, Reversal, Step, outdated
 from hasteward.domain.units import size
 from hasteward.kit.processes.orphans import end_orphans
-from hasteward.kit.reading import short
 from hasteward.ports.context import (
     EngineContext,
     RestoreOptions,
@@ -25,6 +24,7 @@ from hasteward.ports.context import (
     RestoreSource,
 )
 from hasteward.ports.interruption import signal_name
+from hasteward.ports.reading import short
 from hasteward.simple.commands import script_for
 from hasteward.simple.definition import EngineDefinition
 from hasteward.simple.target import LastLoad, SimpleTarget, TargetState

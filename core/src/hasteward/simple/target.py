@@ -24,13 +24,13 @@ from hasteward.domain.units import size
 from hasteward.kit.kubernetes.lease import annotate_lease, lease_annotation
 from hasteward.kit.processes.questions import Captured, capture
 from hasteward.kit.processes.streaming import download, upload
-from hasteward.kit.reading import short
 from hasteward.ports.context import (
     EngineContext,
     RestoreSource,
 )
 from hasteward.ports.host import Place
 from hasteward.ports.kubernetes import PodRef
+from hasteward.ports.reading import short
 from hasteward.simple.commands import REPORT, CommandEnd, Script, server_variables
 from hasteward.simple.definition import EngineDefinition
 from hasteward.simple.place import find_place

@@ -17,10 +17,10 @@ from pydantic import TypeAdapter
 
 from hasteward import __version__
 from hasteward.adapters.files import try_write
-from hasteward.adapters.restic.known_repositories import location_key
-from hasteward.adapters.restic.location import local_path
+from hasteward.adapters.location import local_path
+from hasteward.adapters.xdg import xdg_path
 from hasteward.domain.snapshots.listing import Snapshot
-from hasteward.kit.xdg import xdg_path
+from hasteward_restic.known_repositories import location_key
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -9,12 +9,10 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.adapters.restic.disk import disk_of
 from hasteward.app.output.report import as_hasteward_error
 from hasteward.app.threads import map_in_threads
 from hasteward.domain.backups.history import retirements
 from hasteward.domain.backups.naming import Naming, name_of
-from hasteward.domain.backups.space import expected_growth, shortage
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshots.damage import known_damage
@@ -26,6 +24,8 @@ from hasteward.domain.text import without_passwords
 from hasteward.domain.units import counted
 from hasteward_monitoring.listing_cache import listing
 from hasteward_monitoring.scheduling.evidence import Damaged, Fact, NearlyFull, Obstacle
+from hasteward_restic.disk import disk_of
+from hasteward_restic.free_space import expected_growth, shortage
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

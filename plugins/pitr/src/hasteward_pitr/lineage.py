@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from hasteward.adapters.files import read_json, try_write
-from hasteward.adapters.restic.known_repositories import default_state_file
 from hasteward.domain.snapshots.identity import from_tag, to_tag
+from hasteward_restic.known_repositories import default_state_file
 
 
 class StoredLineage:

@@ -8,8 +8,8 @@ from hasteward.hookspecs import CommandSpec, hookimpl
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.ports.protection import StoreProtection
     from hasteward.ports.request import RepositoryRequest
+    from hasteward_commands.protection_port import StoreProtection
 
 
 @hookimpl
@@ -37,7 +37,7 @@ def repository_missing(request: RepositoryRequest) -> str:
 @hookimpl
 def store_protection(run: Execution, request: RepositoryRequest) -> StoreProtection | None:
     """Return the handler of object locks for a repository in S3, or None for any other store."""
-    from hasteward.adapters.stores.address import is_s3
+    from hasteward_restic.stores.address import is_s3
 
     if not is_s3(request.location):
         return None

@@ -16,12 +16,12 @@ from typing import Any
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from hasteward.adapters.stores.address import Address, is_s3
-from hasteward.adapters.stores.files import OpenFiles
-from hasteward.adapters.stores.variables import for_backend, with_credentials
 from hasteward.domain.errors import DependencyError, HastewardError, PermissionDenied, RunFailed
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import counted
+from hasteward_restic.stores.address import Address, is_s3
+from hasteward_restic.stores.files import OpenFiles
+from hasteward_restic.stores.variables import for_backend, with_credentials
 from hasteward_s3.client import AT_ONCE, connect
 from hasteward_s3.rules import FileVersion
 

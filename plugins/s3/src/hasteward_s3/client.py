@@ -24,8 +24,9 @@ from botocore.config import Config
 from botocore.exceptions import ClientError, CredentialRetrievalError
 from botocore.utils import InstanceMetadataFetcher
 
-from hasteward.adapters.stores.address import Address, proxy_for
-from hasteward.adapters.stores.credentials import (
+from hasteward.domain.errors import InvalidInput, PermissionDenied
+from hasteward_restic.stores.address import Address, proxy_for
+from hasteward_restic.stores.credentials import (
     ContainerAgent,
     CredentialProcess,
     InstanceMetadata,
@@ -36,7 +37,6 @@ from hasteward.adapters.stores.credentials import (
     role_of,
     source_of,
 )
-from hasteward.domain.errors import InvalidInput, PermissionDenied
 from hasteward_s3.trust import authorities
 
 #: parallel requests; each spends most of its time waiting for the network

@@ -6,10 +6,10 @@ import contextlib
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.adapters.restic.location import command_for
-from hasteward.adapters.stores.address import is_s3
+from hasteward.adapters.location import command_for
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.suggestion import Hint
+from hasteward_restic.stores.address import is_s3
 from hasteward_s3.rules import time_before_loss
 
 if TYPE_CHECKING:

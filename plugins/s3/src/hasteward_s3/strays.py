@@ -17,10 +17,10 @@ from typing import Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from hasteward.adapters.restic.messages import parse_snapshots
-from hasteward.adapters.restic.process import Launcher
 from hasteward.domain.errors import HastewardError, RunFailed, WrongPassword
 from hasteward_commands.keys.restic import MOST_KEYS, ResticKeys
+from hasteward_restic.messages import parse_snapshots
+from hasteward_restic.process import Launcher
 
 #: the folders whose files restic reads unasked, and what ``restic cat`` calls them
 _READ = {"keys": "key", "index": "index", "snapshots": "snapshot", "locks": "lock"}

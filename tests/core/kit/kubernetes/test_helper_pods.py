@@ -13,7 +13,6 @@ import pytest
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, RunFailed
-from hasteward.kit.kubernetes.helper_failures import helper_failure
 from hasteward.kit.kubernetes.helper_pods import (
     Helper,
     Mount,
@@ -27,6 +26,7 @@ from hasteward.kit.kubernetes.helper_pods import (
     start_helper,
 )
 from hasteward.kit.processes.streaming import stream_mark
+from hasteward.pipelines.common.helper_failures import helper_failure
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import PODS, ApiForbidden, Json, PodRef, Resource
 from hasteward.streams.wrapper import READ_MARK, download_argv

@@ -18,7 +18,7 @@ import pytest
 from fault_sweep.rest_server import Backend
 from real_restic import PASSWORD
 
-from hasteward.adapters.restic.program import ResticProgram
+from hasteward_restic.program import ResticProgram
 
 pytestmark = pytest.mark.servers
 

@@ -17,10 +17,6 @@ from typing import Any
 import pytest
 from fault_sweep.rest_server import Backend
 
-from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.process import Launcher
-from hasteward.adapters.restic.program import ResticProgram
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Confirmation, Finished, PasswordText, RepositoryRequest, run
 from hasteward.cli.paint import Paint
 from hasteward.domain.errors import ExitCode, HastewardError, RunFailed
@@ -30,6 +26,10 @@ from hasteward_commands.check.request import CheckRequest, RepositoryCheckData
 from hasteward_commands.check.restic import Findings, examine
 from hasteward_commands.check.text import check as text_of
 from hasteward_commands.prune.request import PruneRequest
+from hasteward_restic.password import Password
+from hasteward_restic.process import Launcher
+from hasteward_restic.program import ResticProgram
+from hasteward_restic.repository import ResticRepository
 
 pytestmark = [pytest.mark.servers, pytest.mark.sweep(4)]
 

@@ -20,7 +20,6 @@ import pytest
 import sweeps
 from fault_sweep.rest_server import Backend
 
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Confirmation, Finished, InitRequest, PasswordText, RepositoryRequest, run
 from hasteward.domain.errors import ExitCode, InvalidInput, RepositoryMissing, WrongPassword
 from hasteward.domain.events import Event, Planned
@@ -28,6 +27,7 @@ from hasteward.domain.snapshots.listing import SnapshotTags, entries, manifest_p
 from hasteward.domain.snapshots.verdict import verdict_path, verdict_subject
 from hasteward_commands.copy.request import CopyData, CopyRequest
 from hasteward_commands.copy.restic import _progress_listener
+from hasteward_restic.repository import ResticRepository
 
 PASSWORD, OTHER = "correct horse battery", "another one"
 PATH = "shop/pg/dump.sql"

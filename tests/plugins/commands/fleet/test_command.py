@@ -14,8 +14,8 @@ from toy_cli import Cli, Done
 
 from hasteward import __version__
 from hasteward.app.front import RepositoryRequest
-from hasteward.app.world import Secret
 from hasteward.domain.snapshots.listing import SnapshotTags
+from hasteward.ports.storage import Secret
 from hasteward.testing import FakeRepository, VirtualClock
 
 DAY = 86400

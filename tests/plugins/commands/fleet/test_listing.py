@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from real_restic import PASSWORD, TAGS
 
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.cli.main import main
+from hasteward_restic.repository import ResticRepository
 
 
 @pytest.mark.usefixtures("clean_environment")

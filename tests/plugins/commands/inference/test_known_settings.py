@@ -16,12 +16,12 @@ from real_restic import write_repository
 from toy_cli import CLUSTER, STORE, Done
 
 from hasteward import ClusterRef
-from hasteward.app.storage.space import remedy
+from hasteward.adapters import fstab
 from hasteward.cli.catalog import installed
 from hasteward.cli.main import main
 from hasteward.config import file, variables
-from hasteward.kit import fstab
 from hasteward.ports.request import PasswordText, RepositoryRequest
+from hasteward_restic.space_check import remedy
 
 BOX = '[clusters.shop]\nengine = "toy"\nnamespace = "db"\ncluster = "box"\n'
 NEAR = '[repositories.near]\nbackups_path = "/near"\n'

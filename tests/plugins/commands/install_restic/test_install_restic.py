@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
-from hasteward.adapters.restic.program import find_program
 from hasteward.cli.render.hints import hint_lines
 from hasteward.domain.errors import DependencyError
+from hasteward_restic.program import find_program
 
 
 def restic(version: str, update: str = "exit 1") -> bytes:

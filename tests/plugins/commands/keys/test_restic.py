@@ -18,7 +18,6 @@ from typing import Any
 import pytest
 from fault_sweep.rest_server import Backend
 
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import (
     Confirmation,
     Finished,
@@ -33,6 +32,7 @@ from hasteward.domain.errors import InvalidInput, Refused, RunFailed, WrongPassw
 from hasteward.ports.kubernetes import SECRETS, ApiConflict
 from hasteward_commands.keys.password_places import PasswordInFile, PasswordInSecret
 from hasteward_commands.keys.request import KeyAddRequest, KeyListRequest, KeyRemoveRequest, KeyRotateRequest
+from hasteward_restic.repository import ResticRepository
 from hasteward_testing.kubernetes import FakeKubernetes, Result
 
 PASSWORD = "correct horse battery"

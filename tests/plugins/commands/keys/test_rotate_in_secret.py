@@ -15,9 +15,9 @@ import pytest
 import yaml
 from fault_sweep.rest_server import Backend
 
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import WrongPassword
 from hasteward_lab.lab import Lab
+from hasteward_restic.repository import ResticRepository
 
 # A rotation looks for other repositories with the same Secret, if it may.
 pytestmark = [pytest.mark.servers, pytest.mark.denied("hasteward-backup", "list backuprepositories")]

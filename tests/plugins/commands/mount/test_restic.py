@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.adapters.restic.program import ResticProgram
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.snapshots.listing import SnapshotTags
 from hasteward_commands.mount.restic import require_fuse
+from hasteward_restic.program import ResticProgram
+from hasteward_restic.repository import ResticRepository
 
 pytestmark = pytest.mark.servers
 PASSWORD = "correct horse battery"

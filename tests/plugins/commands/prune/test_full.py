@@ -16,8 +16,8 @@ from pathlib import Path
 import pytest
 from real_restic import PASSWORD, file_system
 
-from hasteward.adapters.restic.disk import Disk
 from hasteward_lab.conformance import Hasteward
+from hasteward_restic.disk import Disk
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 CONFIG = """\

@@ -21,9 +21,6 @@ from logged_history import LoggedServer
 from rest_store import CUT, no_trouble, serving
 from stores import needs, rest_server
 
-from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import ResticProgram
-from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import (
     Confirmation,
     Finished,
@@ -39,6 +36,9 @@ from hasteward.domain.events import Event, PhaseStarted
 from hasteward.domain.snapshots.listing import Snapshot, entries, manifest_path
 from hasteward_commands.prune.restic import prune
 from hasteward_commands.prune.rules import decide
+from hasteward_restic.password import Password
+from hasteward_restic.program import ResticProgram
+from hasteward_restic.repository import ResticRepository
 
 pytestmark = pytest.mark.servers
 

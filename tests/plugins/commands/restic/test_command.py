@@ -15,9 +15,9 @@ import pytest
 from real_restic import PASSWORD, Processes
 from stores import rest_server
 
-from hasteward.adapters.restic.program import ResticProgram
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.parsing import parser
+from hasteward_restic.program import ResticProgram
 
 pytestmark = pytest.mark.servers
 RESTIC = (sys.executable, "-m", "hasteward.cli.main", "restic")

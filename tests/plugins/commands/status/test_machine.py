@@ -14,8 +14,8 @@ from toy_cli import Cli, Entry
 
 from hasteward import Gap, InvalidInput, RunFailed
 from hasteward.app.front import RepositoryRequest
-from hasteward.app.world import Secret
 from hasteward.hookspecs import ENGINE_GROUP
+from hasteward.ports.storage import Secret
 from hasteward.testing import FakeRepository, VirtualClock
 from hasteward_testing.toy.engine import ToyEngine
 

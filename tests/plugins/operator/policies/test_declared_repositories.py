@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from hasteward.adapters.restic.location import command_for
+from hasteward.adapters.location import command_for
 from hasteward.domain.errors import RepositoryMissing
 from hasteward.ports.kubernetes import SECRETS, ApiForbidden, ApiNotFound
 from hasteward_operator.policies.kinds import REPOSITORIES

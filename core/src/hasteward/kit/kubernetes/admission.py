@@ -11,9 +11,9 @@ from typing import Any, Self
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
 from hasteward.domain.quota import parse_quantity, parse_shortages, side_and_resource
 from hasteward.domain.suggestion import Hint, kubectl
-from hasteward.kit.kubernetes.helper_failures import note_failure, recent_failures
 from hasteward.kit.kubernetes.helper_starts import ENDED
-from hasteward.kit.kubernetes.waiting import Wait
+from hasteward.pipelines.common.helper_failures import note_failure, recent_failures
+from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import (
     PERSISTENT_VOLUME_CLAIMS,

@@ -6,10 +6,10 @@ from collections.abc import Callable
 
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Absent, Forbidden, Reading, Unread
-from hasteward.kit.reading import attempt
 from hasteward.ports.context import EngineContext
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound, Json, Resource
+from hasteward.ports.reading import attempt
 
 
 def list_clusters(

@@ -16,17 +16,17 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.disk_space import SPACE_FUNCTIONS
 from hasteward.domain.errors import HastewardError, RunFailed
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.holdups import unschedulable_reason
 from hasteward.domain.suggestion import kubectl
-from hasteward.kit.disk_space import SPACE_FUNCTIONS
 from hasteward.kit.kubernetes.admission import Provisions, create_pod, create_pod_if_room
-from hasteward.kit.kubernetes.helper_failures import recent_failures
 from hasteward.kit.kubernetes.helper_starts import ENDED, POLL_SECONDS, remove_pod, wait_until_running
 from hasteward.kit.kubernetes.lease import holder_of, is_dead_here
 from hasteward.kit.kubernetes.trial_pods import TRIAL_SUFFIX
-from hasteward.kit.kubernetes.waiting import Wait
+from hasteward.pipelines.common.helper_failures import recent_failures
+from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PODS, ApiNotFound, Json, PodRef
 from hasteward.streams.wrapper import READ_MARK, STREAM_MARK

@@ -10,8 +10,8 @@ from hasteward.domain.events import Warned
 from hasteward.domain.holdups import SCHEDULING_SECONDS, claims_of, container_error, unschedulable_reason
 from hasteward.domain.quota import format_quantity, pod_usage
 from hasteward.domain.suggestion import Hint, kubectl
-from hasteward.kit.kubernetes.helper_failures import note_failure, note_start, recent_failures
-from hasteward.kit.kubernetes.waiting import Wait
+from hasteward.pipelines.common.helper_failures import note_failure, note_start, recent_failures
+from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PODS, ApiNotFound, Json
 

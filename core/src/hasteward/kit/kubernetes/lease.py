@@ -24,7 +24,7 @@ from hasteward.domain.events import Warned
 from hasteward.domain.lock_holder import describe_holder, holder_facts, work_words
 from hasteward.domain.restore.history import Restores
 from hasteward.domain.suggestion import Hint, Suggestion, kubectl
-from hasteward.kit.kubernetes.waiting import Wait
+from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import LEASES, ApiConflict, ApiForbidden, ApiNotFound, Json, Kubernetes
 

@@ -9,7 +9,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.recreation import NotRecreated, why_not_recreated
 from hasteward.domain.suggestion import Suggestion, kubectl
-from hasteward.kit.kubernetes.waiting import Wait
+from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PODS, STATEFUL_SETS, ApiNotFound, Json
 

@@ -19,9 +19,9 @@ from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.holdups import claims_of, container_error, unschedulable_reason
 from hasteward.domain.quota import format_quantity, pod_usage
 from hasteward.kit.kubernetes.admission import create_pod_if_room, try_creating
-from hasteward.kit.kubernetes.helper_failures import note_failure
 from hasteward.kit.kubernetes.helper_starts import ENDED, RESOURCES, remove_pod, start_advice
-from hasteward.kit.kubernetes.waiting import Wait
+from hasteward.pipelines.common.helper_failures import note_failure
+from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PODS, Json
 

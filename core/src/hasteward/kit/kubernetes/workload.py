@@ -9,9 +9,9 @@ from hasteward.domain.reading import Known
 from hasteward.domain.report import Health, TriageReport
 from hasteward.domain.stateful_sets import FindingIds, quota_holdup, with_stateful_set
 from hasteward.kit.kubernetes.quota import QUOTAS
-from hasteward.kit.reading import attempt
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, STATEFUL_SETS, Json, PodRef, Resource
+from hasteward.ports.reading import attempt
 
 
 def read_workload(context: EngineContext, namespace: str, *, labels: str = "") -> Workload | None:

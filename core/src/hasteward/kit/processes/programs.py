@@ -5,9 +5,9 @@ from __future__ import annotations
 from hasteward.domain.check import Check, CheckStatus
 from hasteward.domain.errors import HastewardError, ProgramMissing
 from hasteward.kit.processes.questions import capture
-from hasteward.kit.reading import short
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef, Place
+from hasteward.ports.reading import short
 
 #: prints each argument if none of its alternatives is installed
 _MISSING = r"""set -f; IFS='|'

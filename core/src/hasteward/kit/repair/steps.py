@@ -15,7 +15,7 @@ from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import RELEASE, Act, ActState, Entry, Record
 from hasteward.domain.suggestion import Hint, Suggestion
-from hasteward.kit.kubernetes.waiting import Wait
+from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import Direction, EngineContext, HealRequest
 
 #: What `StepHandler.prepare` has noted for the undo. The journal stores it, so it must hold no secret.

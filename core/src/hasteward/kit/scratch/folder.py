@@ -14,11 +14,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from hasteward.domain.disk_space import SPACE_FUNCTIONS, shortage_error
 from hasteward.domain.errors import DependencyError, HastewardError, Refused, Untried
 from hasteward.domain.events import Warned
 from hasteward.domain.hosts.prefix import command_line
 from hasteward.domain.units import size
-from hasteward.kit.disk_space import SPACE_FUNCTIONS, shortage_error
 from hasteward.kit.processes.questions import capture
 from hasteward.kit.processes.streaming import Ending, drain
 from hasteward.kit.scratch.cleanup import (

@@ -12,8 +12,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.disk_space import shortage_error
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
-from hasteward.kit.disk_space import shortage_error
 from hasteward.kit.kubernetes.helper_pods import (
     OUT_OF_SPACE,
     Helper,
@@ -22,9 +22,9 @@ from hasteward.kit.kubernetes.helper_pods import (
     end_helper,
     helper_pod,
 )
-from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.kit.processes.questions import capture
 from hasteward.kit.scratch.folder import ScratchLocation
+from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import NETWORK_POLICIES, PODS, ApiConflict, ApiNotFound, Json, PodRef

@@ -13,8 +13,8 @@ from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import RELEASE, Act, Entry, Record, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Health, TriageReport
 from hasteward.domain.suggestion import Hint, Suggestion
-from hasteward.kit.kubernetes.helper_failures import helper_failure
 from hasteward.kit.repair.journal import StoredJournal, create_journal
+from hasteward.pipelines.common.helper_failures import helper_failure
 from hasteward.pipelines.repair.admission import require_admission
 from hasteward.pipelines.repair.executor import (
     RepairRun,

@@ -26,12 +26,12 @@ from hasteward.domain.repair import (
 )
 from hasteward.domain.report import Authority, Health, Remediation, TriageReport
 from hasteward.domain.suggestion import CommandHint, Hint, Suggestion, with_commands, with_flags
-from hasteward.kit.kubernetes.helper_failures import helper_failure
 from hasteward.kit.kubernetes.helper_pods import abandoned_helpers
-from hasteward.kit.kubernetes.waiting import Wait
 from hasteward.kit.repair.journal import StoredJournal, load_journal
 from hasteward.pipelines.backup import escrow
 from hasteward.pipelines.backup.escrow import EscrowSnapshot
+from hasteward.pipelines.common.helper_failures import helper_failure
+from hasteward.pipelines.common.waiting import Wait
 from hasteward.pipelines.repair.admission import require_admission
 from hasteward.pipelines.repair.decision import GateRefusal, GateRule
 from hasteward.pipelines.repair.earlier_run import (

@@ -8,7 +8,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.report import TriageReport
-from hasteward.kit.kubernetes.waiting import Wait
+from hasteward.pipelines.common.waiting import Wait
 from hasteward.pipelines.repair.executor import RepairRun
 from hasteward.ports.context import Depth
 

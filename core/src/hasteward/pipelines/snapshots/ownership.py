@@ -5,9 +5,9 @@ from __future__ import annotations
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.reading import Unread
 from hasteward.domain.snapshots.identity import Identity
-from hasteward.kit.reading import attempt
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
+from hasteward.ports.reading import attempt
 from hasteward.ports.repository import Repository
 
 #: A repository that takes longer to open has kept the run waiting, and the server may have changed meanwhile.

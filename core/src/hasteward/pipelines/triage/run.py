@@ -8,7 +8,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.report import Authority, TriageReport
-from hasteward.kit.kubernetes.waiting import Wait
+from hasteward.pipelines.common.waiting import Wait
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 

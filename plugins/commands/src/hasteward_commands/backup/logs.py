@@ -7,7 +7,6 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 from hasteward.app.output.results import ClusterData
-from hasteward.app.storage.space import after_writing
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import StepDone
@@ -23,6 +22,7 @@ from hasteward_commands.backup.request import BackupData, BackupRequest, BrokenL
 from hasteward_commands.error_order import repository_errors_first
 from hasteward_pitr.logs.run import BrokenChain, LogsOptions, LogsResult, save_logs
 from hasteward_pitr.logs.stored import NeedsListing
+from hasteward_restic.space_check import after_writing
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -12,7 +12,6 @@ from hasteward.app.output.document import Result, stamp
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.app.state import StateFile
-from hasteward.app.storage.space import after_writing
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, ExitCode, InvalidInput, RunFailed
@@ -41,6 +40,7 @@ from hasteward_commands.gap_output import (
     losses_data,
     moved_tables_data,
 )
+from hasteward_restic.space_check import after_writing
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.output.document import Result
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, PlanData
-from hasteward.app.storage.space import after_writing
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.suggestion import Suggestion
@@ -20,6 +19,7 @@ from hasteward.pipelines.triage.run import triage_once
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands import permissions
 from hasteward_commands.capture.rules import capture_plan, members_to_capture, needs_stop
+from hasteward_restic.space_check import after_writing
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

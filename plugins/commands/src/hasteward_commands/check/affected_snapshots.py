@@ -9,9 +9,9 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from hasteward.adapters.restic.process import Launcher, ResticStalled
 from hasteward.domain.errors import HastewardError
 from hasteward_commands.check.restic import Findings
+from hasteward_restic.process import Launcher, ResticStalled
 
 _DOING = "looking for snapshots that need damaged data"
 #: `restic find` prints its JSON and two lines for each tree that it cannot load, interleaved in any order

@@ -9,9 +9,8 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.adapters.restic.failures import index_missing
-from hasteward.adapters.restic.location import restic_command
-from hasteward.app.execution import Execution, launcher_of
+from hasteward.adapters.location import restic_command
+from hasteward.app.execution import Execution
 from hasteward.app.output.document import Result
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ErrorData
@@ -35,10 +34,12 @@ from hasteward_commands.check.damage import (
 )
 from hasteward_commands.check.records import CheckRecords
 from hasteward_commands.check.rotation import EVERYTHING, NOTHING, Share, share_due, share_to_reread
+from hasteward_restic.failures import index_missing
+from hasteward_restic.parts import launcher_of
 
 if TYPE_CHECKING:
-    from hasteward.adapters.restic.process import Launcher
     from hasteward_commands.check.restic import AccessDamage, Findings
+    from hasteward_restic.process import Launcher
 
 _AGAIN = ", and the files in which damage was found before"
 #: how many pieces a hint names: more than a day's, which may all share the damaged data

@@ -9,10 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field, replace
 
-from hasteward.adapters.restic.disk import disk_of
-from hasteward.adapters.restic.failures import UNREACHABLE
-from hasteward.adapters.restic.location import local_path, redact_location
-from hasteward.adapters.restic.process import Launcher, Query, ResticStalled
+from hasteward.adapters.location import local_path, redact_location
 from hasteward.domain.errors import (
     DependencyError,
     HastewardError,
@@ -21,6 +18,9 @@ from hasteward.domain.errors import (
     WrongPassword,
 )
 from hasteward_commands.check.undelivered_files import messages, undelivered
+from hasteward_restic.disk import disk_of
+from hasteward_restic.failures import UNREACHABLE
+from hasteward_restic.process import Launcher, Query, ResticStalled
 
 _ID = "[0-9a-f]{64}"
 #: lines that are not findings: advice and retries

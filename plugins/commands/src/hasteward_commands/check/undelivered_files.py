@@ -9,8 +9,8 @@ import json
 import re
 from collections.abc import Iterator
 
-from hasteward.adapters.restic.process import Launcher
 from hasteward.domain.errors import HastewardError
+from hasteward_restic.process import Launcher
 
 #: a request that is retried, or has finally succeeded; restic prints ten characters of the file's id
 _TRIED = re.compile(

@@ -7,13 +7,12 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, ClassVar
 
-from hasteward.adapters.restic.location import command_for
-from hasteward.app.execution import Execution, launcher_of
+from hasteward.adapters.location import command_for
+from hasteward.app.execution import Execution
 from hasteward.app.output.document import Result
 from hasteward.app.output.event_lines import plan_data
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ErrorData, PlanData
-from hasteward.app.storage.space import after_writing
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, RepositoryMissing, RunFailed
 from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
@@ -25,6 +24,8 @@ from hasteward.ports.repository import LockPurpose, Repository
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.copy.log_rules import missing_logs
 from hasteward_commands.copy.rules import MissingBackup, copy_key, missing_backups, not_arrived
+from hasteward_restic.parts import launcher_of
+from hasteward_restic.space_check import after_writing
 
 
 @dataclass(frozen=True, slots=True)

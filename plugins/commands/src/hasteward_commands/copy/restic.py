@@ -6,10 +6,10 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from hasteward.adapters.restic.lock_guard import LockGuard
-from hasteward.adapters.restic.locks import run_locking
-from hasteward.adapters.restic.pair import reading_from
-from hasteward.adapters.restic.process import Launcher
+from hasteward_restic.lock_guard import LockGuard
+from hasteward_restic.locks import run_locking
+from hasteward_restic.pair import reading_from
+from hasteward_restic.process import Launcher
 
 #: the kernel limits the arguments to 2 MiB
 _IDS_AT_ONCE = 20_000

@@ -143,8 +143,8 @@ def _file_changes(
     repository: Repository, pair: Sequence[SnapshotEntry], manifests: Sequence[Manifest]
 ) -> tuple[FileData, ...] | None:
     """Return the files that differ, or None unless both backups were saved file by file."""
-    from hasteward.app.execution import launcher_of
     from hasteward_commands.diff.restic import changed_files
+    from hasteward_restic.parts import launcher_of
 
     if not all(manifest.tree for manifest in manifests):
         return None

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 
-from hasteward.adapters.restic.process import Launcher
+from hasteward_restic.process import Launcher
 
 #: the kind of change for each "modifier" of ``restic diff``
 _CHANGES = {"+": "added", "-": "removed"}

@@ -13,11 +13,7 @@ from hasteward.app.observing.loader import check_own_observers
 from hasteward.app.output.document import Result
 from hasteward.app.output.report import as_hasteward_error
 from hasteward.app.output.results import ClusterData
-from hasteward.app.storage.open_request import Opening
-from hasteward.app.storage.protection import store_protections
-from hasteward.app.storage.space import Measuring, remedy
 from hasteward.app.threads import map_in_threads
-from hasteward.domain.backups.space import shortage
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.suggestion import Suggestion
 from hasteward.plugins import INSTALL_AN_ENGINE
@@ -25,7 +21,11 @@ from hasteward.ports.kubernetes import NO_KUBERNETES, SECRETS
 from hasteward.ports.request import Access, ClusterRequest, PasswordSecret, RepositoryRequest
 from hasteward_commands.backups.request import BackupsRequest
 from hasteward_commands.doctor.readiness import check_engines, check_with_window
+from hasteward_commands.opening import Opening
 from hasteward_commands.permissions import connect
+from hasteward_commands.protection import store_protections
+from hasteward_restic.free_space import shortage
+from hasteward_restic.space_check import Measuring, remedy
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -123,7 +123,7 @@ class DoctorRequest:
 
     def _check_repository(self, run: Execution) -> Iterator[CheckData]:
         """Check that restic is installed and the repository opens, then its free space and object locks."""
-        from hasteward.adapters.restic.program import find_program
+        from hasteward_restic.program import find_program
 
         try:
             program = find_program()
@@ -193,7 +193,7 @@ class DoctorRequest:
 
     def _check_password_secret(self, run: Execution) -> Iterator[CheckData]:
         """Check that the user may read the Secret with the repository's password, if a Secret holds it."""
-        from hasteward.adapters.restic.password import secret_reference
+        from hasteward.adapters.passwords import secret_reference
 
         repository = self.repository
         if not isinstance(repository, RepositoryRequest) or not isinstance(

@@ -10,7 +10,7 @@ from datetime import date, datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from hasteward.adapters.restic.location import redact_location
+from hasteward.adapters.location import redact_location
 from hasteward.app.output.report import as_hasteward_error
 from hasteward.app.output.results import ClusterData
 from hasteward.app.threads import map_in_threads

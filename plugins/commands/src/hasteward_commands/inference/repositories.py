@@ -9,6 +9,7 @@ from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 
+from hasteward.adapters.small_file import read_small
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.shared import ACCESS, REPOSITORY
 from hasteward.cli.typed_command import TypedCommand
@@ -19,7 +20,6 @@ from hasteward.config.tables import tables
 from hasteward.config.values import expand_home
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.text import NotText, text_of
-from hasteward.kit.small_file import read_small
 from hasteward.ports.request import RepositoryRequest
 
 #: the settings that a table ``[repositories.NAME]`` can have

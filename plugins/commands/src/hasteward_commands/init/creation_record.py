@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.kit.kubernetes import lease
-from hasteward.kit.kubernetes.waiting import Wait
+from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiConflict, ApiForbidden, ApiNotFound, Resource
 
 if TYPE_CHECKING:

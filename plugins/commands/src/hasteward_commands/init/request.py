@@ -6,12 +6,11 @@ from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.adapters.restic.location import command_for
+from hasteward.adapters.location import command_for
 from hasteward.app import traits
 from hasteward.app.output.document import Result
 from hasteward.app.output.event_lines import plan_data
 from hasteward.app.output.results import PlanData
-from hasteward.app.storage.protection import store_protections
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RepositoryMissing
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.suggestion import Hint
@@ -19,6 +18,7 @@ from hasteward.domain.text import without_passwords
 from hasteward.ports.optional import provides
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.init.creation_record import KUBERNETES_PREFIX, CreationRecord
+from hasteward_commands.protection import store_protections
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -8,13 +8,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.adapters.files import publish, sync
-from hasteward.adapters.restic.program import find_program, own_path
 from hasteward.app.output.document import Result
 from hasteward.app.output.event_lines import plan_data
 from hasteward.app.output.results import PlanData
 from hasteward.domain.errors import DependencyError, InvalidInput, RunFailed
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward_commands.install_restic.sources import BY_HAND, ResticSource
+from hasteward_restic.program import find_program, own_path
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from hasteward.adapters.files import atomic_file, publish
-from hasteward.adapters.restic.password import from_file, from_secret, secret_reference
+from hasteward.adapters.passwords import from_file, from_secret, secret_reference
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed
 from hasteward.ports.kubernetes import SECRETS, Kubernetes
 from hasteward_commands.keys.port import Key

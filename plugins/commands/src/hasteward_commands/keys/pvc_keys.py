@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from hasteward_restic.parts import launcher_of
+
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.ports.request import RepositoryRequest
@@ -23,7 +25,7 @@ class KeyCall:
         """Call `method` on the repository's keys. If it is "", return the password that has opened it."""
         from hasteward_commands.keys.restic import ResticKeys
 
-        launcher = run.launcher(self.repository)
+        launcher = launcher_of(run.repository(self.repository))
         if not self.method:
             return launcher.password.reveal()
         return getattr(ResticKeys(launcher), self.method)(*self.arguments)

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.output.document import Result
 from hasteward.app.output.event_lines import plan_data
 from hasteward.app.output.results import PlanData
-from hasteward.app.storage.open_request import Opening
 from hasteward.app.world import is_out_of_reach
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed, WrongPassword
 from hasteward.domain.events import StepDone
@@ -29,6 +28,8 @@ from hasteward.ports.request import (
 from hasteward_commands.keys.port import Key, KeyRing, PasswordPlace
 from hasteward_commands.keys.pvc_keys import PvcKeyRing
 from hasteward_commands.keys.rotation import opened_by, rotate
+from hasteward_commands.opening import Opening
+from hasteward_restic.parts import launcher_of
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -270,5 +271,5 @@ def _open_key_ring(run: Execution, repository: RepositoryRequest) -> tuple[KeyRi
     if is_out_of_reach(repository):
         keys = PvcKeyRing(run, repository)
         return keys, keys.password()
-    launcher = run.launcher(repository)
+    launcher = launcher_of(run.repository(repository))
     return ResticKeys(launcher), launcher.password.reveal()

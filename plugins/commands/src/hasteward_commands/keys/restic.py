@@ -8,13 +8,13 @@ from datetime import UTC, datetime
 
 from pydantic import BaseModel, TypeAdapter
 
-from hasteward.adapters.restic.location import redact_location
-from hasteward.adapters.restic.locks import run_locking
-from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.process import Launcher
+from hasteward.adapters.location import redact_location
 from hasteward.domain.errors import InvalidInput, RunFailed
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward_commands.keys.port import Key
+from hasteward_restic.locks import run_locking
+from hasteward_restic.password import Password
+from hasteward_restic.process import Launcher
 
 #: restic tries at most this many keys, so with more of them a password may not be found
 MOST_KEYS = 20

@@ -11,6 +11,7 @@ from hasteward.app.output.document import Result
 from hasteward.app.world import require_in_reach
 from hasteward.domain.events import PhaseStarted
 from hasteward.ports.request import RepositoryRequest
+from hasteward_restic.parts import launcher_of
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -42,7 +43,7 @@ class MountRequest:
         require_in_reach(self.repository)
         require_fuse()
         require_empty(directory)
-        launcher = run.launcher(self.repository)
+        launcher = launcher_of(run.repository(self.repository))
         with contextlib.suppress(KeyboardInterrupt), mounted(launcher, directory) as process:
             text = f"the backups are in {directory}/ids and {directory}/times; Ctrl-C unmounts them"
             run.recorder.emit(PhaseStarted("mount", text))

@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from hasteward.adapters.restic.process import Launcher, ResticProcess
 from hasteward.domain.errors import DependencyError, InvalidInput
 from hasteward.domain.suggestion import ShellCommand, Suggestion
+from hasteward_restic.process import Launcher, ResticProcess
 
 _DEVICE = Path("/dev/fuse")
 _POLL_SECONDS = 0.2

@@ -6,9 +6,9 @@ import json
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING
 
-from hasteward.app import traits
 from hasteward.domain.errors import HastewardError, RepositoryLocked
 from hasteward_commands.removals import removal_records
+from hasteward_restic.parts import local_disk
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -29,7 +29,7 @@ def announce_removal(
 
     A prune must work where nothing can be saved any more, so only a wait that runs out is an error.
     """
-    disk = traits.local_disk(repository)
+    disk = local_disk(repository)
     records = [] if disk and disk.is_tight() else removal_records(snapshots, backup_ids)
     try:
         for tags in records:

@@ -162,7 +162,7 @@ def prune_jobs(settings: Settings) -> list[Table]:
 
 def _work(inputs: Inputs) -> Work:
     """Build the request of ``prune``. For a manual prune, also build the command that confirms a dry run."""
-    from hasteward.adapters.restic.location import command_for
+    from hasteward.adapters.location import command_for
     from hasteward.cli.policy_repository import FROM_POLICY
     from hasteward_commands.inference.repositories import RESTIC_VARIABLES
     from hasteward_commands.prune.request import PruneRequest

@@ -10,16 +10,12 @@ from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.adapters.restic.disk import Disk
-from hasteward.app import traits
 from hasteward.app.clusters import Search
-from hasteward.app.execution import Execution, launcher_of
+from hasteward.app.execution import Execution
 from hasteward.app.output.document import Result
 from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ErrorData
-from hasteward.app.storage.protection import store_protections
 from hasteward.domain.backups.retention_policy import LOG_DAYS, ConfiguredRetention, Policy
-from hasteward.domain.backups.space import expected_growth, shortage
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
     DependencyError,
@@ -45,6 +41,7 @@ from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import counted, some_of
 from hasteward.pipelines.snapshots.catalog import with_selection
 from hasteward.ports.request import RepositoryRequest
+from hasteward_commands.protection import store_protections
 from hasteward_commands.prune import restic
 from hasteward_commands.prune.announcement import announce_removal
 from hasteward_commands.prune.leftovers import leftovers, spent_pins
@@ -54,10 +51,13 @@ from hasteward_commands.prune.retentions import ClusterKey, Retentions, key_of, 
 from hasteward_commands.prune.rules import PruneDecision, decide, keep_bases, snapshots_of
 from hasteward_commands.prune.space_hints import ways_to_free_space
 from hasteward_commands.removals import finished_removals
+from hasteward_restic.disk import Disk
+from hasteward_restic.free_space import expected_growth, shortage
+from hasteward_restic.parts import launcher_of, local_disk
 
 if TYPE_CHECKING:
-    from hasteward.ports.protection import StoreProtection
     from hasteward.ports.repository import Repository
+    from hasteward_commands.protection_port import StoreProtection
 
 #: errors of restic if it was not allowed to remove a snapshot; it may also report success
 _REFUSED = frozenset({"restic.denied", "restic.failed"})
@@ -205,7 +205,7 @@ class PruneRequest:
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         info = repository.open()
-        disk = traits.local_disk(repository)
+        disk = local_disk(repository)
         snapshots = repository.snapshots()
         was_tight = bool(disk and disk.is_tight())
         try:
@@ -242,7 +242,7 @@ class PruneRequest:
         self, run: Execution, repository: Repository, data: PruneData, snapshots: Sequence[Snapshot]
     ) -> PruneData:
         """If the disk is still nearly full after the prune, warn and add ways to free space to the result."""
-        disk = traits.local_disk(repository)
+        disk = local_disk(repository)
         space = disk.space() if disk else None
         if not space:
             return data

@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
-from hasteward.adapters.restic.disk import Disk, disk_of
-from hasteward.adapters.restic.location import command_for
-from hasteward.adapters.restic.locks import run_locking
-from hasteward.adapters.restic.process import Launcher
-from hasteward.domain.backups.space import shortage
+from hasteward.adapters.location import command_for
 from hasteward.domain.errors import DependencyError, RunFailed
 from hasteward.domain.suggestion import Hint
 from hasteward.domain.units import counted, size
+from hasteward_restic.disk import Disk, disk_of
+from hasteward_restic.free_space import shortage
+from hasteward_restic.locks import run_locking
+from hasteward_restic.process import Launcher
 
 #: the kernel limits the arguments to 2 MiB
 _IDS_AT_ONCE = 20_000

@@ -8,7 +8,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import NamedTuple
 
-from hasteward.adapters.restic.location import command_for
+from hasteward.adapters.location import command_for
 from hasteward.domain.backups.retention_policy import LOG_DAYS, ConfiguredRetention, Policy
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.pins import unexpired_pins

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.adapters.restic.location import redact_location
+from hasteward.adapters.location import redact_location
 from hasteward.app.output.document import Result
 from hasteward.app.output.report import as_hasteward_error
 from hasteward.app.threads import map_in_threads
@@ -59,7 +59,7 @@ class RepositoriesRequest:
 
     def perform(self, run: Execution) -> RepositoriesData:
         """List the configured and the plugins' repositories, then others that this machine has used."""
-        from hasteward.adapters.restic.known_repositories import location_key
+        from hasteward_restic.known_repositories import location_key
 
         # Both lists are read at the same time, because the API server may not answer.
         configured, declared = map_in_threads(

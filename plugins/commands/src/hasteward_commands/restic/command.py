@@ -9,8 +9,8 @@ from hasteward.cli.shared import REPOSITORY
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.adapters.restic.repository import ResticRepository
     from hasteward.cli.inputs import Inputs
+    from hasteward_restic.repository import ResticRepository
 
 #: Restic has the first three as flags of its own, and nothing here watches it for a stall.
 _LEFT_TO_RESTIC = {"limit_upload", "limit_download", "retry_lock", "stall_timeout"}
@@ -27,9 +27,9 @@ _OWN_FLAGS = {
 
 
 def _run(inputs: Inputs) -> NoReturn:
-    from hasteward.adapters.restic.handover import hand_over, hand_over_without_repository
     from hasteward.app.world import require_in_reach
     from hasteward_commands.restic.rules import can_delete, needs_repository
+    from hasteward_restic.handover import hand_over, hand_over_without_repository
 
     arguments = inputs.words("args")
     if not needs_repository(arguments):

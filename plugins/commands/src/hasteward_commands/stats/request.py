@@ -9,17 +9,17 @@ from datetime import datetime
 from functools import partial
 from typing import Any, ClassVar
 
-from hasteward.app import traits
-from hasteward.app.execution import Execution, launcher_of
+from hasteward.app.execution import Execution
 from hasteward.app.output.document import Result, stamp
 from hasteward.domain.backups.naming import name_of
-from hasteward.domain.backups.space import expected_growth, shortage
 from hasteward.domain.snapshots.damage import known_damage
 from hasteward.domain.snapshots.gaps import digest
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter, SnapshotType, entries
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.stats.rules import daily_sizes, growth
 from hasteward_monitoring.scheduling.census import Span, encode_census
+from hasteward_restic.free_space import expected_growth, shortage
+from hasteward_restic.parts import launcher_of, local_disk
 
 #: each restic process uses a CPU core
 _MAX_RESTIC_PROCESSES = 4
@@ -144,7 +144,7 @@ class StatsRequest:
         with ThreadPoolExecutor(_MAX_RESTIC_PROCESSES) as pool:
             repository_size, *cluster_sizes = pool.map(measure, tag_filters)
             log_sizes = dict(zip(with_logs, pool.map(measure, log_filters), strict=True))
-        disk = traits.local_disk(repository)
+        disk = local_disk(repository)
         space = disk.space() if disk else None
         backup_times = _backup_times(backups)
         return StatsData(

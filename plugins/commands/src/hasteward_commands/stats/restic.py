@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hasteward.adapters.restic.messages import StatsDocument, find_message
-from hasteward.adapters.restic.process import Launcher
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.suggestion import Hint, Suggestion
+from hasteward_restic.messages import StatsDocument, find_message
+from hasteward_restic.process import Launcher
 
 
 def stored_size(launcher: Launcher, tags: Sequence[str] = ()) -> int:

@@ -8,8 +8,8 @@ import secrets
 from collections.abc import Mapping
 from pathlib import Path
 
-from hasteward.adapters.restic.location import backend_of, local_path
-from hasteward.adapters.restic.password import from_file
+from hasteward.adapters.location import backend_of, local_path
+from hasteward.adapters.passwords import from_file
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.session import Session
 from hasteward.cli.shared import REPOSITORY

@@ -10,7 +10,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from hasteward.adapters.restic.location import command_for, local_path
+from hasteward.adapters.location import command_for, local_path
 from hasteward.app.output.document import Result
 from hasteward.app.own_paths import paths_in_settings
 from hasteward.cli.cluster_tables import named_clusters

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from hasteward.adapters.restic.location import canonical
+from hasteward.adapters.location import canonical
 from hasteward.cli.catalog import Catalog
 from hasteward.config import password
 from hasteward.config.file import TABLES

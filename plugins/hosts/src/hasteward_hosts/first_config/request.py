@@ -34,9 +34,9 @@ from hasteward.domain.option import Value
 from hasteward.domain.suggestion import Hint
 from hasteward.domain.text import without_passwords
 from hasteward.ports.host import HostRef
-from hasteward.ports.protection import AppendOnlyStore
 from hasteward.ports.request import ClusterRequest, PasswordText, RepositoryRequest
 from hasteward_commands.doctor.readiness import check_cluster
+from hasteward_commands.protection_port import AppendOnlyStore
 from hasteward_hosts.containers.discovery import find_program
 from hasteward_hosts.first_config import notifications
 from hasteward_hosts.first_config.file import table_name, text_of

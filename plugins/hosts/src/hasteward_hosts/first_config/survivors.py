@@ -24,9 +24,9 @@ from hasteward.domain.recovery.survival import (
 )
 from hasteward.domain.snapshots.identity import Identity, may_be_same
 from hasteward.domain.snapshots.lost_data import DataKind, LostData
-from hasteward.kit.reading import attempt, short
 from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
+from hasteward.ports.reading import attempt, short
 from hasteward_commands.diff.pipeline.measurement import measure_live
 from hasteward_hosts.first_config.live_losses import judge_losses
 from hasteward_pitr.logs.survey import check_seam

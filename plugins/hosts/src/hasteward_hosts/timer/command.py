@@ -79,7 +79,6 @@ def _warn_of_lost_variables(inputs: Inputs) -> None:
 
 def _install_work(inputs: Inputs) -> Work:
     """Check the configuration file and the environment, and return the work of ``timer install``."""
-    from hasteward.adapters.restic.program import find_program
     from hasteward.cli.catalog import Catalog
     from hasteward.config.resolve import resolve_job
     from hasteward_hosts.jobs.config.tables import Jobs
@@ -88,6 +87,7 @@ def _install_work(inputs: Inputs) -> Work:
     from hasteward_hosts.timer.schedulers import schedulers
     from hasteward_hosts.timer.text import installed
     from hasteward_monitoring.url_probe import warn_of_notify_problems
+    from hasteward_restic.program import find_program
 
     settings = inputs.settings
     if settings.file.path is None:

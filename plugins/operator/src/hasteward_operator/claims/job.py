@@ -18,7 +18,7 @@ from hasteward.domain.errors import DependencyError, HastewardError, InvalidInpu
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.option import Kind as OptionKind
 from hasteward.domain.suggestion import kubectl
-from hasteward.kit.kubernetes.waiting import Wait
+from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.kubernetes import (
     PERSISTENT_VOLUME_CLAIMS,
     ApiForbidden,

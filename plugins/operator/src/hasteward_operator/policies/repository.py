@@ -7,9 +7,7 @@ import binascii
 import os
 import re
 
-from hasteward.adapters.restic.location import backend_of, local_path, redact_location
-from hasteward.adapters.stores.files import groups_for
-from hasteward.adapters.stores.variables import credentials_for
+from hasteward.adapters.location import backend_of, local_path, redact_location
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.restic_options import ResticOptions
 from hasteward.domain.snapshots.gaps import digest
@@ -28,6 +26,8 @@ from hasteward_operator.policies.models import (
     Restic,
     SecretRef,
 )
+from hasteward_restic.stores.files import groups_for
+from hasteward_restic.stores.variables import credentials_for
 
 _NAME = re.compile("[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Iterable
 from datetime import datetime, timedelta
 
-from hasteward.adapters.restic.location import command_for
+from hasteward.adapters.location import command_for
 from hasteward.app.output.document import stamp
 from hasteward.domain.errors import ExitCode
 from hasteward.ports.discovery import ClusterObject

@@ -11,12 +11,12 @@ from typing import Any
 
 import pytest
 
-from hasteward.adapters.restic.tree import incomplete_reasons
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
 from hasteward.domain.snapshots.listing import entries
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward_commands.check.damage import by_cluster, find_damaged_backups
 from hasteward_commands.prune.leftovers import leftovers
+from hasteward_restic.tree import incomplete_reasons
 
 from tests.engines.standalone.files.restore.test_files import fill, picture, spoil
 from tests.engines.standalone.support import standalone_kit

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from hasteward import InvalidInput, Refused
-from hasteward.kit import fstab
+from hasteward.adapters import fstab
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.listing import local_files

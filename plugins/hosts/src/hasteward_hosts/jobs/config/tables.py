@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from typing import Any, cast
 
-from hasteward.adapters.restic.location import canonical
+from hasteward.adapters.location import canonical
 from hasteward.app.run import Request
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.cluster_tables import cluster_inputs, cluster_tables, cluster_values

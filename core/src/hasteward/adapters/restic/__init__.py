@@ -1,1 +1,0 @@
-"""Runs restic to implement `hasteward.ports.repository`."""

@@ -1,1 +1,0 @@
-"""Small repository operations that several commands share."""

@@ -1,0 +1,1 @@
+"""Repositories in restic, behind core's port `Repository`."""
