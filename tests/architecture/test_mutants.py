@@ -56,10 +56,10 @@ TESTS = {
     "hasteward.domain.*": ["core/domain"],
     "hasteward.streams.proof": [
         "core/streams/test_proof.py",
-        "core/streams/test_parts.py",
-        "core/streams/test_appendix.py",
+        "plugins/kit/streams/test_parts.py",
+        "plugins/kit/streams/test_appendix.py",
     ],
-    "hasteward.streams.wrapper": ["core/streams/test_argv.py"],
+    "hasteward_kit.streams.wrapper": ["plugins/kit/streams/test_argv.py"],
     "hasteward_commands.prune.*": [
         "plugins/commands/prune/test_rules.py",
         "plugins/commands/prune/test_histories.py",

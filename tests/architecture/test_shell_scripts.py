@@ -20,7 +20,7 @@ from pathlib import Path
 import pytest
 from shell_scripts import UNKNOWN, Assembler, Module, Script, read_modules
 
-from hasteward.streams import wrapper
+from hasteward_kit.streams import wrapper
 
 pytestmark = pytest.mark.full_setup
 

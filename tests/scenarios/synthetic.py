@@ -15,12 +15,12 @@ from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.cluster import ClusterRef
-from hasteward.kit.processes.sections import SectionWriter
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, EngineContext, Run
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.proof import Algorithm
+from hasteward_kit.processes.sections import SectionWriter
 from hasteward_restic.password import Password
 from hasteward_restic.program import find_program
 from hasteward_restic.repository import ResticRepository

@@ -12,11 +12,12 @@ import pytest
 from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
-from hasteward.kit.processes.orphans import end_orphans
-from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import PodRef
-from hasteward.streams.wrapper import READ_MARK, download_argv
+from hasteward.streams.marks import READ_MARK
+from hasteward_kit.processes.orphans import end_orphans
+from hasteward_kit.processes.streaming import stream_mark
+from hasteward_kit.streams.wrapper import download_argv
 from hasteward_testing.reporter import Approval, RecordingReporter
 
 pytestmark = pytest.mark.servers

@@ -48,7 +48,7 @@ def by_engine(files: list[Path]) -> dict[str, list[Path]]:
     return found
 
 
-CORE = files_of(*pure_modules(), "hasteward.streams")
+CORE = files_of(*pure_modules(), "hasteward.streams", "hasteward_kit.streams")
 ENGINES = by_engine(files_of("*.analyse", "*.plan", "hasteward_standalone.files.plan"))
 PIPELINES = (
     "hasteward.pipelines",

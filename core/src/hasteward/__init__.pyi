@@ -3,8 +3,8 @@
 # isort: skip_file
 
 # A simple engine
-from .simple.engine import SimpleEngine as SimpleEngine
-from .simple.definition import EngineDefinition as EngineDefinition
+from hasteward_kit.simple.engine import SimpleEngine as SimpleEngine
+from hasteward_kit.simple.definition import EngineDefinition as EngineDefinition
 from .domain.option import OptionSpec as OptionSpec
 from .domain.option import Kind as Kind
 
@@ -31,14 +31,14 @@ from .ports.host import Place as Place
 from .ports.kubernetes import PodRef as PodRef
 from .ports.kubernetes import PODS as PODS
 from .ports.kubernetes import Json as Json
-from .kit.processes.questions import capture as capture
-from .kit.processes.streaming import upload as upload
+from hasteward_kit.processes.questions import capture as capture
+from hasteward_kit.processes.streaming import upload as upload
 from .streams.proof import Algorithm as Algorithm
 
 # Dump and restore
 from .ports.context import DumpOptions as DumpOptions
 from .ports.context import DumpSink as DumpSink
-from .kit.processes.sections import SectionWriter as SectionWriter
+from hasteward_kit.processes.sections import SectionWriter as SectionWriter
 from .ports.context import DumpProof as DumpProof
 from .ports.context import RestoreOptions as RestoreOptions
 from .ports.context import RestoreSource as RestoreSource
@@ -59,8 +59,8 @@ from .domain.repair import RepairPlan as RepairPlan
 from .domain.repair import Treatment as Treatment
 from .domain.repair import Act as Act
 from .ports.context import HealRequest as HealRequest
-from .kit.repair.steps import walk as walk
-from .kit.repair.steps import StepHandler as StepHandler
+from hasteward_kit.repair.steps import walk as walk
+from hasteward_kit.repair.steps import StepHandler as StepHandler
 from .domain.repair import Record as Record
 
 # Hooks of other plugins
@@ -77,7 +77,7 @@ from .domain.capability import Feature as Feature
 from .domain.option import Value as Value
 
 # More on plans
-from .kit.notes import noted as noted
+from hasteward_kit.notes import noted as noted
 from .domain.plan import outdated as outdated
 
 # The Kubernetes API
@@ -90,20 +90,20 @@ from .ports.kubernetes import ApiConflict as ApiConflict
 
 # Running programs next to the database
 from .ports.host import HostRef as HostRef
-from .kit.processes.questions import Captured as Captured
-from .kit.processes.questions import capture_each as capture_each
-from .kit.processes.questions import Question as Question
-from .kit.processes.answers import split_answers as split_answers
-from .kit.processes.answers import Answer as Answer
+from hasteward_kit.processes.questions import Captured as Captured
+from hasteward_kit.processes.questions import capture_each as capture_each
+from hasteward_kit.processes.questions import Question as Question
+from hasteward_kit.processes.answers import split_answers as split_answers
+from hasteward_kit.processes.answers import Answer as Answer
 from .ports.reading import short as short
-from .kit.processes.streaming import download as download
-from .kit.processes.streaming import start_download as start_download
-from .kit.processes.streaming import Download as Download
-from .streams.wrapper import FED_DESCRIPTOR as FED_DESCRIPTOR
+from hasteward_kit.processes.streaming import download as download
+from hasteward_kit.processes.streaming import start_download as start_download
+from hasteward_kit.processes.streaming import Download as Download
+from hasteward_kit.streams.wrapper import FED_DESCRIPTOR as FED_DESCRIPTOR
 from .streams.proof import StreamProof as StreamProof
-from .kit.processes.coprocess import coprocess as coprocess
-from .kit.processes.coprocess import Coprocess as Coprocess
-from .kit.processes.orphans import end_orphans as end_orphans
+from hasteward_kit.processes.coprocess import coprocess as coprocess
+from hasteward_kit.processes.coprocess import Coprocess as Coprocess
+from hasteward_kit.processes.orphans import end_orphans as end_orphans
 
 # Facts that may be unknown
 from .domain.reading import Forbidden as Forbidden
@@ -120,7 +120,7 @@ from .ports.context import Depth as Depth
 
 # More on backups
 from .domain.snapshots.selection import Selection as Selection
-from .kit.processes.sections import require_end as require_end
+from hasteward_kit.processes.sections import require_end as require_end
 from .streams.proof import TAIL_BYTES as TAIL_BYTES
 from .domain.snapshots.manifest import Section as Section
 from .domain.snapshots.manifest import Manifest as Manifest
@@ -131,25 +131,25 @@ from .ports.context import TreeSink as TreeSink
 from .ports.context import NativeOutcome as NativeOutcome
 
 # The look at a server
-from .domain.server_look import ServerLook as ServerLook
+from hasteward_kit.domain.server_look import ServerLook as ServerLook
 from .domain.server_states import ServerState as ServerState
 from .domain.server_states import DataOperation as DataOperation
 
 # More on restore and export
 from .ports.context import SectionBytes as SectionBytes
 from .ports.tree import TreeSource as TreeSource
-from .domain.restore.access import AccessEvidence as AccessEvidence
-from .domain.restore.access import AccessVerdict as AccessVerdict
-from .domain.restore.access import AccountRights as AccountRights
-from .domain.restore.access import decide_access as decide_access
+from hasteward_kit.domain.access import AccessEvidence as AccessEvidence
+from hasteward_kit.domain.access import AccessVerdict as AccessVerdict
+from hasteward_kit.domain.access import AccountRights as AccountRights
+from hasteward_kit.domain.access import decide_access as decide_access
 from .domain.lacks import Lack as Lack
 from .domain.lacks import LackKind as LackKind
 from .domain.restore.skipped_objects import MAY_SKIP as MAY_SKIP
 from .domain.restore.skipped_objects import OBJECT_FAILED as OBJECT_FAILED
 from .domain.restore.skipped_objects import SkippedObject as SkippedObject
-from .kit.processes.workers import Workers as Workers
-from .kit.processes.workers import Piece as Piece
-from .kit.processes.workers import Feed as Feed
+from hasteward_kit.processes.workers import Workers as Workers
+from hasteward_kit.processes.workers import Piece as Piece
+from hasteward_kit.processes.workers import Feed as Feed
 from .ports.context import ExportOptions as ExportOptions
 from .domain.backups.contents import Contents as Contents
 from .domain.recovery.survival import LiveData as LiveData
@@ -167,9 +167,9 @@ from .domain.restore.server_share import RunSubject as RunSubject
 from .kit.kubernetes.lease import restores_on_lease as restores_on_lease
 from .kit.kubernetes.lease import record_on_lease as record_on_lease
 from .kit.kubernetes.lease import temporary_lease as temporary_lease
-from .domain.restore.kept_data import KeptData as KeptData
-from .domain.restore.kept_data import KeptKind as KeptKind
-from .domain.restore.kept_data import require_listed as require_listed
+from hasteward_kit.domain.kept_data import KeptData as KeptData
+from hasteward_kit.domain.kept_data import KeptKind as KeptKind
+from hasteward_kit.domain.kept_data import require_listed as require_listed
 
 # More on repair
 from .domain.repair import RepairRequest as RepairRequest
@@ -184,8 +184,8 @@ from .domain.recreation import why_not_recreated as why_not_recreated
 from .domain.recreation import NotRecreated as NotRecreated
 from .ports.context import Direction as Direction
 from .ports.context import Captures as Captures
-from .kit.repair.steps import Memo as Memo
-from .kit.repair.watched_captures import watched_captures as watched_captures
+from hasteward_kit.repair.steps import Memo as Memo
+from hasteward_kit.repair.watched_captures import watched_captures as watched_captures
 from .domain.repair import Entry as Entry
 from .domain.repair import ActState as ActState
 
@@ -216,29 +216,29 @@ from .kit.kubernetes.helper_pods import is_helper as is_helper
 from .kit.kubernetes.admission import BESIDE_MEMBER as BESIDE_MEMBER
 from .pipelines.common.helper_failures import helper_failure as helper_failure
 from .kit.kubernetes.trial_pods import require_helpers as require_helpers
-from .kit.scratch.capture_pod import capture_pod as capture_pod
+from hasteward_kit.scratch.capture_pod import capture_pod as capture_pod
 
 # Verifying a backup
-from .ports.drill import DrillOptions as DrillOptions
-from .ports.drill import ScratchServer as ScratchServer
-from .ports.drill import Rewording as Rewording
-from .ports.drill import Inventory as Inventory
-from .domain.backups.inventory import DumpObject as DumpObject
-from .kit.scratch.drill import ServerKind as ServerKind
-from .kit.scratch.drill import on_this_machine as on_this_machine
-from .kit.scratch.drill import in_a_pod as in_a_pod
-from .kit.scratch.drill import ScratchPod as ScratchPod
-from .kit.scratch.drill import helper_like as helper_like
-from .kit.scratch.folder import ScratchLocation as ScratchLocation
-from .kit.scratch.folder import scratch_folder as scratch_folder
-from .kit.scratch.folder import like_scratch as like_scratch
-from .kit.scratch.folder import require_scratch_space as require_scratch_space
-from .kit.scratch.network import warn_of_network as warn_of_network
-from .kit.scratch.shell import SERVER_FUNCTIONS as SERVER_FUNCTIONS
-from .kit.scratch.kept_servers import keep_scratch as keep_scratch
-from .kit.scratch.kept_servers import scratch_command as scratch_command
-from .kit.scratch.kept_servers import kept_scratch as kept_scratch
-from .kit.scratch.kept_servers import discard_scratch as discard_scratch
+from hasteward_kit.scratch.port import DrillOptions as DrillOptions
+from hasteward_kit.scratch.port import ScratchServer as ScratchServer
+from hasteward_kit.scratch.port import Rewording as Rewording
+from hasteward_kit.scratch.port import Inventory as Inventory
+from hasteward_kit.domain.inventory import DumpObject as DumpObject
+from hasteward_kit.scratch.drill import ServerKind as ServerKind
+from hasteward_kit.scratch.drill import on_this_machine as on_this_machine
+from hasteward_kit.scratch.drill import in_a_pod as in_a_pod
+from hasteward_kit.scratch.drill import ScratchPod as ScratchPod
+from hasteward_kit.scratch.drill import helper_like as helper_like
+from hasteward_kit.scratch.folder import ScratchLocation as ScratchLocation
+from hasteward_kit.scratch.folder import scratch_folder as scratch_folder
+from hasteward_kit.scratch.folder import like_scratch as like_scratch
+from hasteward_kit.scratch.folder import require_scratch_space as require_scratch_space
+from hasteward_kit.scratch.network import warn_of_network as warn_of_network
+from hasteward_kit.scratch.shell import SERVER_FUNCTIONS as SERVER_FUNCTIONS
+from hasteward_kit.scratch.kept_servers import keep_scratch as keep_scratch
+from hasteward_kit.scratch.kept_servers import scratch_command as scratch_command
+from hasteward_kit.scratch.kept_servers import kept_scratch as kept_scratch
+from hasteward_kit.scratch.kept_servers import discard_scratch as discard_scratch
 
 # Finding and checking clusters
 from .kit.kubernetes.discovery import list_clusters as list_clusters
@@ -250,7 +250,7 @@ from .domain.hosts.container import Container as Container
 from .domain.hosts.container import ContainerUse as ContainerUse
 from .domain.check import Check as Check
 from .domain.check import CheckStatus as CheckStatus
-from .kit.processes.programs import check_programs as check_programs
+from hasteward_kit.processes.programs import check_programs as check_programs
 
 # Commands
 from .hookspecs import CommandSpec as CommandSpec
@@ -366,7 +366,7 @@ from .domain.units import short_age as short_age
 from .domain.units import counted as counted
 from .domain.units import some_of as some_of
 from .adapters.small_file import read_small as read_small
-from .kit.machine import identify_machine as identify_machine
+from hasteward_kit.machine import identify_machine as identify_machine
 from .adapters.fstab import unmounted_volume as unmounted_volume
 from .domain.text import text_of as text_of
 from .domain.text import NotText as NotText
@@ -376,8 +376,8 @@ from .config.setting import Setting as Setting
 from .ports.command import CommandContext as CommandContext
 from .ports.command import CommandOutcome as CommandOutcome
 from .ports.context import Order as Order
-from .kit.scratch.folder import Quarters as Quarters
-from .domain.backups.inventory import Thing as Thing
+from hasteward_kit.scratch.folder import Quarters as Quarters
+from hasteward_kit.domain.inventory import Thing as Thing
 from .domain.check import Verdict as Verdict
 
 #: The version of hasteward, as a string.

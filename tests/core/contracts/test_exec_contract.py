@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
-from hasteward.kit.processes.questions import capture
-from hasteward.kit.processes.streaming import download, upload
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound, Channel, ExitStatus, Output, PodRef
 from hasteward.streams.proof import Algorithm
 from hasteward.testing import Approval, Loss, RecordingReporter
+from hasteward_kit.processes.questions import capture
+from hasteward_kit.processes.streaming import download, upload
 
 POD = PodRef("db", "pg-1", "postgres")
 DATA = bytes(range(256)) * 40

@@ -14,13 +14,13 @@ import pytest
 
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import DependencyError, HastewardError, Refused, RunFailed
-from hasteward.kit.processes.questions import capture
-from hasteward.kit.processes.streaming import download, upload
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.host import Host, HostRef
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output
 from hasteward.streams.proof import Algorithm
 from hasteward.testing import Approval, FakeHost, Loss, RecordingReporter, Result, StreamFault, VirtualClock
+from hasteward_kit.processes.questions import capture
+from hasteward_kit.processes.streaming import download, upload
 
 HERE = HostRef()
 DATA = bytes(range(256)) * 40

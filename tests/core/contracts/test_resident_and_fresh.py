@@ -14,12 +14,12 @@ import pytest
 from ssh_server import logins, needs_login_shells, needs_ssh
 
 from hasteward.adapters.host.processes import HostProcesses
-from hasteward.kit.processes.questions import capture
-from hasteward.kit.processes.shells import ResidentShells
-from hasteward.kit.processes.streaming import upload
 from hasteward.ports.context import EngineContext, Tuning
 from hasteward.ports.host import HostRef
 from hasteward.streams.proof import Algorithm
+from hasteward_kit.processes.questions import capture
+from hasteward_kit.processes.shells import ResidentShells
+from hasteward_kit.processes.streaming import upload
 from hasteward_testing.toy.world import ToyWorld
 
 pytestmark = pytest.mark.full_setup

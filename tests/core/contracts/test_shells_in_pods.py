@@ -14,14 +14,14 @@ from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.errors import RunFailed, Unproven
-from hasteward.kit.processes.coprocess import coprocess
-from hasteward.kit.processes.questions import capture
-from hasteward.kit.processes.shells import ResidentShells
-from hasteward.kit.processes.streaming import upload
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.proof import Algorithm
 from hasteward.testing import Approval, RecordingReporter
+from hasteward_kit.processes.coprocess import coprocess
+from hasteward_kit.processes.questions import capture
+from hasteward_kit.processes.shells import ResidentShells
+from hasteward_kit.processes.streaming import upload
 from hasteward_lab.lab import Lab
 
 pytestmark = pytest.mark.servers

@@ -12,12 +12,12 @@ import sweeps
 from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
-from hasteward.kit.processes.questions import capture
-from hasteward.kit.processes.streaming import download
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output, PodRef
 from hasteward.streams.proof import Algorithm
 from hasteward.testing import Approval, RecordingReporter
+from hasteward_kit.processes.questions import capture
+from hasteward_kit.processes.streaming import download
 from hasteward_lab.lab import Lab
 
 pytestmark = pytest.mark.servers

@@ -8,12 +8,12 @@ from collections.abc import Iterator, Sequence
 import pytest
 import sweeps
 
-from hasteward.kit.processes.streaming import stream_mark
-from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, PodRef
 from hasteward.testing import HEALTHY, FakeKubernetes, Result, ScratchPods, World
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS
+from hasteward_kit.processes.streaming import stream_mark
+from hasteward_kit.scratch.port import DrillOptions
 from hasteward_testing.conformance import DrillConformance
 
 from tests.engines.cnpg.support import cnpg_kit as kit

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 import pytest
 import sweeps
 
-from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import PodRef
 from hasteward.testing import HEALTHY, Program, Result, World
 from hasteward_galera.plugin import plugin
+from hasteward_kit.scratch.port import DrillOptions
 from hasteward_testing.conformance import DrillConformance
 
 from tests.engines.galera import test_conformance as galera

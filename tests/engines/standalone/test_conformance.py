@@ -17,9 +17,9 @@ import sweeps
 
 from hasteward.domain.check import CheckStatus
 from hasteward.domain.cluster import ClusterRef
-from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import FakeHost, ScratchPods
+from hasteward_kit.scratch.port import DrillOptions
 from hasteward_standalone.plugin import plugin
 from hasteward_testing.conformance import (
     HEALTHY,

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from drills import Drills
 
-from hasteward.domain.backups.inventory import DumpObject
+from hasteward_kit.domain.inventory import DumpObject
 from hasteward_lab.lab import Lab
 from hasteward_vault.facts.entries import RaftInventory, encoded
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from hasteward import testing
-from hasteward.ports.drill import DrillOptions
 from hasteward.ports.kubernetes import PodRef
 from hasteward.testing import HEALTHY, Program, Result
+from hasteward_kit.scratch.port import DrillOptions
 from hasteward_testing.conformance import DrillConformance
 from hasteward_vault.facts.archive import Archive, ArchiveError
 from hasteward_vault.facts.entries import encoded

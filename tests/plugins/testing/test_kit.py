@@ -13,7 +13,6 @@ import pytest
 from hasteward import testing
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import RunFailed, Unproven
-from hasteward.kit.processes.questions import Captured, Question, capture, capture_each
 from hasteward.ports.kubernetes import (
     CONFIG_MAPS,
     PODS,
@@ -26,6 +25,7 @@ from hasteward.ports.kubernetes import (
     StreamStalled,
 )
 from hasteward.testing import FailNth, FakeKubernetes, Killed, KillNth, Loss, Result, StreamFault, World
+from hasteward_kit.processes.questions import Captured, Question, capture, capture_each
 from hasteward_testing.faults import stalled
 
 POD = PodRef("db", "box-1", "main")

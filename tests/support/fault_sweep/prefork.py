@@ -55,7 +55,7 @@ def keep_apart(texts: list[str]) -> None:
     """Give short commands with one of `texts` their own exec, which the lab finds by its command line."""
     from contextlib import nullcontext
 
-    from hasteward.kit.processes.shells import ResidentShells
+    from hasteward_kit.processes.shells import ResidentShells
 
     real_start = ResidentShells.start
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import secrets
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import AbstractContextManager, ExitStack, closing
+from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import cached_property, partial
 from itertools import chain
@@ -44,10 +44,9 @@ from hasteward.domain.restore.server_share import ServerShare
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.text import others_may_read
-from hasteward.kit.processes.shells import ResidentShells
 from hasteward.pipelines.common.observers import Observers
 from hasteward.plugins import Engine, Observer, Plugins, built_in
-from hasteward.ports.context import Depth, EngineContext, Run
+from hasteward.ports.context import Depth, EngineContext, Run, Shells
 from hasteward.ports.host import Host
 from hasteward.ports.interruption import signal_name
 from hasteward.ports.kubernetes import Kubernetes
@@ -175,7 +174,7 @@ class Execution:
         self._clusters: set[ClusterRef] = set()
         self._repositories: list[Repository] = []
         self._opened: list[RepositoryRequest] = []
-        self._shells = ResidentShells()
+        self._shells: Shells | None = next(iter(built_in().collect("shells")), None)
         self._workers: dict[tuple[str, ...], Worker] = {}
         self.recorder = recorder(self) if recorder else Recorder(command, self.run.id, now=self.clock.now)
 
@@ -506,7 +505,9 @@ class Execution:
             status, data, error, report=lambda: self._report(finished), answer=lambda: self.envelope(finished)
         )
         # Commands that follow an interruption, or release a lock, start shells again.
-        with closing(self._shells), self.held_locks:
+        with ExitStack() as ending:
+            ending.callback(self._close_shells)
+            ending.enter_context(self.held_locks)
             if status == ExitCode.INTERRUPTED:
                 self.on_interruption()
             self.recorder.close()
@@ -573,7 +574,11 @@ class Execution:
         while self._workers:
             _names, worker = self._workers.popitem()
             worker.close()
-        self._shells.close()
+        self._close_shells()
+
+    def _close_shells(self) -> None:
+        if self._shells is not None:
+            self._shells.close()
 
     def envelope(self, finished: Finished) -> Envelope:
         """Build the JSON envelope of the finished run, with the warnings so far."""

@@ -67,4 +67,4 @@ from hasteward.ports.request import PasswordText as PasswordText
 from hasteward.domain.backups.retention_policy import Policy as Policy
 from hasteward.ports.request import RepositoryRequest as RepositoryRequest
 from hasteward.domain.snapshots.listing import SnapshotFilter as SnapshotFilter
-from hasteward.domain.restore.kept_data import Unwanted as Unwanted
+from hasteward_kit.domain.kept_data import Unwanted as Unwanted

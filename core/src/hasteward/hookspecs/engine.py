@@ -14,11 +14,14 @@ if TYPE_CHECKING:
 
     from hasteward import (
         CompareOptions,
+        DrillOptions,
+        KeptData,
         LoggedChange,
         PlannedRecovery,
         RecoveryOptions,
         RecoveryWindow,
         RowComparison,
+        ScratchServer,
     )
     from hasteward.domain.backups.contents import Contents
     from hasteward.domain.capability import DumpLayout, EngineInfo
@@ -30,7 +33,6 @@ if TYPE_CHECKING:
     from hasteward.domain.recovery.survival import LiveData
     from hasteward.domain.repair import RepairPlan, Target
     from hasteward.domain.report import TriageReport
-    from hasteward.domain.restore.kept_data import KeptData
     from hasteward.domain.snapshots.identity import Identity
     from hasteward.domain.snapshots.manifest import Manifest
     from hasteward.domain.snapshots.selection import Selection
@@ -49,7 +51,6 @@ if TYPE_CHECKING:
         RestoreSource,
     )
     from hasteward.ports.discovery import FoundCluster, LocalCluster
-    from hasteward.ports.drill import DrillOptions, ScratchServer
     from hasteward.ports.logs import LogSource, SavedChain
 
 

@@ -9,6 +9,7 @@ from hasteward.hookspecs.markers import hookspec
 if TYPE_CHECKING:
     from hasteward.domain.errors import InvalidInput
     from hasteward.domain.run import RunPart
+    from hasteward.ports.context import Shells
     from hasteward.ports.storage import Storage
 
 
@@ -20,6 +21,11 @@ class InternalHooks:
     @hookspec
     def storage(self) -> Storage:
         """Return the program that keeps repositories."""
+        raise NotImplementedError
+
+    @hookspec
+    def shells(self) -> Shells:
+        """Return the resident shells for one run. Without them, each command starts a process of its own."""
         raise NotImplementedError
 
     # The command line

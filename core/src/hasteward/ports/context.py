@@ -25,7 +25,7 @@ from hasteward.ports.host import Host, HostRef, NoHost, Place
 from hasteward.ports.kubernetes import Kubernetes
 
 if TYPE_CHECKING:
-    from hasteward.streams.resident import ShellReply, ShortCommand
+    from hasteward.ports.shells import ShellReply, ShortCommand
 
 
 class Clock(Protocol):

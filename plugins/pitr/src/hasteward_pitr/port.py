@@ -11,8 +11,8 @@ from typing import Protocol
 from hasteward.domain.plan import Plan
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, RestoreOptions, RestoreSource
-from hasteward.ports.drill import DrillOptions
 from hasteward.ports.logs import SavedChain
+from hasteward_kit.scratch.port import DrillOptions
 
 
 @dataclass(frozen=True, slots=True)

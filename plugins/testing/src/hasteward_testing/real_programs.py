@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from hasteward.ports.kubernetes import PodRef
-from hasteward.streams.wrapper import STREAM_MARK
+from hasteward.streams.marks import STREAM_MARK
 from hasteward_testing.streams import Program, Result
 
 #: the mount point of the pod's volume

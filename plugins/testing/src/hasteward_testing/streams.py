@@ -12,8 +12,9 @@ from enum import StrEnum
 from functools import partial
 
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output, PodRef, StreamBroken, StreamStalled
+from hasteward.streams.marks import READ_MARK, STREAM_MARK
 from hasteward.streams.proof import Algorithm, new_digest
-from hasteward.streams.wrapper import FED, NO_DIGEST, READ_MARK, STREAM_MARK
+from hasteward_kit.streams.wrapper import FED, NO_DIGEST
 
 _FRAME_BYTES = 1000
 #: positions in a wrapped command: sh -c SCRIPT MARK:RUN:NONCE ALGORITHM LIMIT COMMAND...

@@ -26,12 +26,12 @@ from hasteward.pipelines.snapshots.catalog import list_backups
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth, DumpProof, DumpSink, EngineContext, RestoreOptions, Run
-from hasteward.ports.drill import DrillOptions
 from hasteward.ports.host import NoHost
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PODS, Json
 from hasteward_commands.undo.pipeline import undo
 from hasteward_commands.verify.pipeline.run import VerifyParameters, verify
 from hasteward_commands.verify.pipeline.verdict import VerifyResult
+from hasteward_kit.scratch.port import DrillOptions
 from hasteward_testing.clock import VirtualClock
 from hasteward_testing.faults import no_fault
 from hasteward_testing.host import FakeHost

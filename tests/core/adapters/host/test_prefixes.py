@@ -16,11 +16,11 @@ from ssh_server import LOGIN_SHELLS, Logins, logins, needs_login_shells, needs_s
 
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import InvalidInput, RunFailed
-from hasteward.kit.processes.questions import capture
-from hasteward.kit.processes.streaming import upload
 from hasteward.ports.context import EngineContext, Tuning
 from hasteward.ports.host import HostRef
 from hasteward.streams.proof import Algorithm
+from hasteward_kit.processes.questions import capture
+from hasteward_kit.processes.streaming import upload
 from hasteward_testing.toy.world import ToyWorld
 
 pytestmark = [pytest.mark.full_setup, needs_ssh, needs_login_shells]

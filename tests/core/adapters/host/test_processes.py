@@ -20,14 +20,14 @@ import pytest
 
 from hasteward.adapters.host.processes import HostProcesses, child_environment, command_line
 from hasteward.domain.errors import DependencyError, InvalidInput, Refused, RunFailed, Unproven
-from hasteward.kit.processes.orphans import end_orphans
-from hasteward.kit.processes.questions import capture
-from hasteward.kit.processes.streaming import download, stream_mark, upload
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import Channel, Output, StreamStalled
+from hasteward.streams.marks import STREAM_MARK
 from hasteward.streams.proof import Algorithm
-from hasteward.streams.wrapper import STREAM_MARK
+from hasteward_kit.processes.orphans import end_orphans
+from hasteward_kit.processes.questions import capture
+from hasteward_kit.processes.streaming import download, stream_mark, upload
 from hasteward_testing.clock import VirtualClock
 from hasteward_testing.reporter import RecordingReporter
 
@@ -347,7 +347,7 @@ from functools import partial
 from pathlib import Path
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.ports.host import HostRef
-from hasteward.streams.wrapper import download_argv, local_argv
+from hasteward_kit.streams.wrapper import download_argv, local_argv
 host = HostProcesses(os.environ, Path({str(tmp_path)!r}))
 argv = {wrap}(["sh", "-c", "echo up; sleep 60; : {mark}"], run="r", nonce="0" * 32)
 with host.run(HostRef(), argv, stall_seconds=30) as stream:

@@ -14,11 +14,11 @@ import pytest
 from exec_server import Kubelet
 
 from hasteward.domain.errors import RunFailed, Unproven
-from hasteward.kit.processes.questions import capture
-from hasteward.kit.processes.streaming import download, upload
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.proof import Algorithm
+from hasteward_kit.processes.questions import capture
+from hasteward_kit.processes.streaming import download, upload
 
 Connect = Callable[..., Any]
 POD = PodRef("db", "pg-1", "postgres")

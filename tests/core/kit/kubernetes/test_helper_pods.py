@@ -25,11 +25,12 @@ from hasteward.kit.kubernetes.helper_pods import (
     manifest,
     start_helper,
 )
-from hasteward.kit.processes.streaming import stream_mark
 from hasteward.pipelines.common.helper_failures import helper_failure
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import PODS, ApiForbidden, Json, PodRef, Resource
-from hasteward.streams.wrapper import READ_MARK, download_argv
+from hasteward.streams.marks import READ_MARK
+from hasteward_kit.processes.streaming import stream_mark
+from hasteward_kit.streams.wrapper import download_argv
 from hasteward_testing.clock import VirtualClock
 from hasteward_testing.kubernetes import FakeKubernetes, Result
 from hasteward_testing.reporter import Approval, RecordingReporter

@@ -14,11 +14,11 @@ import pytest
 from fault_sweep import points as table
 from fault_sweep import toy
 
-from hasteward.kit.processes.streaming import download
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output, PodRef
 from hasteward.streams.proof import TRAILER_LENGTH, Algorithm, new_digest, parse_trailer
-from hasteward.streams.wrapper import download_argv
+from hasteward_kit.processes.streaming import download
+from hasteward_kit.streams.wrapper import download_argv
 
 
 @pytest.fixture

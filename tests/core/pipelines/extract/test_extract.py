@@ -13,7 +13,6 @@ from hasteward import Identity, Known, Plan, Unread, hookimpl
 from hasteward.domain.capability import Capability, DumpLayout, EngineInfo
 from hasteward.domain.errors import InvalidInput, Refused, Unproven
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, SnapshotType
-from hasteward.kit.processes.sections import SectionWriter
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.pipelines.extract.run import extract
@@ -34,6 +33,7 @@ from hasteward.ports.kubernetes import PODS
 from hasteward.streams.proof import Algorithm
 from hasteward.testing import ToyEngine, ToyWorld, load_engine
 from hasteward_commands.export.pipeline import export
+from hasteward_kit.processes.sections import SectionWriter
 from hasteward_pitr.lineage import StoredLineage
 from hasteward_testing.conformance.base import Attempt, everything
 from hasteward_testing.faults import Killed

@@ -12,10 +12,10 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import HOLD, Act, RepairPlan, RepairRequest, Target
 from hasteward.domain.report import TriageReport
-from hasteward.kit.repair.steps import walk
 from hasteward.pipelines.repair.run import RepairResult, repair
 from hasteward.ports.context import EngineContext, HealRequest
 from hasteward.testing import Killed, ToyEngine, ToyWorld
+from hasteward_kit.repair.steps import walk
 from hasteward_testing.toy.heal import Fence, handlers
 
 

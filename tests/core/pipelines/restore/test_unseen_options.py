@@ -11,7 +11,7 @@ from hasteward.domain.snapshots.tags import SnapshotType
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.testing import World, load_engine
 
-from tests.core.simple.notebook import SAVED, Notebook, notebook_world
+from tests.plugins.kit.simple.notebook import SAVED, Notebook, notebook_world
 
 
 class Blind(Notebook):

@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from hasteward.kit.scratch.capture_pod import UNPACK
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import FakeRepository, Program, Result, World
@@ -17,6 +16,7 @@ from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.extract import POSITION_SQL, START
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import DATA_DIRECTORY
+from hasteward_kit.scratch.capture_pod import UNPACK
 from hasteward_sql.postgresql.collect import catalog
 from hasteward_testing.conformance import ExtractConformance
 

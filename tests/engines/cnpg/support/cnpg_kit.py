@@ -27,7 +27,6 @@ from hasteward.adapters.system import SystemClock
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Unproven
 from hasteward.domain.snapshots.manifest import Manifest, Section, covers
-from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.context import (
     DumpProof,
     EngineContext,
@@ -48,6 +47,7 @@ from hasteward.ports.kubernetes import (
     StreamStalled,
 )
 from hasteward.streams.proof import Algorithm, new_digest
+from hasteward_kit.processes.streaming import stream_mark
 from hasteward_lab.programs import postgres_bin
 from hasteward_testing.reporter import Approval, RecordingReporter
 

@@ -6,7 +6,6 @@ from datetime import UTC, datetime
 
 import pytest
 
-from hasteward.kit.processes.answers import Answer
 from hasteward_galera.evidence import Grastate, Position, View
 from hasteward_galera.facts.galera import (
     began_before,
@@ -18,6 +17,7 @@ from hasteward_galera.facts.galera import (
     parse_volume,
     position,
 )
+from hasteward_kit.processes.answers import Answer
 
 from tests.engines.galera.support.galera_kit import ZERO, U, grastate, gvwstate, node
 

@@ -19,7 +19,6 @@ import sweeps
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import Refused, Unproven
 from hasteward.domain.snapshots.listing import SnapshotFilter
-from hasteward.kit.processes.answers import split_answers
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.pipelines.snapshots.catalog import list_backups
@@ -32,6 +31,7 @@ from hasteward_galera.evidence import Position
 from hasteward_galera.facts.galera import parse_files, parse_recovered
 from hasteward_galera.facts.shell import files_argv, recover_argv
 from hasteward_galera.plugin import plugin
+from hasteward_kit.processes.answers import split_answers
 from hasteward_sql import mysql
 from hasteward_sql.mysql.restore.swap.schemas import finish_interrupted
 from hasteward_testing.faults import Killed, KillNth

@@ -15,8 +15,9 @@ from urllib.parse import urlencode
 import pytest
 
 from hasteward import HostRef, Refused, RunFailed
-from hasteward.streams.wrapper import READ_MARK, download_argv
+from hasteward.streams.marks import READ_MARK
 from hasteward_galera.facts import shell
+from hasteward_kit.streams.wrapper import download_argv
 from hasteward_sql.mysql.collect.client import FIND_PROGRAMS
 from hasteward_sql.mysql.facts.login_options import LOGIN_OPTIONS, LoginOptions
 

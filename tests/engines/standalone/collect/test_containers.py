@@ -19,8 +19,8 @@ from typing import Any
 import pytest
 
 from hasteward.domain.hosts.container import LABEL_PREFIX
-from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.host import HostRef
+from hasteward_kit.processes.streaming import stream_mark
 from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_testing.faults import Killed
 

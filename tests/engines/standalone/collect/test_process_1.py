@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.kit.processes import orphans
+from hasteward_kit.processes import orphans
 from hasteward_sql import parallel
 from hasteward_sql.postgresql.collect import programs
 from hasteward_sql.postgresql.dump import dump_program

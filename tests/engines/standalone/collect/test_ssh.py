@@ -17,8 +17,8 @@ from local_servers import free_port
 from ssh_server import needs_ssh, sshd
 
 from hasteward.domain.errors import HastewardError, RunFailed
-from hasteward.kit.processes.streaming import stream_mark
 from hasteward.ports.host import HostRef
+from hasteward_kit.processes.streaming import stream_mark
 
 from tests.engines.standalone.support import standalone_kit
 

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from hasteward import ClusterRef, EngineContext, InvalidInput, Refused
-from hasteward.kit import machine
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.ports.context import RestoreOptions, TakeoverOptions
 from hasteward_hosts.first_config.hosts import hosts_in, named_host
+from hasteward_kit import machine
 
 from tests.engines.standalone.support.standalone_kit import Steward, engine, of_directory
 

@@ -35,9 +35,9 @@ from hasteward import (
     RunFailed,
     Unproven,
 )
-from hasteward.domain.backups.inventory import differences
-from hasteward.domain.restore.kept_data import Unwanted
 from hasteward_commands.kept.pipeline import discard, list_kept
+from hasteward_kit.domain.inventory import differences
+from hasteward_kit.domain.kept_data import Unwanted
 from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_standalone.checks import checks
 from hasteward_standalone.mongo.collect.archive import ArchiveReader, ArchiveWriter

@@ -20,7 +20,6 @@ from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.option import Value
-from hasteward.domain.restore.kept_data import Unwanted
 from hasteward.domain.restore.server_share import ServerShare
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.domain.snapshots.selection import Selection
@@ -29,13 +28,14 @@ from hasteward.pipelines.repair.rollback import UndoResult
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, TakeoverOptions, Tuning
-from hasteward.ports.drill import DrillOptions
 from hasteward.ports.host import Host, HostRef
 from hasteward.testing import load_engine
 from hasteward_commands.kept.pipeline import DiscardResult, discard, list_kept
 from hasteward_commands.undo.pipeline import undo
 from hasteward_commands.verify.pipeline.run import VerifyParameters, verify
 from hasteward_commands.verify.pipeline.verdict import VerifyResult
+from hasteward_kit.domain.kept_data import Unwanted
+from hasteward_kit.scratch.port import DrillOptions
 from hasteward_standalone import plugin
 from hasteward_testing.clock import VirtualClock
 from hasteward_testing.reporter import Approval, RecordingReporter

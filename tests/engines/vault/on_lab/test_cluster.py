@@ -14,9 +14,9 @@ from hasteward import split_answers
 from hasteward.domain.check import CheckStatus
 from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.report import Authority, Health, TriageReport
-from hasteward.domain.restore.kept_data import Unwanted
 from hasteward.testing import load_engine
 from hasteward_commands.kept.pipeline import discard
+from hasteward_kit.domain.kept_data import Unwanted
 from hasteward_lab import rights
 from hasteward_testing.repository import FakeRepository
 from hasteward_vault.collect.scripts import script

@@ -23,7 +23,7 @@ from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.ports.kubernetes import ApiUnavailable
 from hasteward.testing import ToyEngine
 
-from tests.core.simple.notebook import Notebook
+from tests.plugins.kit.simple.notebook import Notebook
 
 BOX = FoundCluster(ClusterRef("toy", "db", "box"))
 ALWAYS = {"system", "python", "restic", "repository", "kubernetes", "rights", "engines"}

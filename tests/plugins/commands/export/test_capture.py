@@ -10,10 +10,10 @@ import pytest
 
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.snapshots.listing import PROOF, SnapshotTags
-from hasteward.kit.processes.sections import SectionWriter
 from hasteward.pipelines.backup.run import save_proven
 from hasteward.ports.context import DumpProof, DumpSink, EngineContext, Run
 from hasteward.streams.proof import Algorithm
+from hasteward_kit.processes.sections import SectionWriter
 from hasteward_testing.clock import VirtualClock
 from hasteward_testing.reporter import Approval, RecordingReporter
 

@@ -14,11 +14,11 @@ from toy_cli import CLUSTER, STORE, Cli, Done
 
 from hasteward import MAY_SKIP, RecoveryWindow, Refused, Restores, RunFailed, hookimpl
 from hasteward.domain.backups.retention_policy import Policy
-from hasteward.domain.restore.kept_data import KeptData, KeptKind, Unwanted
 from hasteward.domain.snapshots.listing import SnapshotFilter, entries
 from hasteward.testing import VirtualClock
 from hasteward_commands.copy.rules import missing_backups
 from hasteward_commands.prune.rules import decide
+from hasteward_kit.domain.kept_data import KeptData, KeptKind, Unwanted
 from hasteward_testing.toy.servers import END
 
 JSON = ("--output", "json")

@@ -29,7 +29,7 @@ from hasteward.pipelines.common.helper_failures import recent_failures
 from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PODS, ApiNotFound, Json, PodRef
-from hasteward.streams.wrapper import READ_MARK, STREAM_MARK
+from hasteward.streams.marks import READ_MARK, STREAM_MARK
 
 #: tell the service meshes Istio and Linkerd to leave a pod alone
 NO_SIDECAR_LABELS = {"sidecar.istio.io/inject": "false"}

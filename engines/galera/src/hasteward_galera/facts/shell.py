@@ -1,6 +1,6 @@
 """Scripts for a member's container or a helper pod. POSIX sh, for dash and busybox.
 
-Each prints its answer in parts (`hasteward.kit.processes.answers`). None writes files outside the scratch
+Each prints its answer in parts (`hasteward_kit.processes.answers`). None writes files outside the scratch
 volume of a helper pod.
 """
 

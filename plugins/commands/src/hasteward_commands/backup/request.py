@@ -23,7 +23,6 @@ from hasteward.domain.snapshots.lost_data import NAMED_LOSSES, describe_losses, 
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import some_of
-from hasteward.kit.scratch.cleanup import remove_abandoned_folders
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands import permissions
@@ -40,6 +39,7 @@ from hasteward_commands.gap_output import (
     losses_data,
     moved_tables_data,
 )
+from hasteward_kit.scratch.cleanup import remove_abandoned_folders
 from hasteward_restic.space_check import after_writing
 
 if TYPE_CHECKING:

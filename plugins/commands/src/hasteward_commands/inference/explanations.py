@@ -13,10 +13,10 @@ from hasteward.config.tables import tables
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.suggestion import Flags, Hint, Placeholder, Suggestion
 from hasteward.domain.units import some_of
-from hasteward.kit.scratch.pod import NO_NAMESPACE, USUAL_NAMESPACE
 from hasteward_commands.inference.discovery import namespaces_of
 from hasteward_commands.inference.repositories import declared_repositories
 from hasteward_commands.inference.similar_backups import describe_similar_backups, suggest_via
+from hasteward_kit.scratch.pod import NO_NAMESPACE, USUAL_NAMESPACE
 
 _NO_BACKUP = {"snapshot.none", "snapshot.other", "snapshot.unknown", "snapshot.invalid"}
 _NOT_SET = {"setting.missing", "kubeconfig.missing", "config.no_jobs", "repository.no_password"}

@@ -52,9 +52,9 @@ def _get_kept_work(inputs: Inputs) -> Work:
 
 def _discard_work(inputs: Inputs) -> Work:
     """Build the work of ``discard``, which removes data that restores have set aside."""
-    from hasteward.domain.restore.kept_data import Unwanted
     from hasteward_commands.kept.request import DiscardRequest
     from hasteward_commands.kept.text import discarded
+    from hasteward_kit.domain.kept_data import Unwanted
 
     settings = inputs.settings
     # ``--mark ""``, as from an unset variable, must not count as no --mark, which would discard everything

@@ -8,10 +8,10 @@ from typing import Literal
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.restore.kept_data import KeptData, KeptKind, Unwanted, discard_plan, still_in_use
 from hasteward.pipelines.common.approval import guarded, with_shared_host
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
+from hasteward_kit.domain.kept_data import KeptData, KeptKind, Unwanted, discard_plan, still_in_use
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,10 +12,10 @@ from hasteward.app.output.report import error_data
 from hasteward.app.output.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode
-from hasteward.domain.restore.kept_data import KeptData, KeptKind, Unwanted, still_in_use
 from hasteward.ports.request import ClusterRequest
 from hasteward_commands import permissions
 from hasteward_commands.kept.pipeline import discard, list_kept
+from hasteward_kit.domain.kept_data import KeptData, KeptKind, Unwanted, still_in_use
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

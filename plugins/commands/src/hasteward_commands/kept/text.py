@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 from hasteward.cli.common_text import dry_run
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.units import table
-from hasteward.domain.restore.kept_data import KeptKind
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import short_age, size
+from hasteward_kit.domain.kept_data import KeptKind
 
 if TYPE_CHECKING:
     from hasteward.ports.request import ClusterRequest

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.recovery.request import LATEST
-from hasteward.ports.drill import DrillOptions
 from hasteward_commands import permissions
 from hasteward_commands.restore.guards import guarded_context
 from hasteward_commands.restore.request import PointInTimeData, RestoreData, RestoreRequest
 from hasteward_commands.restore.temporary_repository import temporary_repository
+from hasteward_kit.scratch.port import DrillOptions
 from hasteward_pitr.port import RecoveryOptions, RecoveryTarget
 from hasteward_pitr.recover.history import ClusterHistory
 from hasteward_pitr.recover.run import recover

@@ -11,7 +11,7 @@ from hasteward.domain.option import LARGEST_INT32
 
 if TYPE_CHECKING:
     from hasteward.config.resolve import Settings
-    from hasteward.ports.drill import DrillOptions
+    from hasteward_kit.scratch.port import DrillOptions
 
 SCRATCH_NAMESPACE = lasting(
     "scratch_namespace", Kind.TEXT, "Namespace for the pod of the scratch server.", metavar="NAME"
@@ -65,7 +65,7 @@ SCRATCH = (
 
 def scratch_options(settings: Settings) -> DrillOptions:
     """Return the options of the scratch server, from this module's settings and ``--as-superuser``."""
-    from hasteward.ports.drill import DrillOptions
+    from hasteward_kit.scratch.port import DrillOptions
 
     return DrillOptions(
         namespace=settings.text(SCRATCH_NAMESPACE.name),

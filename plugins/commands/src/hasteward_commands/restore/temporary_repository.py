@@ -8,8 +8,8 @@ from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING
 
 from hasteward.app.world import forget
-from hasteward.kit.scratch.folder import scratch_folder
 from hasteward.ports.request import PasswordText, RepositoryRequest
+from hasteward_kit.scratch.folder import scratch_folder
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

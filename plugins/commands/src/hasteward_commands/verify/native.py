@@ -16,12 +16,12 @@ from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.verdict import LOGS_REPLAYED, VerdictResult
 from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.ports.context import DumpOptions
-from hasteward.ports.drill import DrillOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands import permissions
 from hasteward_commands.verify.archive_failures import store_verdict
 from hasteward_commands.verify.pipeline.verdict import VerdictWriter, VerifyResult
 from hasteward_commands.verify.request import VerifyData
+from hasteward_kit.scratch.port import DrillOptions
 from hasteward_monitoring.scheduling.replay_tests import REPLAY_FAILED, TEST_AFTER_BACKUP, what_is_at_stake
 from hasteward_pitr.queries import untargeted_options
 

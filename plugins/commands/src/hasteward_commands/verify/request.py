@@ -15,10 +15,10 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, Unproven
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.verdict import VerdictResult
-from hasteward.ports.drill import DrillOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands import permissions
 from hasteward_commands.verify.pipeline.run import VerifyParameters, verify
+from hasteward_kit.scratch.port import DrillOptions
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -15,12 +15,12 @@ from hasteward.domain.errors import ExitCode, HastewardError, Unproven, Untried
 from hasteward.domain.snapshots.listing import entries
 from hasteward.domain.snapshots.log_chains import log_chains
 from hasteward.domain.suggestion import Hint
-from hasteward.ports.drill import DrillOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands.fleet.saved_logs import assess_logs
 from hasteward_commands.verify.archive_failures import cause_of, store_verdict, verdict_on_machine
 from hasteward_commands.verify.native import NativeVerifyRequest, is_superseded
 from hasteward_commands.verify.request import LogReplayData, ReplayVerdict, VerifyData, VerifyRequest
+from hasteward_kit.scratch.port import DrillOptions
 from hasteward_monitoring.listings import by_cluster
 from hasteward_monitoring.scheduling.replay_tests import REPLAY_FAILED, failed_replay
 from hasteward_pitr.queries import untargeted_options

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from hasteward.kit.scratch.cleanup import TEMPLATE
+from hasteward_kit.scratch.cleanup import TEMPLATE
 
 if TYPE_CHECKING:
     from hasteward.plugins import Plugins

@@ -6,14 +6,14 @@ from collections.abc import Mapping, Sequence
 
 import pytest
 
-from hasteward.domain.backups.inventory import DumpObject, differences
 from hasteward.domain.capability import Capability
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.plugins import Engine
-from hasteward.ports.drill import Inventory
 from hasteward.ports.kubernetes import PODS, PodRef
+from hasteward_kit.domain.inventory import DumpObject, differences
+from hasteward_kit.scratch.port import Inventory
 from hasteward_testing.conformance.base import Conformance, everything, real_plans
 from hasteward_testing.conformance.scratch import changes, created, state_of
 from hasteward_testing.faults import Killed

@@ -11,12 +11,12 @@ import pytest
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Plan
-from hasteward.domain.restore.kept_data import KeptData, Unwanted
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.plugins import Engine, OptionalHook
 from hasteward.ports.context import EngineContext, RestoreOptions
 from hasteward_commands.kept.pipeline import discard, list_kept
 from hasteward_commands.undo.pipeline import undo
+from hasteward_kit.domain.kept_data import KeptData, Unwanted
 from hasteward_testing.conformance.base import Conformance, kills
 from hasteward_testing.reporter import Approval
 from hasteward_testing.world import World

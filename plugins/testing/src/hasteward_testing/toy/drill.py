@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from hasteward.domain.backups.inventory import DumpObject
-from hasteward.kit.processes.streaming import upload
 from hasteward.ports.context import DumpProof, DumpSink, EngineContext, RestoreOutcome, RestoreSource
-from hasteward.ports.drill import Inventory
 from hasteward.ports.host import Place
 from hasteward.streams.proof import Algorithm
+from hasteward_kit.domain.inventory import DumpObject
+from hasteward_kit.processes.streaming import upload
+from hasteward_kit.scratch.port import Inventory
 
 
 class ToyInventory:

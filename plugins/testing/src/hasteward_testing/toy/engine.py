@@ -19,18 +19,12 @@ from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.reading import Known, Reading
 from hasteward.domain.repair import RepairPlan, Target, Treatment
 from hasteward.domain.report import Diagnosis, Health, Remediation, TriageReport
-from hasteward.domain.restore.kept_data import KeptData, require_listed
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.hookspecs import EngineSpec, hookimpl
 from hasteward.kit.kubernetes.discovery import list_clusters
 from hasteward.kit.kubernetes.helper_pods import Helper, helper_pod
-from hasteward.kit.processes.sections import SectionWriter
-from hasteward.kit.processes.streaming import upload
-from hasteward.kit.repair.steps import walk
-from hasteward.kit.scratch.drill import ServerKind, in_a_pod
-from hasteward.kit.scratch.folder import ScratchLocation
 from hasteward.ports.context import (
     DumpOptions,
     DumpProof,
@@ -45,11 +39,17 @@ from hasteward.ports.context import (
     RestoreSource,
 )
 from hasteward.ports.discovery import FoundCluster
-from hasteward.ports.drill import DrillOptions, ScratchServer
 from hasteward.ports.host import Place
 from hasteward.ports.kubernetes import PODS, Resource
 from hasteward.streams.proof import Algorithm
 from hasteward_commands.diff.port import CompareOptions, RowComparison
+from hasteward_kit.domain.kept_data import KeptData, require_listed
+from hasteward_kit.processes.sections import SectionWriter
+from hasteward_kit.processes.streaming import upload
+from hasteward_kit.repair.steps import walk
+from hasteward_kit.scratch.drill import ServerKind, in_a_pod
+from hasteward_kit.scratch.folder import ScratchLocation
+from hasteward_kit.scratch.port import DrillOptions, ScratchServer
 from hasteward_pitr.port import LoggedChange, PlannedRecovery, RecoveryOptions
 from hasteward_testing.toy.compare import MemorySink, compare_dumps
 from hasteward_testing.toy.drill import ToyScratch

@@ -9,13 +9,13 @@ from hasteward.domain.errors import RunFailed
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import CAPTURE, RELEASE, Act, Record, Target
 from hasteward.domain.report import Health, Remediation
-from hasteward.kit.processes.questions import capture
-from hasteward.kit.processes.sections import SectionWriter
-from hasteward.kit.repair.steps import Memo, StepHandler, StepHandlers
 from hasteward.ports.context import DumpProof, DumpSink, EngineContext, HealRequest
 from hasteward.ports.host import Place
 from hasteward.ports.kubernetes import CONFIG_MAPS, Json
 from hasteward.streams.proof import Algorithm
+from hasteward_kit.processes.questions import capture
+from hasteward_kit.processes.sections import SectionWriter
+from hasteward_kit.repair.steps import Memo, StepHandler, StepHandlers
 from hasteward_testing.toy.servers import END
 from hasteward_testing.toy.triage import FENCES, GARBLED_REASON, collect, fences, judge, pod
 

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 from hasteward.domain.plan import Plan
 from hasteward.domain.restore.history import KeptBy, Restores
-from hasteward.domain.restore.kept_data import KeptData, KeptKind
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import Place
+from hasteward_kit.domain.kept_data import KeptData, KeptKind
 from hasteward_testing.toy.heal import tell
 from hasteward_testing.toy.tables import COPY
 

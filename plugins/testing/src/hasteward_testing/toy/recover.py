@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from hasteward.domain.errors import Refused
-from hasteward.kit.processes.sections import SectionWriter
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, EngineContext
 from hasteward.streams.proof import Algorithm
+from hasteward_kit.processes.sections import SectionWriter
 from hasteward_pitr.port import KeptServer, LastCommit, RecoveryTarget
 from hasteward_testing.toy.tables import DATABASE, require_known
 

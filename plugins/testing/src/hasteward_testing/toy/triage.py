@@ -19,9 +19,9 @@ from hasteward.domain.report import (
     Severity,
     TriageReport,
 )
-from hasteward.kit.processes.questions import Captured, Question, capture_each
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, Json, PodRef
+from hasteward_kit.processes.questions import Captured, Question, capture_each
 
 #: the ConfigMap whose ``names`` are the fenced members
 FENCES = "fences"

@@ -8,11 +8,11 @@ from typing import Any, Self
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.hookspecs import EngineSpec
-from hasteward.kit.processes.sections import SectionWriter
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.ports.context import DumpProof, DumpSink
 from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, Json, PodRef, Resource
 from hasteward.streams.proof import Algorithm
+from hasteward_kit.processes.sections import SectionWriter
 from hasteward_testing.entry import load_engine
 from hasteward_testing.host import FakeHost
 from hasteward_testing.kubernetes import FakeKubernetes

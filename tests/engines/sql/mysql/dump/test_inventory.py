@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 import pytest
 
 from hasteward import DumpObject, InvalidInput
-from hasteward.domain.backups.inventory import differences
+from hasteward_kit.domain.inventory import differences
 from hasteward_sql.mysql.collect.server_setup import server_options
 from hasteward_sql.mysql.dump.definition_equivalence import is_same_definition
 from hasteward_sql.mysql.dump.inventory import DumpInventory

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hasteward import DumpObject
-from hasteward.domain.backups.inventory import differences
+from hasteward_kit.domain.inventory import differences
 from hasteward_sql.postgresql.facts import inventory
 from hasteward_sql.postgresql.facts.inventory import Blocks, Columns, DumpInventory
 

@@ -12,12 +12,12 @@ from typing import Any
 import pytest
 
 from hasteward import KeptKind, Plan, Refused, RestoreOptions, RunFailed
-from hasteward.domain.restore.kept_data import Unwanted
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.pipelines.restore.run import RestoreParameters, restore
-from hasteward.ports.drill import DrillOptions
 from hasteward_commands.kept.pipeline import discard, list_kept
 from hasteward_commands.verify.pipeline.run import VerifyParameters, verify
+from hasteward_kit.domain.kept_data import Unwanted
+from hasteward_kit.scratch.port import DrillOptions
 from hasteward_sql.postgresql.facts.quoting import literal
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, restore_from

@@ -24,10 +24,10 @@ from local_servers import free_port
 from hasteward import ExportOptions, RestoreOptions
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
-from hasteward.ports.drill import DrillOptions
 from hasteward_commands.export.pipeline import export
 from hasteward_commands.verify.pipeline.run import VerifyParameters, verify
 from hasteward_commands.verify.pipeline.verdict import VerifyResult
+from hasteward_kit.scratch.port import DrillOptions
 from hasteward_lab.programs import MissingError, postgres_bin
 from hasteward_sql.postgresql.facts import spans
 

@@ -14,10 +14,10 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.backups.inventory import differences
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward_commands.verify.pipeline.run import VerifyParameters, verify
 from hasteward_commands.verify.pipeline.verdict import VerifyResult
+from hasteward_kit.domain.inventory import differences
 from hasteward_standalone.files.inventory import TarInventory
 
 from tests.engines.standalone.support import standalone_kit

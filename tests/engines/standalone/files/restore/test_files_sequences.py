@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 
 from hasteward.domain.errors import Refused, RunFailed
-from hasteward.domain.restore.kept_data import Unwanted
 from hasteward_commands.kept import pipeline as kept
+from hasteward_kit.domain.kept_data import Unwanted
 
 from tests.engines.standalone.support import standalone_kit
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures

@@ -10,11 +10,11 @@ import pytest
 from hasteward import hookimpl
 from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.plan import EarlierRestores
-from hasteward.domain.restore.kept_data import Unwanted
-from hasteward.kit.processes.shells import ResidentShells
 from hasteward.testing import ToyEngine, ToyWorld, load_engine
 from hasteward_commands.kept.pipeline import discard
 from hasteward_commands.undo.pipeline import undo
+from hasteward_kit.domain.kept_data import Unwanted
+from hasteward_kit.processes.shells import ResidentShells
 from hasteward_testing.reporter import Approval
 from hasteward_testing.toy.heal import tell
 from hasteward_testing.toy.kept_data import read_restores

@@ -38,7 +38,7 @@ CHANGED: Final = "rewritten, renamed or dropped meanwhile:"
 _WITHOUT_ROWS = 'while IFS= read -r t && [ -n "$t" ]; do set -- "$@" "--exclude-table-data=$t"; done\n'
 #: Arguments: the psql command, the end of its script, the pg_dump command. Input: the password, then psql's.
 #: Descriptor 5 takes the snapshot's name back to pg_dump, or an empty line if psql has failed; 6 takes
-#: pg_dump's exit status. Every subshell has a trap, as `hasteward.streams.wrapper` demands.
+#: pg_dump's exit status. Every subshell has a trap, as `hasteward_kit.streams.wrapper` demands.
 #: The empty line is also sent after a TERM: its reader may have missed the signal, and sees no end of file.
 _IN_SNAPSHOT = r"""T() { trap 'exit 143' TERM PIPE; }; T
 q=$1 e=$2; shift 2

@@ -1,4 +1,4 @@
-"""Start scripts so that an interruption leaves process 1 no orphan; see `hasteward.streams.wrapper`."""
+"""Start scripts so that an interruption leaves process 1 no orphan; see `hasteward_kit.streams.wrapper`."""
 
 from __future__ import annotations
 

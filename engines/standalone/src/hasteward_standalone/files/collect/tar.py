@@ -50,7 +50,7 @@ fi
 #: A file that is removed during the backup is ignored, as is a directory whose entries change. A file that
 #: changes while it is read is named on a line ``changed: NAME``; other implementations than GNU tar do not
 #: notice, so there it is every file that was written since tar began. The locale's character set is kept, for
-#: file names. With the trap, a terminated shell reaps tar, as `hasteward.streams.wrapper` demands.
+#: file names. With the trap, a terminated shell reaps tar, as `hasteward_kit.streams.wrapper` demands.
 READ = r"""trap 'exit 143' TERM
 cd -- "$1" && shift || exit
 LC_CTYPE=${LC_ALL:-${LC_CTYPE:-${LANG:-}}} LC_COLLATE=C LC_MESSAGES=C

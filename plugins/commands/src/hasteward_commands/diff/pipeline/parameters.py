@@ -11,7 +11,7 @@ from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.suggestion import Flag, with_flags
 from hasteward.pipelines.restore.destination import require_one_database
 from hasteward.plugins import Engine
-from hasteward.ports.drill import DrillOptions
+from hasteward_kit.scratch.port import DrillOptions
 from hasteward_pitr.port import RecoveryTarget
 
 #: a comparison has a source, and the data that it is compared with

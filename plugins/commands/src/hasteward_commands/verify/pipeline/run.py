@@ -28,10 +28,10 @@ from hasteward.pipelines.snapshots.hold import snapshot_hold
 from hasteward.pipelines.snapshots.manifests import read_manifest, require_format
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
-from hasteward.ports.drill import DrillOptions
 from hasteward.ports.repository import LockPurpose, Repository
 from hasteward_commands.verify.pipeline.scratch_restore import RestoreTestRun
 from hasteward_commands.verify.pipeline.verdict import VerdictWriter, VerifyResult
+from hasteward_kit.scratch.port import DrillOptions
 
 
 @dataclass(frozen=True, slots=True)

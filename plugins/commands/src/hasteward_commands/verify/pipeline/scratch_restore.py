@@ -9,7 +9,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
-from hasteward.domain.backups.inventory import differences
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
@@ -31,10 +30,11 @@ from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, Reporter
-from hasteward.ports.drill import DrillOptions, Inventory, Rewording, ScratchServer
 from hasteward.ports.repository import Repository
 from hasteward_commands.verify.pipeline.damage import find_damage
 from hasteward_commands.verify.pipeline.verdict import VerdictWriter, VerifyResult
+from hasteward_kit.domain.inventory import differences
+from hasteward_kit.scratch.port import DrillOptions, Inventory, Rewording, ScratchServer
 
 #: codes of restore errors that are caused by the snapshot's content, not by the transfer
 _CONTENT_ERRORS = frozenset({"restore.counts", "verify.unloadable", "proof.tree"})

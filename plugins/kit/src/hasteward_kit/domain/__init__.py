@@ -1,0 +1,1 @@
+"""Rules that engines share, without I/O or a clock."""

@@ -1,0 +1,1 @@
+"""Carry out and undo the acts of a repair."""
