@@ -33,7 +33,7 @@ import uv_build
 CORE = Path(__file__).resolve().parent
 #: A source distribution has the plugins inside core.
 ROOT = CORE if (CORE / "PKG-INFO").exists() else CORE.parent
-ESSENTIAL_PLUGINS = ("commands", "kit", "monitoring", "pitr", "restic", "testing")
+ESSENTIAL_PLUGINS = ("commands", "kit", "kubernetes", "monitoring", "pitr", "restic", "testing", "via")
 OPTIONAL_PLUGINS = ("hosts", "notices", "operator", "s3")
 _CAN_BE_LEFT_OUT = sorted(("kubernetes", *OPTIONAL_PLUGINS))
 #: the lines of the metadata that ``without=kubernetes`` removes

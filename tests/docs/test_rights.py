@@ -10,12 +10,12 @@ import pytest
 import yaml
 
 from hasteward.domain.capability import Capability, Right
-from hasteward.kit.kubernetes.permissions import SCRATCH, missing_permissions
 from hasteward.ports.kubernetes import Resource
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS
 from hasteward_commands.permissions import required_permissions
 from hasteward_galera.plugin import plugin as galera
+from hasteward_kubernetes.permissions import SCRATCH, missing_permissions
 from hasteward_operator.policies.kinds import POLICIES, REPOSITORIES, RESTORES
 from hasteward_standalone.plugin import plugin as standalone
 from hasteward_testing.kubernetes import FakeKubernetes, Result

@@ -7,8 +7,6 @@ import sys
 from datetime import UTC, datetime
 from pathlib import Path
 
-from hasteward.adapters.kubernetes.configuration import load
-from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshots.listing import SnapshotType
@@ -16,6 +14,8 @@ from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.plugins import installed_entry_points
 from hasteward.plugins import load as load_plugins
 from hasteward.ports.context import EngineContext, Run
+from hasteward_kubernetes.api.configuration import load
+from hasteward_kubernetes.api.rest import KubernetesApi
 from hasteward_restic.password import Password
 from hasteward_restic.program import find_program
 from hasteward_restic.repository import ResticRepository

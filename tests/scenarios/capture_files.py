@@ -7,11 +7,8 @@ import sys
 from datetime import UTC, datetime
 from pathlib import Path
 
-from hasteward.adapters.kubernetes.configuration import load
-from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.cluster import ClusterRef
-from hasteward.kit.kubernetes.helper_pods import Helper, Mount, helper_pod
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.plugins import installed_entry_points
 from hasteward.plugins import load as load_plugins
@@ -22,6 +19,9 @@ from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.collect.triage import cluster_body
 from hasteward_cnpg.facts.objects import helper_facts
 from hasteward_cnpg.resources import DATA_DIRECTORY, MOUNT
+from hasteward_kubernetes.api.configuration import load
+from hasteward_kubernetes.api.rest import KubernetesApi
+from hasteward_kubernetes.helper_pods import Helper, Mount, helper_pod
 from hasteward_restic.password import Password
 from hasteward_restic.program import find_program
 from hasteward_restic.repository import ResticRepository

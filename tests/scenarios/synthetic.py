@@ -10,8 +10,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from hasteward import EngineSpec, hookimpl
-from hasteward.adapters.kubernetes.configuration import load
-from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.cluster import ClusterRef
@@ -21,6 +19,8 @@ from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, EngineCont
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.proof import Algorithm
 from hasteward_kit.processes.sections import SectionWriter
+from hasteward_kubernetes.api.configuration import load
+from hasteward_kubernetes.api.rest import KubernetesApi
 from hasteward_restic.password import Password
 from hasteward_restic.program import find_program
 from hasteward_restic.repository import ResticRepository

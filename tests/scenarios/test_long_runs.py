@@ -32,8 +32,8 @@ CREATE INDEX ON t (gated(n));
 #: the command line with a client that pings after a fifth of a second
 SCALED = """
 import sys
-from hasteward.adapters.kubernetes.configuration import load
-from hasteward.adapters.kubernetes.rest import KubernetesApi
+from hasteward_kubernetes.api.configuration import load
+from hasteward_kubernetes.api.rest import KubernetesApi
 from hasteward.app.world import World
 from hasteward.cli.main import main
 sys.exit(main(world=World(kubernetes=lambda _: KubernetesApi(load().configuration, silence_seconds=0.2))))

@@ -9,8 +9,6 @@ from typing import Any
 
 import pytest
 
-from hasteward.adapters.kubernetes.configuration import load
-from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import PodRef
@@ -18,6 +16,8 @@ from hasteward.streams.marks import READ_MARK
 from hasteward_kit.processes.orphans import end_orphans
 from hasteward_kit.processes.streaming import stream_mark
 from hasteward_kit.streams.wrapper import download_argv
+from hasteward_kubernetes.api.configuration import load
+from hasteward_kubernetes.api.rest import KubernetesApi
 from hasteward_testing.reporter import Approval, RecordingReporter
 
 pytestmark = pytest.mark.servers

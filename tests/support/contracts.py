@@ -52,6 +52,7 @@ CORE = files_of(*pure_modules(), "hasteward.streams", "hasteward_kit.streams")
 ENGINES = by_engine(files_of("*.analyse", "*.plan", "hasteward_standalone.files.plan"))
 PIPELINES = (
     "hasteward.pipelines",
+    "hasteward_kubernetes.plan_admission",
     "hasteward_pitr.logs",
     "hasteward_pitr.recover",
     "hasteward_commands.*.pipeline",

@@ -8,9 +8,9 @@ import pytest
 from fast_operator import FastOperator
 
 from hasteward import ClusterRef, EngineContext, FoundCluster, Known, Reading, RepairRequest, hookimpl
-from hasteward.kit.kubernetes.lease import lease_name
 from hasteward.ports.kubernetes import LEASES
 from hasteward.testing import ToyEngine, ToyWorld
+from hasteward_kubernetes.lease import lease_name
 from hasteward_testing.entry import FakeEntryPoint
 from hasteward_testing.faults import Killed
 from hasteward_testing.toy.engine import BOXES

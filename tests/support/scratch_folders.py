@@ -8,9 +8,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, cast
 
-from hasteward.adapters.host.processes import HostProcesses
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.testing import RecordingReporter, VirtualClock
+from hasteward_via.processes import HostProcesses
 
 #: A fake server that writes its PID file. In the background, it would ignore QUIT.
 SERVER = 'setsid /usr/bin/env --default-signal /usr/bin/tail -F "$1/log" >/dev/null 2>&1 & echo $! >"$1/pid"'

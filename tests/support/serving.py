@@ -20,8 +20,6 @@ from typing import Any, Self
 
 from local_servers import free_port
 
-from hasteward.adapters.kubernetes.configuration import load
-from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.app.execution import Execution, Finished
 from hasteward.app.run import Request, run
@@ -31,6 +29,8 @@ from hasteward.domain.snapshots.listing import Snapshot
 from hasteward.ports.kubernetes import CONFIG_MAPS, SECRETS, ApiConflict, Kubernetes, Resource
 from hasteward.ports.request import Access, Confirmation
 from hasteward_commands.init.request import InitRequest
+from hasteward_kubernetes.api.configuration import load
+from hasteward_kubernetes.api.rest import KubernetesApi
 from hasteward_lab.lab import Lab
 from hasteward_operator.policies.kinds import POLICIES, REPOSITORIES
 from hasteward_operator.policies.repository import repository_request

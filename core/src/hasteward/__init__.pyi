@@ -164,9 +164,9 @@ from .domain.plan import EarlierRestores as EarlierRestores
 from .domain.restore.history import last_restore as last_restore
 from .domain.restore.server_share import ServerShare as ServerShare
 from .domain.restore.server_share import RunSubject as RunSubject
-from .kit.kubernetes.lease import restores_on_lease as restores_on_lease
-from .kit.kubernetes.lease import record_on_lease as record_on_lease
-from .kit.kubernetes.lease import temporary_lease as temporary_lease
+from hasteward_kubernetes.lease import restores_on_lease as restores_on_lease
+from hasteward_kubernetes.lease import record_on_lease as record_on_lease
+from hasteward_kubernetes.lease import temporary_lease as temporary_lease
 from hasteward_kit.domain.kept_data import KeptData as KeptData
 from hasteward_kit.domain.kept_data import KeptKind as KeptKind
 from hasteward_kit.domain.kept_data import require_listed as require_listed
@@ -178,10 +178,10 @@ from .domain.repair import HOLD as HOLD
 from .domain.repair import RELEASE as RELEASE
 from .domain.repair import MANIFEST as MANIFEST
 from .domain.repair import RECREATED as RECREATED
-from .kit.kubernetes.recreation import delete_pod as delete_pod
-from .kit.kubernetes.recreation import require_recreation as require_recreation
-from .domain.recreation import why_not_recreated as why_not_recreated
-from .domain.recreation import NotRecreated as NotRecreated
+from hasteward_kubernetes.recreation import delete_pod as delete_pod
+from hasteward_kubernetes.recreation import require_recreation as require_recreation
+from hasteward_kubernetes.domain.recreation import why_not_recreated as why_not_recreated
+from hasteward_kubernetes.domain.recreation import NotRecreated as NotRecreated
 from .ports.context import Direction as Direction
 from .ports.context import Captures as Captures
 from hasteward_kit.repair.steps import Memo as Memo
@@ -190,32 +190,32 @@ from .domain.repair import Entry as Entry
 from .domain.repair import ActState as ActState
 
 # Members that do not start
-from .kit.kubernetes.workload import explain_members as explain_members
-from .domain.stateful_sets import FindingIds as FindingIds
-from .kit.kubernetes.workload import read_workload as read_workload
-from .domain.holdups import Workload as Workload
-from .domain.holdups import Holdup as Holdup
-from .domain.holdups import HoldupKind as HoldupKind
-from .domain.holdups import with_findings as with_findings
-from .domain.holdups import with_changes as with_changes
+from hasteward_kubernetes.workload import explain_members as explain_members
+from hasteward_kubernetes.domain.stateful_sets import FindingIds as FindingIds
+from hasteward_kubernetes.workload import read_workload as read_workload
+from hasteward_kubernetes.domain.holdups import Workload as Workload
+from hasteward_kubernetes.domain.holdups import Holdup as Holdup
+from hasteward_kubernetes.domain.holdups import HoldupKind as HoldupKind
+from hasteward_kubernetes.domain.holdups import with_findings as with_findings
+from hasteward_kubernetes.domain.holdups import with_changes as with_changes
 
 # Helper pods
-from .kit.kubernetes.helper_pods import helper_pod as helper_pod
-from .kit.kubernetes.helper_pods import helper_pods as helper_pods
-from .kit.kubernetes.helper_pods import Helper as Helper
-from .kit.kubernetes.helper_pods import Mount as Mount
-from .kit.kubernetes.helper_pods import SecretMount as SecretMount
-from .kit.kubernetes.helper_pods import Scratch as Scratch
-from .kit.kubernetes.admission import Provisions as Provisions
-from .kit.kubernetes.quota import small_quotas as small_quotas
-from .domain.quota import SmallQuota as SmallQuota
-from .kit.kubernetes.helper_pods import manifest as manifest
-from .kit.kubernetes.helper_pods import start_helper as start_helper
-from .kit.kubernetes.helper_pods import end_helper as end_helper
-from .kit.kubernetes.helper_pods import is_helper as is_helper
-from .kit.kubernetes.admission import BESIDE_MEMBER as BESIDE_MEMBER
+from hasteward_kubernetes.helper_pods import helper_pod as helper_pod
+from hasteward_kubernetes.helper_pods import helper_pods as helper_pods
+from hasteward_kubernetes.helper_pods import Helper as Helper
+from hasteward_kubernetes.helper_pods import Mount as Mount
+from hasteward_kubernetes.helper_pods import SecretMount as SecretMount
+from hasteward_kubernetes.helper_pods import Scratch as Scratch
+from hasteward_kubernetes.admission import Provisions as Provisions
+from hasteward_kubernetes.quota import small_quotas as small_quotas
+from hasteward_kubernetes.domain.quota import SmallQuota as SmallQuota
+from hasteward_kubernetes.helper_pods import manifest as manifest
+from hasteward_kubernetes.helper_pods import start_helper as start_helper
+from hasteward_kubernetes.helper_pods import end_helper as end_helper
+from hasteward_kubernetes.helper_pods import is_helper as is_helper
+from hasteward_kubernetes.admission import BESIDE_MEMBER as BESIDE_MEMBER
 from .pipelines.common.helper_failures import helper_failure as helper_failure
-from .kit.kubernetes.trial_pods import require_helpers as require_helpers
+from hasteward_kubernetes.trial_pods import require_helpers as require_helpers
 from hasteward_kit.scratch.capture_pod import capture_pod as capture_pod
 
 # Verifying a backup
@@ -241,7 +241,7 @@ from hasteward_kit.scratch.kept_servers import kept_scratch as kept_scratch
 from hasteward_kit.scratch.kept_servers import discard_scratch as discard_scratch
 
 # Finding and checking clusters
-from .kit.kubernetes.discovery import list_clusters as list_clusters
+from hasteward_kubernetes.discovery import list_clusters as list_clusters
 from .ports.discovery import FoundCluster as FoundCluster
 from .ports.discovery import ClusterObject as ClusterObject
 from .ports.discovery import LocalCluster as LocalCluster

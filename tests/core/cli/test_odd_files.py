@@ -9,8 +9,8 @@ import pytest
 
 from hasteward import InvalidInput
 from hasteward.adapters.files import read_json
-from hasteward.adapters.kubernetes.kubeconfig import parse_kubeconfig
 from hasteward.config.file import section_names
+from hasteward_kubernetes.api.kubeconfig import parse_kubeconfig
 
 DEEP_LIST = "[" * 30_000 + "]" * 30_000
 

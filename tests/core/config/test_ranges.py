@@ -14,7 +14,7 @@ from hasteward.config.setting import Kind, Setting, setting_of
 from hasteward.config.values import from_text, from_toml
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.option import MOST_SECONDS, OptionSpec
-from hasteward.domain.quota import parse_quantity
+from hasteward_kubernetes.domain.quota import parse_quantity
 from hasteward_lab.repository import write_repository
 
 NUMBERS = [setting for setting in SETTINGS if setting.kind in {Kind.INTEGER, Kind.SECONDS}]

@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
-from hasteward.adapters.kubernetes.configuration import load
-from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.ports.context import Clock
 from hasteward.ports.kubernetes import PODS, Kubernetes, PodRef
 from hasteward.testing import FakeKubernetes, Loss, Result, StreamFault, VirtualClock
+from hasteward_kubernetes.api.configuration import load
+from hasteward_kubernetes.api.rest import KubernetesApi
 from hasteward_lab.lab import Lab
 from hasteward_testing.faults import Failure
 

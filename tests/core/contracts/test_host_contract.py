@@ -12,7 +12,6 @@ from typing import Any, cast
 
 import pytest
 
-from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import DependencyError, HastewardError, Refused, RunFailed
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.host import Host, HostRef
@@ -21,6 +20,7 @@ from hasteward.streams.proof import Algorithm
 from hasteward.testing import Approval, FakeHost, Loss, RecordingReporter, Result, StreamFault, VirtualClock
 from hasteward_kit.processes.questions import capture
 from hasteward_kit.processes.streaming import download, upload
+from hasteward_via.processes import HostProcesses
 
 HERE = HostRef()
 DATA = bytes(range(256)) * 40

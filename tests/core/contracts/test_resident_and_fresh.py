@@ -13,7 +13,6 @@ from pathlib import Path
 import pytest
 from ssh_server import logins, needs_login_shells, needs_ssh
 
-from hasteward.adapters.host.processes import HostProcesses
 from hasteward.ports.context import EngineContext, Tuning
 from hasteward.ports.host import HostRef
 from hasteward.streams.proof import Algorithm
@@ -21,6 +20,7 @@ from hasteward_kit.processes.questions import capture
 from hasteward_kit.processes.shells import ResidentShells
 from hasteward_kit.processes.streaming import upload
 from hasteward_testing.toy.world import ToyWorld
+from hasteward_via.processes import HostProcesses
 
 pytestmark = pytest.mark.full_setup
 #: what the shells and the commands of this test use

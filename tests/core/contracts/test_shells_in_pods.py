@@ -10,8 +10,6 @@ from datetime import UTC, datetime
 
 import pytest
 
-from hasteward.adapters.kubernetes.configuration import load
-from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.errors import RunFailed, Unproven
 from hasteward.ports.context import EngineContext, Run, Tuning
@@ -22,6 +20,8 @@ from hasteward_kit.processes.coprocess import coprocess
 from hasteward_kit.processes.questions import capture
 from hasteward_kit.processes.shells import ResidentShells
 from hasteward_kit.processes.streaming import upload
+from hasteward_kubernetes.api.configuration import load
+from hasteward_kubernetes.api.rest import KubernetesApi
 from hasteward_lab.lab import Lab
 
 pytestmark = pytest.mark.servers

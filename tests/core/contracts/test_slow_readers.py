@@ -9,8 +9,6 @@ from datetime import UTC, datetime
 import pytest
 import sweeps
 
-from hasteward.adapters.kubernetes.configuration import load
-from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output, PodRef
@@ -18,6 +16,8 @@ from hasteward.streams.proof import Algorithm
 from hasteward.testing import Approval, RecordingReporter
 from hasteward_kit.processes.questions import capture
 from hasteward_kit.processes.streaming import download
+from hasteward_kubernetes.api.configuration import load
+from hasteward_kubernetes.api.rest import KubernetesApi
 from hasteward_lab.lab import Lab
 
 pytestmark = pytest.mark.servers

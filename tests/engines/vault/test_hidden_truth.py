@@ -19,11 +19,11 @@ from hasteward.cli.render.hints import hint_lines
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Reversal
 from hasteward.domain.reading import Absent, Known, Reading, Unread
-from hasteward.domain.recreation import NotRecreated
 from hasteward.domain.repair import RECREATED, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Remediation
 from hasteward.pipelines.repair.decision import RepairDecision
 from hasteward.pipelines.repair.gates import decide
+from hasteward_kubernetes.domain.recreation import NotRecreated
 from hasteward_vault.analyse import analyse, leads, status_of
 from hasteward_vault.diagnose import report
 from hasteward_vault.evidence import (

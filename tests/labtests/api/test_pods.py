@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from hasteward.adapters.kubernetes.configuration import load
-from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.ports.kubernetes import EVENTS, PODS, ApiForbidden
+from hasteward_kubernetes.api.configuration import load
+from hasteward_kubernetes.api.rest import KubernetesApi
 from hasteward_lab.kubelet.network import GATEWAY, GATEWAY_MAC
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError

@@ -19,11 +19,11 @@ from hasteward.app.world import World
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.reading import Known
-from hasteward.kit.kubernetes.lease import lease_name
 from hasteward.plugins import load
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, EVENTS, LEASES
 from hasteward.ports.request import Confirmation
+from hasteward_kubernetes.lease import lease_name
 from hasteward_monitoring.scheduling.metrics import Metrics
 from hasteward_monitoring.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward_operator.clusters import Clusters

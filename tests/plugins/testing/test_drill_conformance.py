@@ -10,12 +10,12 @@ import pytest
 
 from hasteward import hookimpl
 from hasteward.domain.errors import HastewardError
-from hasteward.kit.kubernetes.helper_pods import Helper, manifest
 from hasteward.ports.context import DumpProof, EngineContext
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import ToyEngine, ToyWorld
 from hasteward_kit.processes.questions import capture
 from hasteward_kit.scratch import pod as scratch_pod
+from hasteward_kubernetes.helper_pods import Helper, manifest
 from hasteward_testing.conformance import DrillConformance
 from hasteward_testing.reporter import Approval
 from hasteward_testing.toy.drill import ToyInventory, ToyScratch

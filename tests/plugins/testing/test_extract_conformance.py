@@ -10,12 +10,12 @@ import pytest
 
 from hasteward import hookimpl
 from hasteward.domain.errors import HastewardError
-from hasteward.kit.kubernetes.helper_pods import Helper, manifest
 from hasteward.ports.context import DumpProof, EngineContext
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.streams.proof import Algorithm
 from hasteward.testing import FakeKubernetes, ToyEngine, ToyWorld
 from hasteward_kit.processes.streaming import upload
+from hasteward_kubernetes.helper_pods import Helper, manifest
 from hasteward_testing.conformance import ExtractConformance
 from hasteward_testing.reporter import Approval
 from hasteward_testing.toy import engine as toy

@@ -17,9 +17,6 @@ def preload() -> None:
     import kubernetes.client
     import kubernetes.config
 
-    import hasteward.adapters.kubernetes.configuration
-    import hasteward.adapters.kubernetes.exec
-    import hasteward.adapters.kubernetes.rest
     import hasteward.cli.main
     from hasteward.plugins import installed_entry_points, load
 
@@ -32,8 +29,8 @@ def jump(clock: dict[str, Any]) -> None:
     """Make this process's clocks jump when it starts an exec that contains `match`."""
     from datetime import timedelta
 
-    from hasteward.adapters.kubernetes.rest import KubernetesApi
     from hasteward.adapters.system import SystemClock
+    from hasteward_kubernetes.api.rest import KubernetesApi
 
     real_now = SystemClock.now
     real_monotonic = SystemClock.monotonic

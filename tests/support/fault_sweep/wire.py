@@ -9,8 +9,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, cast
 
-from hasteward.adapters.kubernetes.exec import PodExec
 from hasteward.ports.kubernetes import Channel, ExecStream, ExitStatus, Output, PodRef, StreamBroken
+from hasteward_kubernetes.api.exec import PodExec
 from hasteward_lab.damage import NORMAL_CLOSE, SUCCESS, Frame, damaged
 from hasteward_testing.kubernetes import FakeKubernetes
 

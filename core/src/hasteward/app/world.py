@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import threading
 from collections.abc import Callable, Collection, Iterable, Mapping
-from contextlib import closing
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, cast
 
@@ -16,12 +14,11 @@ from hasteward.plugins import EntryPoint, Plugins, built_in, installed_entry_poi
 from hasteward.ports.context import Clock
 from hasteward.ports.host import Host
 from hasteward.ports.kubernetes import Kubernetes
+from hasteward.ports.kubernetes_clients import KubernetesClients, Terminal
 from hasteward.ports.request import Access, RepositoryRequest
 from hasteward.ports.storage import Secret, Storage
 
 if TYPE_CHECKING:
-    from hasteward.adapters.kubernetes.plugin_process import Terminal
-    from hasteward.adapters.kubernetes.rest import KubernetesApi
     from hasteward.config.resolve import Settings
     from hasteward.ports.repository import Repository
 
@@ -45,54 +42,38 @@ class Lazy:
         return getattr(self.__object, name)
 
 
+def _clients() -> KubernetesClients:
+    return cast(
+        "KubernetesClients", built_in().ask("kubernetes", "kubernetes_clients", "access to Kubernetes")
+    )
+
+
 def kubernetes(access: Access, terminal: Terminal | None = None) -> Kubernetes:
     """Create a client of the API server, whose credential plugin may use the `terminal`.
 
     Raises InvalidInput, DependencyError.
     """
-    return _api(access, terminal)
+    return _clients().connect(access, terminal)
 
 
 def server_version(access: Access, terminal: Terminal | None = None) -> str:
     """Return the version of the API server, for example ``v1.31.4``."""
-    with closing(_api(access, terminal, read_seconds=10)) as api:
-        return api.version()
-
-
-def _api(access: Access, terminal: Terminal | None, **timeouts: Any) -> KubernetesApi:
-    from hasteward.adapters.kubernetes.configuration import load as load_access
-
-    # This comes first, because it reports the missing libraries that the next import needs.
-    configuration = load_access(access.kubeconfig, access.context or None, terminal).configuration
-    from hasteward.adapters.kubernetes.rest import KubernetesApi
-
-    return KubernetesApi(configuration, **timeouts)
+    return _clients().server_version(access, terminal)
 
 
 def namespace_of(access: Access) -> str:
     """Return the namespace of the kubeconfig's context, as kubectl uses it; "" if it has none."""
-    from hasteward.adapters.kubernetes.kubeconfig import default_namespace
-
-    return default_namespace(access.kubeconfig, access.context or None)
+    return _clients().default_namespace(access)
 
 
 def has_kubernetes() -> bool:
     """Return whether this process runs in a pod or has a kubeconfig, and has the client to use it."""
-    from hasteward.adapters.kubernetes.kubeconfig import is_configured
-    from hasteward.adapters.kubernetes.libraries import has_client
-
-    return is_configured() and has_client()
+    return not built_in().is_off("kubernetes") and _clients().is_available()
 
 
 def processes() -> Host:
-    """Create the adapter that runs processes on this machine.
-
-    Its lock files are in the state directory, or in a temporary directory if that cannot be written.
-    """
-    from hasteward.adapters.folders import lock_folder
-    from hasteward.adapters.host.processes import HostProcesses
-
-    return HostProcesses(os.environ, lock_folder(os.environ))
+    """Create the adapter that runs processes on this machine."""
+    return cast("Host", built_in().ask("via", "host", "a command on a host"))
 
 
 def is_out_of_reach(request: RepositoryRequest) -> bool:

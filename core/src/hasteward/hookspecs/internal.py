@@ -10,6 +10,9 @@ if TYPE_CHECKING:
     from hasteward.domain.errors import InvalidInput
     from hasteward.domain.run import RunPart
     from hasteward.ports.context import Shells
+    from hasteward.ports.host import Host
+    from hasteward.ports.kubernetes_clients import KubernetesClients
+    from hasteward.ports.site import Site
     from hasteward.ports.storage import Storage
 
 
@@ -21,6 +24,21 @@ class InternalHooks:
     @hookspec
     def storage(self) -> Storage:
         """Return the program that keeps repositories."""
+        raise NotImplementedError
+
+    @hookspec
+    def kubernetes_clients(self) -> KubernetesClients:
+        """Return what makes clients of the Kubernetes API."""
+        raise NotImplementedError
+
+    @hookspec
+    def host(self) -> Host:
+        """Return what runs processes on this machine, and behind a prefix."""
+        raise NotImplementedError
+
+    @hookspec
+    def site(self) -> Site:
+        """Return the lock and the journal for the clusters that this plugin reaches."""
         raise NotImplementedError
 
     @hookspec

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 from hasteward.domain.capability import Capability, EngineInfo, Right
 from hasteward.domain.errors import PermissionDenied
 from hasteward.domain.suggestion import Hint, Suggestion
-from hasteward.kit.kubernetes.permissions import missing_permissions, require_scratch_permissions
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PODS, ApiForbidden, Kubernetes
 from hasteward_commands.error_order import repository_errors_first
+from hasteward_kubernetes.permissions import missing_permissions, require_scratch_permissions
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

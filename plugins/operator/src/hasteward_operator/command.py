@@ -89,7 +89,7 @@ HEALTH_PORT = _integer_setting("health_port", "Port of /healthz and /readyz.", "
 
 def _checked_quantity(settings: Settings, name: str) -> str:
     """Return a setting that is a Kubernetes quantity such as ``2Gi``, or "". Raise InvalidInput otherwise."""
-    from hasteward.domain.quota import parse_quantity
+    from hasteward_kubernetes.domain.quota import parse_quantity
 
     text = settings.text(name)
     try:

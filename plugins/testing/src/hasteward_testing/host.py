@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import ProgramMissing, Refused
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import ExecStream
 from hasteward_testing.faults import no_fault
 from hasteward_testing.streams import FakeExec, Result, StreamFault, fault_of
+from hasteward_via.processes import HostProcesses
 
 #: in the scripts that create and remove the folder of a scratch server
 _SCRATCH_FOLDER = "hasteward-scratch."

@@ -15,8 +15,6 @@ from hasteward.domain.report import TriageReport
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, data_path
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import WHOLE, Selection
-from hasteward.kit.kubernetes.helper_pods import is_helper
-from hasteward.kit.repair.journal import journal_name
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup, save_proven
 from hasteward.pipelines.repair.offline_triage import triage
 from hasteward.pipelines.repair.rollback import UndoResult
@@ -32,6 +30,8 @@ from hasteward_commands.undo.pipeline import undo
 from hasteward_commands.verify.pipeline.run import VerifyParameters, verify
 from hasteward_commands.verify.pipeline.verdict import VerifyResult
 from hasteward_kit.scratch.port import DrillOptions
+from hasteward_kubernetes.helper_pods import is_helper
+from hasteward_kubernetes.journal import journal_name
 from hasteward_testing.clock import VirtualClock
 from hasteward_testing.faults import no_fault
 from hasteward_testing.host import FakeHost

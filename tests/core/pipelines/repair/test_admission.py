@@ -5,8 +5,8 @@ from __future__ import annotations
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import Act, RepairPlan, Target, Treatment
 from hasteward.domain.report import Remediation
-from hasteward.pipelines.repair.admission import require_admission
 from hasteward.testing import ToyWorld
+from hasteward_kubernetes.plan_admission import require_admission
 
 
 def test_an_argument_that_is_only_named_like_a_manifest_is_not_tried() -> None:

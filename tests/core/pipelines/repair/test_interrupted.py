@@ -13,7 +13,7 @@ import pytest
 from hasteward.domain.events import Warned
 from hasteward.domain.repair import Entry, Record, RepairRequest, Target
 from hasteward.domain.report import Remediation
-from hasteward.kit.repair.journal import create_journal
+from hasteward.pipelines.common.journal import create_journal
 from hasteward.pipelines.repair.run import repair
 from hasteward.ports.kubernetes import CONFIG_MAPS
 from hasteward.testing import ToyEngine, ToyWorld

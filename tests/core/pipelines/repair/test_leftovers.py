@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from hasteward.domain.repair import RepairRequest
-from hasteward.kit.kubernetes.helper_pods import Helper, Mount, manifest
 from hasteward.pipelines.repair.rollback import undo
 from hasteward.pipelines.repair.run import repair
 from hasteward.ports.kubernetes import PODS
+from hasteward_kubernetes.helper_pods import Helper, Mount, manifest
 
 LEFT = "delete helper pod hasteward-box-2-dead, which another run left"
 

@@ -8,7 +8,7 @@ import pytest
 from killed_repairs import kill_repair
 
 from hasteward import ActState, Refused, RepairRequest
-from hasteward.kit.repair.journal import load_journal
+from hasteward.pipelines.common.journal import load_journal
 from hasteward.pipelines.repair.unpause import UnpauseResult, unpause
 from hasteward.testing import ToyWorld
 

@@ -7,7 +7,6 @@ from dataclasses import replace
 
 import pytest
 
-from hasteward.adapters.kubernetes.handshake import _path
 from hasteward.domain.reading import Forbidden, Known
 from hasteward.domain.report import Severity, TriageReport
 from hasteward.ports.kubernetes import PodRef
@@ -18,6 +17,7 @@ from hasteward_cnpg.evidence.wal import Archiver
 from hasteward_cnpg.facts.capacity import MIB
 from hasteward_cnpg.facts.objects import parse_cluster
 from hasteward_cnpg.plugin import plugin
+from hasteward_kubernetes.api.handshake import _path
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER, LocalKubernetes, Server, context_for, objects_for
 from tests.engines.cnpg.support.evidence_kit import UP, cluster_of, primary_at

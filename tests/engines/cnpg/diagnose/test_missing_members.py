@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from hasteward import PERSISTENT_VOLUME_CLAIMS, PODS, Depth, InvalidInput, Json, Refused, Severity, testing
-from hasteward.kit.kubernetes.quota import QUOTAS
 from hasteward_cnpg.resources import CLUSTERS, HIBERNATION, RECONCILIATION, VOLUME_STATUS
 from hasteward_commands.triage.request import triage_data
 from hasteward_commands.triage.state import state_and_reason
+from hasteward_kubernetes.quota import QUOTAS
 from hasteward_operator.health.triage_history import Observation
 
 from tests.engines.cnpg.support.heal_kit import BEHIND, Truth, make

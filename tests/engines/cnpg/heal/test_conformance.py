@@ -14,7 +14,7 @@ from hasteward import testing
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Warned
 from hasteward.domain.repair import Record, RepairRequest
-from hasteward.kit.repair.journal import load_journal
+from hasteward.pipelines.common.journal import load_journal
 from hasteward.testing import HEALTHY
 from hasteward_cnpg.plugin import plugin
 from hasteward_testing.conformance.heal import HealConformance

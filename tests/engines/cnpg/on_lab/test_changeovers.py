@@ -18,8 +18,6 @@ from datetime import UTC, datetime
 import pytest
 import sweeps
 
-from hasteward.adapters.kubernetes.configuration import load
-from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
@@ -31,6 +29,8 @@ from hasteward.ports.context import Depth, EngineContext, Run, Tuning
 from hasteward.testing import Approval, RecordingReporter
 from hasteward_cnpg.plan.acts import StepKind
 from hasteward_cnpg.plugin import plugin
+from hasteward_kubernetes.api.configuration import load
+from hasteward_kubernetes.api.rest import KubernetesApi
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 

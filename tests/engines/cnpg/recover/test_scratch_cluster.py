@@ -20,8 +20,6 @@ from hasteward import (
     Refused,
     Untried,
 )
-from hasteward.kit.kubernetes.lease import hold_lease, lease_name
-from hasteward.kit.kubernetes.quota import QUOTAS
 from hasteward.ports.context import Run
 from hasteward.ports.kubernetes import LEASES
 from hasteward_cnpg.facts.archive import Archive, archive_of, base_backups, retained_backups
@@ -34,6 +32,8 @@ from hasteward_cnpg.recover.run import plugin_notes
 from hasteward_cnpg.recover.servers import await_recovery, keep_scratch_cluster, scratch_cluster
 from hasteward_cnpg.recover.window import usable_backups, window, with_store
 from hasteward_cnpg.resources import BACKUPS, BARMAN_PLUGIN, CLUSTERS, OBJECT_STORES
+from hasteward_kubernetes.lease import hold_lease, lease_name
+from hasteward_kubernetes.quota import QUOTAS
 from hasteward_testing.clock import VirtualClock
 from hasteward_testing.kubernetes import FakeKubernetes
 from hasteward_testing.reporter import Approval, RecordingReporter

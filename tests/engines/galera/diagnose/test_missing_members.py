@@ -7,11 +7,11 @@ from collections.abc import Callable
 import pytest
 
 from hasteward import PODS, Authority, Json, TriageReport
-from hasteward.kit.kubernetes.quota import QUOTAS
 from hasteward_commands.triage.request import triage_data
 from hasteward_commands.triage.state import state_and_reason
 from hasteward_galera.plugin import plugin
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS
+from hasteward_kubernetes.quota import QUOTAS
 
 from tests.engines.galera.support.galera_kit import CLUSTER, OTHER, Stage, found, grastate, ids
 from tests.engines.galera.support.galera_replication import staged

@@ -16,7 +16,6 @@ from typing import Any
 import pytest
 import sweeps
 
-from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import Refused, Unproven
 from hasteward.domain.snapshots.listing import SnapshotFilter
 from hasteward.pipelines.backup.run import BackupOptions, backup
@@ -35,6 +34,7 @@ from hasteward_kit.processes.answers import split_answers
 from hasteward_sql import mysql
 from hasteward_sql.mysql.restore.swap.schemas import finish_interrupted
 from hasteward_testing.faults import Killed, KillNth
+from hasteward_via.processes import HostProcesses
 
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE
 from tests.engines.galera.support.galera_real import Node, Steward, as_this_user

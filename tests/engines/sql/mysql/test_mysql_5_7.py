@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from hasteward import Refused, Warned
-from hasteward.adapters.host.processes import HostProcesses
+from hasteward_via.processes import HostProcesses
 
 from tests.engines.sql.mysql.support.mysql_kit import (
     PROGRAMS,

@@ -16,7 +16,6 @@ from typing import Any, cast
 import pytest
 from local_servers import user_databases
 
-from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.option import Value
@@ -40,6 +39,7 @@ from hasteward_standalone import plugin
 from hasteward_testing.clock import VirtualClock
 from hasteward_testing.reporter import Approval, RecordingReporter
 from hasteward_testing.repository import FakeRepository
+from hasteward_via.processes import HostProcesses
 
 CLUSTER = ClusterRef("standalone", "here", "shop-db")
 #: Unique per worker, because tests search all host processes for it.

@@ -6,8 +6,6 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
-from hasteward.adapters.kubernetes.configuration import load
-from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import TriageReport
@@ -16,6 +14,8 @@ from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.pipelines.repair.run import RepairResult, repair
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
+from hasteward_kubernetes.api.configuration import load
+from hasteward_kubernetes.api.rest import KubernetesApi
 from hasteward_lab.lab import Lab
 from hasteward_testing.reporter import Approval, RecordingReporter
 from hasteward_testing.repository import FakeRepository

@@ -20,9 +20,9 @@ from hasteward import (
     hookimpl,
 )
 from hasteward.hookspecs import ENGINE_GROUP
-from hasteward.kit.kubernetes.lease import hold_lease
 from hasteward.streams.proof import Algorithm
 from hasteward.testing import ToyEngine, ToyWorld
+from hasteward_kubernetes.lease import hold_lease
 from hasteward_testing.toy.heal import FILES, FILES_FORMAT
 from hasteward_testing.toy.servers import END
 from hasteward_testing.toy.triage import pod

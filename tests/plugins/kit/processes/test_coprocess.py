@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from hasteward import FED_DESCRIPTOR, Coprocess, HostRef, RunFailed, coprocess
-from hasteward.adapters.host.processes import HostProcesses
 from hasteward.ports.context import Tuning
 from hasteward.testing import ToyWorld
+from hasteward_via.processes import HostProcesses
 
 
 def started(

@@ -14,7 +14,6 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.adapters.host.processes import HostProcesses
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.host import Host, HostRef, NoHost
 from hasteward.ports.kubernetes import PodRef
@@ -25,6 +24,7 @@ from hasteward_kit.processes.streaming import download, stream_mark
 from hasteward_testing.clock import VirtualClock
 from hasteward_testing.kubernetes import FakeKubernetes, Result
 from hasteward_testing.reporter import Approval, RecordingReporter
+from hasteward_via.processes import HostProcesses
 
 HERE = HostRef()
 ELSEWHERE = ("unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-child")

@@ -17,7 +17,6 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import RunFailed, Unproven
 from hasteward.ports.context import EngineContext, Tuning
 from hasteward.ports.host import HostRef
@@ -26,6 +25,7 @@ from hasteward_kit.processes.questions import Captured, Question, capture, captu
 from hasteward_kit.processes.shells import ResidentShells
 from hasteward_kit.processes.streaming import stream_mark, upload
 from hasteward_testing.toy.world import ToyWorld
+from hasteward_via.processes import HostProcesses
 
 SHELLS = [shell for shell in ("dash", "bash", "busybox") if shutil.which(shell)]
 #: prints the process group, which has the number of the process that we have started
@@ -281,7 +281,7 @@ def test_a_run_that_is_killed_leaves_no_process(site: Site, last: str) -> None:
 import os
 from dataclasses import replace
 from pathlib import Path
-from hasteward.adapters.host.processes import HostProcesses
+from hasteward_via.processes import HostProcesses
 from hasteward_kit.processes.questions import capture
 from hasteward_kit.processes.shells import ResidentShells
 from hasteward.ports.context import EngineContext, Run

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from office import Office
 
-from hasteward.kit.kubernetes.helper_pods import OUT_OF_SPACE, Helper, Scratch, manifest
+from hasteward_kubernetes.helper_pods import OUT_OF_SPACE, Helper, Scratch, manifest
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root mounts")
 

@@ -17,7 +17,7 @@ COMMAND = 'trap "sleep .3; exit 3" TERM; echo >"$0"; while :; do sleep .1; done 
 #: command runs, and prints how the orphans that it has adopted have ended.
 ADOPT = r"""
 import ctypes, json, os, subprocess, sys
-from hasteward.adapters.host.stream import ProcessStream
+from hasteward_via.stream import ProcessStream
 from hasteward_kit.streams import resident
 from hasteward_kit.streams import wrapper
 ctypes.CDLL(None).prctl(36, 1)

@@ -9,7 +9,7 @@ from fast_operator import FastOperator, Fate
 from killed_repairs import hold_lease, kill_repair, use_pausing_toy
 
 from hasteward.domain.errors import ExitCode
-from hasteward.kit.repair.journal import StoredJournal, load_journal
+from hasteward.pipelines.common.journal import StoredJournal, load_journal
 from hasteward.ports.kubernetes import CONFIG_MAPS
 from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_testing.toy.world import CLUSTER

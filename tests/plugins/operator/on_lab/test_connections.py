@@ -10,11 +10,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from hasteward.adapters.kubernetes import rest
-from hasteward.adapters.kubernetes.configuration import load
-from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, Resource
+from hasteward_kubernetes.api import rest
+from hasteward_kubernetes.api.configuration import load
+from hasteward_kubernetes.api.rest import KubernetesApi
 from hasteward_lab.lab import Lab
 from hasteward_operator.leader import LeaderElection
 from hasteward_operator.publishing.events import EventWriter

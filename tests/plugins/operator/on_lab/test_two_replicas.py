@@ -18,9 +18,9 @@ from hasteward.app.output.summary import Summary, parse
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.snapshots.listing import Snapshot
-from hasteward.kit.kubernetes.lease import lease_holder
-from hasteward.kit.repair.journal import has_journal
 from hasteward.ports.kubernetes import EVENTS, PODS, SECRETS, Resource
+from hasteward_kubernetes.journal import has_journal
+from hasteward_kubernetes.lease import lease_holder
 from hasteward_lab.lab import Lab
 from hasteward_operator.policies.rules import PREFIX
 

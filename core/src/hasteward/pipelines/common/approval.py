@@ -12,9 +12,8 @@ from dataclasses import replace
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
-from hasteward.domain.lock_holder import work_words
 from hasteward.domain.plan import Plan
-from hasteward.kit.kubernetes.lease import hold_lease
+from hasteward.pipelines.common.site import site_of
 from hasteward.plugins import Engine
 from hasteward.ports.context import Approve, EngineContext
 
@@ -36,7 +35,7 @@ def guarded(
     with ExitStack() as stack:
         take_hold = stack.enter_context(hold) if hold else None
         confirm_plan = confirm or context.approve
-        check_lock = _refuse_without_lock
+        check_lock: Callable[[], None] = _refuse_without_lock
 
         def approve(plan: Plan) -> bool:
             """Have the plan confirmed, then protect the snapshot from a prune, and lock the cluster once."""
@@ -46,7 +45,7 @@ def guarded(
             if take_hold:
                 take_hold()
             if lock and check_lock is _refuse_without_lock:
-                check_lock = _lock(context, lock, stack)
+                check_lock = stack.enter_context(site_of(context).lock(context, lock))
             return True
 
         def check_lease() -> None:
@@ -55,20 +54,6 @@ def guarded(
             context.check_lease()
 
         yield replace(context, approve=approve, check_lease=check_lease)
-
-
-def _lock(context: EngineContext, cluster: ClusterRef, stack: ExitStack) -> Callable[[], None]:
-    """Take the cluster's Lease until `stack` is closed. Return a function that checks it is still held.
-
-    Without Kubernetes, a lock on this machine replaces the Lease. That lock cannot see runs that reach the
-    target in another way, so engines add a lock at the target (`EngineInfo.locks`).
-    """
-    if context.via is None:
-        return stack.enter_context(hold_lease(context, cluster)).check
-    run = context.run
-    holder = f"run={run.id} {work_words(run.command, run.started)}"
-    stack.enter_context(context.host.lock(replace(context.via, holder=holder)))
-    return lambda: None  # unlike a Lease, the lock cannot expire
 
 
 def _refuse_without_lock() -> None:

@@ -6,7 +6,7 @@ import math
 
 from hasteward.domain.events import WAIT_REPEAT_SECONDS, StepDone, Warned
 from hasteward.domain.suggestion import Hint
-from hasteward.kit.kubernetes.workload import lasting_holdup
+from hasteward.pipelines.common.site import site_of
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PodRef
 
@@ -72,7 +72,7 @@ class Wait:
 
     def _report(self, why: str, pod: PodRef | None) -> None:
         self._next_report = self._context.clock.monotonic() + WAIT_REPEAT_SECONDS
-        holdup = lasting_holdup(self._context, pod) if pod else None
+        holdup = site_of(self._context).holdup(self._context, pod) if pod else None
         self._holdup = ""
         if holdup:
             self._holdup = ": ".join((holdup.text, *holdup.evidence))

@@ -1,4 +1,4 @@
 """Repair: gates, execution, rollback, and triage of stopped members.
 
-The journal and the step handlers are in `hasteward.kit`, because engines use them too.
+The journal is in `common`, because a triage reads it too. The step handlers are in the kit for engines.
 """

@@ -11,7 +11,7 @@ from hasteward.domain.events import StepDone
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.repair import CAPTURE, Act, Record, Target
 from hasteward.domain.suggestion import Suggestion
-from hasteward.kit.repair.journal import StoredJournal, load_journal
+from hasteward.pipelines.common.journal import StoredJournal, load_journal
 from hasteward.pipelines.repair.executor import (
     RepairRun,
     acts_to_undo,

@@ -20,10 +20,10 @@ from hasteward.domain.plan import Reversal, Step
 from hasteward.domain.repair import Act, Entry, Record, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import TriageReport
 from hasteward.domain.suggestion import Hint, Suggestion, names_command
-from hasteward.kit.repair.journal import StoredJournal, StoredTreatment, create_journal
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.pipelines.common.approval import guarded
 from hasteward.pipelines.common.helper_failures import helper_failure
+from hasteward.pipelines.common.journal import StoredJournal, StoredTreatment, create_journal
 from hasteward.pipelines.triage.run import triage_once
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth, Direction, EngineContext, HealRequest

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.events import StepDone
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.kit.kubernetes.helper_pods import end_helper
+from hasteward.pipelines.common.site import site_of
 from hasteward.ports.context import EngineContext
 
 
@@ -33,5 +33,5 @@ def delete_helpers(context: EngineContext, cluster: ClusterRef, pods: list[str])
     A triage that runs at the same time may lose its helper pod. It then reports what it could not read.
     """
     for name in pods:
-        end_helper(context, cluster.namespace, name)
+        site_of(context).end_helper(context, cluster, name)
         context.reporter.emit(StepDone("helper", f"deleted helper pod {name}, which another run left"))

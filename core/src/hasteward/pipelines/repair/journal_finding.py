@@ -7,8 +7,8 @@ from dataclasses import replace
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.report import Diagnosis, Severity, TriageReport
 from hasteward.domain.suggestion import Suggestion
-from hasteward.kit.repair.interrupted_runs import open_repair
-from hasteward.kit.repair.journal import journal_name, load_journal
+from hasteward.pipelines.common.journal import load_journal
+from hasteward.pipelines.common.site import site_of
 from hasteward.ports.context import EngineContext
 
 
@@ -35,7 +35,7 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
     if report.failover_off and fenced:
         summary = f"failover is off: {summary}"
         is_critical = is_critical or is_interrupted
-    evidence = [f"ConfigMap {journal_name(cluster)} has the journal of run {journal.run}"]
+    evidence = [f"{journal.store.kind} {journal.store.name} has the journal of run {journal.run}"]
     if journal.held:
         evidence.append(journal.held)
     if report.maintenance and fenced:
@@ -59,7 +59,6 @@ def _is_interrupted(context: EngineContext, report: TriageReport) -> bool:
     The answer is False if that cannot be read, and for up to a minute after a kill, until the Lease expires.
     """
     try:
-        repair = open_repair(context.kubernetes, report.cluster, context.clock.now())
+        return site_of(context).is_repair_interrupted(context, report.cluster)
     except HastewardError:
         return False
-    return repair is not None and repair.is_interrupted

@@ -13,9 +13,9 @@ from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import RELEASE, Act, Entry, Record, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Health, TriageReport
 from hasteward.domain.suggestion import Hint, Suggestion
-from hasteward.kit.repair.journal import StoredJournal, create_journal
 from hasteward.pipelines.common.helper_failures import helper_failure
-from hasteward.pipelines.repair.admission import require_admission
+from hasteward.pipelines.common.journal import StoredJournal, create_journal
+from hasteward.pipelines.common.site import site_of
 from hasteward.pipelines.repair.executor import (
     RepairRun,
     add_fence_to_error,
@@ -57,7 +57,7 @@ def triage_stopped(
     plan = plan_stop(engine, context, cluster, before)
     if not plan.treatments:
         return OfflineTriage(before)
-    require_admission(context, cluster, plan)
+    site_of(context).require_admission(context, cluster, plan)
     run = RepairRun(engine, context, cluster, None, RepairRequest(escrow=False))
     with run.guarded():
         if not run.context.approve(describe_stop(cluster, plan)):

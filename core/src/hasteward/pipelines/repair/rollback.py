@@ -9,9 +9,9 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.suggestion import Suggestion
-from hasteward.kit.kubernetes.helper_pods import abandoned_helpers
-from hasteward.kit.repair.journal import load_journal
 from hasteward.pipelines.common.approval import guarded
+from hasteward.pipelines.common.journal import load_journal
+from hasteward.pipelines.common.site import site_of
 from hasteward.pipelines.repair.earlier_run import leftover_plan, reread_journal
 from hasteward.pipelines.repair.executor import RepairRun, roll_back
 from hasteward.pipelines.repair.helper_pods import cleanup_steps, delete_helpers, offer_cleanup
@@ -52,7 +52,7 @@ def undo(
     journal = load_journal(context, cluster)
     if journal is None:
         with guarded(context, lock=cluster) as leased:
-            done = offer_cleanup(leased, cluster, abandoned_helpers(leased, cluster))
+            done = offer_cleanup(leased, cluster, site_of(leased).abandoned_helpers(leased, cluster))
         return UndoResult("", (), dry_run=not done)
     if run and run != journal.run:
         raise InvalidInput(
@@ -68,7 +68,7 @@ def undo(
             code="undo.forward_only",
         )
     plan = leftover_plan(cluster, journal, only_back=True)
-    helper_pods = abandoned_helpers(context, cluster)
+    helper_pods = site_of(context).abandoned_helpers(context, cluster)
     plan = replace(plan, steps=(*cleanup_steps(helper_pods), *plan.steps))
     if force:
         plan = replace(plan, notes=("--force: its fences are lifted even if that loses data",))

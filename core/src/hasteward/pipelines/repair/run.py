@@ -26,13 +26,12 @@ from hasteward.domain.repair import (
 )
 from hasteward.domain.report import Authority, Health, Remediation, TriageReport
 from hasteward.domain.suggestion import CommandHint, Hint, Suggestion, with_commands, with_flags
-from hasteward.kit.kubernetes.helper_pods import abandoned_helpers
-from hasteward.kit.repair.journal import StoredJournal, load_journal
 from hasteward.pipelines.backup import escrow
 from hasteward.pipelines.backup.escrow import EscrowSnapshot
 from hasteward.pipelines.common.helper_failures import helper_failure
+from hasteward.pipelines.common.journal import StoredJournal, load_journal
+from hasteward.pipelines.common.site import site_of
 from hasteward.pipelines.common.waiting import Wait
-from hasteward.pipelines.repair.admission import require_admission
 from hasteward.pipelines.repair.decision import GateRefusal, GateRule
 from hasteward.pipelines.repair.earlier_run import (
     EarlierRun,
@@ -248,7 +247,7 @@ def _stop_and_repair(run: RepairRun, before: TriageReport) -> RepairResult:
     plan = _stop_plan(run, before)
     if not plan.treatments:
         return _plan_and_run(run, None, before)
-    require_admission(context, run.cluster, plan)
+    site_of(context).require_admission(context, run.cluster, plan)
     last_step = "repair the cluster, or undo all of this" if plan.harmless else "undo all of this"
     if not plan.harmless:
         run.escrow.expect_stop()
@@ -300,7 +299,7 @@ def _start_from_stopped(
         describe_repair(f"repair {run.cluster.namespace}/{run.cluster.name}", plan, after=release_steps)
     ):
         return replace(result, dry_run=True)
-    delete_helpers(run.context, run.cluster, abandoned_helpers(run.context, run.cluster))
+    delete_helpers(run.context, run.cluster, site_of(run.context).abandoned_helpers(run.context, run.cluster))
     # From here on the stop is part of the treatment, whose last acts lift it.
     stopped.continued = True
     stopped.journal.set((continued_record(records[0], plan.treatments[0]),))
@@ -362,7 +361,7 @@ def _plan_and_run(
                 add_fence_to_error(held, error)
             raise error
         result = RepairResult(before, None, skipped=decision.skipped, waiting=decision.waiting)
-        helper_pods = abandoned_helpers(run.context, run.cluster)
+        helper_pods = site_of(run.context).abandoned_helpers(run.context, run.cluster)
         if not decision.targets and carried is None:
             is_clean = offer_cleanup(run.context, run.cluster, helper_pods)
             return replace(result, dry_run=not is_clean)
@@ -432,7 +431,7 @@ def _checked_plan(run: RepairRun, before: TriageReport, targets: tuple[Target, .
     _check_plan(plan, targets)
     if run.request.escrow and any(map(_may_save, targets)):
         run.escrow.require()
-    require_admission(run.context, run.cluster, plan)
+    site_of(run.context).require_admission(run.context, run.cluster, plan)
     return plan
 
 

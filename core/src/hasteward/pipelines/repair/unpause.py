@@ -10,7 +10,7 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.suggestion import Suggestion
-from hasteward.kit.repair.journal import StoredJournal, load_journal
+from hasteward.pipelines.common.journal import StoredJournal, load_journal
 from hasteward.pipelines.repair.earlier_run import reread_journal
 from hasteward.pipelines.repair.executor import RepairRun, roll_back, undo_steps
 from hasteward.plugins import Engine

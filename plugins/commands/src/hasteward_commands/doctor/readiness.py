@@ -13,9 +13,9 @@ from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.check import Check, CheckStatus
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.suggestion import Suggestion
-from hasteward.kit.kubernetes.permissions import missing_permissions
 from hasteward_commands.doctor.saved_logs import check_saved_logs
 from hasteward_commands.permissions import GRANT, required_permissions
+from hasteward_kubernetes.permissions import missing_permissions
 from hasteward_pitr.queries import check_window
 
 if TYPE_CHECKING:

@@ -191,9 +191,9 @@ def _discover_engine(inputs: Inputs) -> str:
 
     Raises InvalidInput unless every engine could be asked and exactly one has the cluster.
     """
-    from hasteward.adapters.kubernetes.libraries import require_client
     from hasteward.app.clusters import Search
     from hasteward_commands.permissions import connect
+    from hasteward_kubernetes.api.libraries import require_client
 
     require_client()  # or the error would ask for --engine, which cannot help
     run = inputs.execution

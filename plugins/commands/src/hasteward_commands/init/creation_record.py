@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
-from hasteward.kit.kubernetes import lease
 from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiConflict, ApiForbidden, ApiNotFound, Resource
+from hasteward_kubernetes import lease
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

@@ -7,9 +7,9 @@ from datetime import datetime
 
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.suggestion import Suggestion
-from hasteward.kit.repair.interrupted_runs import OpenRepair, abandoned_scratch, open_repair
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, Kubernetes
+from hasteward_kubernetes.interrupted_runs import OpenRepair, abandoned_scratch, open_repair
 from hasteward_monitoring.scheduling.attention import REPAIR
 from hasteward_monitoring.scheduling.evidence import AbandonedScratch, Fact, InterruptedRepair, Obstacle
 

@@ -13,8 +13,8 @@ from hasteward.domain.events import Warned
 from hasteward.domain.plan import EarlierRestores, Plan, Reversal, Step, outdated
 from hasteward.domain.restore.history import nothing_kept
 from hasteward.domain.suggestion import Hint, Suggestion
-from hasteward.kit.repair.journal import load_journal
 from hasteward.pipelines.common.approval import guarded, with_shared_host
+from hasteward.pipelines.common.journal import load_journal
 from hasteward.pipelines.repair.rollback import UndoResult
 from hasteward.pipelines.repair.rollback import undo as undo_repair
 from hasteward.plugins import Engine

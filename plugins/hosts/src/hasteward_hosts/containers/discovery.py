@@ -14,7 +14,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from hasteward.adapters.host.containers import list_containers
 from hasteward.app.state import StateFile
 from hasteward.cli.shared import CONTAINERS, NAME, NAMESPACE
 from hasteward.config.file import ConfigFile
@@ -26,6 +25,7 @@ from hasteward.domain.hosts.container import LABEL_PREFIX, Container, ContainerU
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.discovery import NamedCluster
 from hasteward.ports.host import HostRef
+from hasteward_via.containers import list_containers
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

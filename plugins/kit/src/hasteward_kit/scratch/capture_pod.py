@@ -10,11 +10,11 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Unproven
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.snapshots.manifest import Section
-from hasteward.kit.kubernetes.helper_pods import Helper, helper_pod
 from hasteward.ports.context import EngineContext, RestoreSource
 from hasteward.ports.kubernetes import PODS, ApiNotFound, PodRef
 from hasteward.streams.proof import Algorithm
 from hasteward_kit.processes.streaming import upload
+from hasteward_kubernetes.helper_pods import Helper, helper_pod
 
 _LABEL = "hasteward.prplanit.com/scratch"
 #: an abandoned pod ends after this time; large databases take hours

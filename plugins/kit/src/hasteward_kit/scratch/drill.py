@@ -14,15 +14,15 @@ from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.snapshots.dump_catalog import DumpCatalog
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.units import size
-from hasteward.kit.kubernetes.admission import Provisions, find_container
-from hasteward.kit.kubernetes.helper_pods import Helper
-from hasteward.kit.kubernetes.permissions import require_scratch_permissions
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import Json
 from hasteward_kit.scratch.folder import ScratchLocation, scratch_folder
 from hasteward_kit.scratch.network import warn_of_network
 from hasteward_kit.scratch.pod import scratch_namespace, scratch_pod
 from hasteward_kit.scratch.port import DrillOptions, ScratchServer
+from hasteward_kubernetes.admission import Provisions, find_container
+from hasteward_kubernetes.helper_pods import Helper
+from hasteward_kubernetes.permissions import require_scratch_permissions
 
 #: space for indexes, the WAL or redo log of the load, and the files of an empty server
 _SPACE_FACTOR = 1.5

@@ -14,7 +14,13 @@ from dataclasses import replace
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.disk_space import shortage_error
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
-from hasteward.kit.kubernetes.helper_pods import (
+from hasteward.pipelines.common.waiting import Wait
+from hasteward.ports.context import EngineContext
+from hasteward.ports.kubernetes import NETWORK_POLICIES, PODS, ApiConflict, ApiNotFound, Json, PodRef
+from hasteward_kit.processes.questions import capture
+from hasteward_kit.scratch.folder import ScratchLocation
+from hasteward_kit.scratch.port import DrillOptions
+from hasteward_kubernetes.helper_pods import (
     OUT_OF_SPACE,
     Helper,
     Scratch,
@@ -22,12 +28,6 @@ from hasteward.kit.kubernetes.helper_pods import (
     end_helper,
     helper_pod,
 )
-from hasteward.pipelines.common.waiting import Wait
-from hasteward.ports.context import EngineContext
-from hasteward.ports.kubernetes import NETWORK_POLICIES, PODS, ApiConflict, ApiNotFound, Json, PodRef
-from hasteward_kit.processes.questions import capture
-from hasteward_kit.scratch.folder import ScratchLocation
-from hasteward_kit.scratch.port import DrillOptions
 
 _FOLDER = "/scratch"
 _POLICY = "hasteward-scratch"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import PurePosixPath
 
-from hasteward.domain.quota import parse_quantity
 from hasteward.ports.kubernetes import Json
+from hasteward_kubernetes.domain.quota import parse_quantity
 
 #: The server may write to the same disk, so a copy takes at most this part of it.
 _SHARE_OF_DISK = 2

@@ -21,7 +21,6 @@ from hasteward.domain.errors import (
 )
 from hasteward.domain.restore.history import is_soon_after
 from hasteward.domain.units import size
-from hasteward.kit.kubernetes.lease import annotate_lease, lease_annotation
 from hasteward.ports.context import (
     EngineContext,
     RestoreSource,
@@ -35,6 +34,7 @@ from hasteward_kit.processes.streaming import download, upload
 from hasteward_kit.simple.commands import REPORT, CommandEnd, Script, server_variables
 from hasteward_kit.simple.definition import EngineDefinition
 from hasteward_kit.simple.place import find_place
+from hasteward_kubernetes.lease import annotate_lease, lease_annotation
 
 _ANNOTATION = "hasteward.prplanit.com/last-load"
 _RECORD = re.compile(r"(\S+) (\S+) (\w+) (\w*) (loading|begun|whole)")

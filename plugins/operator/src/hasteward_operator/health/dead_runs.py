@@ -16,10 +16,10 @@ from datetime import datetime, timedelta
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
-from hasteward.kit.repair.interrupted_runs import OpenRepair, abandoned_scratch, open_repair
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import Kubernetes
 from hasteward_commands.status.leftovers import DeadRuns, has_traces
+from hasteward_kubernetes.interrupted_runs import OpenRepair, abandoned_scratch, open_repair
 from hasteward_monitoring.scheduling.backoff import backoff
 from hasteward_monitoring.scheduling.queue import Queue
 from hasteward_monitoring.scheduling.tasks import Outcome, Purpose, Task, TaskKind

@@ -8,11 +8,11 @@ from datetime import datetime
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
-from hasteward.kit.kubernetes.lease import lease_holder
-from hasteward.kit.repair.journal import journal_summary
 from hasteward.ports.kubernetes import Kubernetes
 from hasteward_commands.status.point_in_time import wanted_by
 from hasteward_commands.triage.request import TriageData
+from hasteward_kubernetes.journal import journal_summary
+from hasteward_kubernetes.lease import lease_holder
 from hasteward_monitoring.scheduling.promise import PATIENCE
 from hasteward_monitoring.scheduling.queue import Queue
 from hasteward_monitoring.scheduling.tasks import Outcome, Purpose, Task, TaskKind

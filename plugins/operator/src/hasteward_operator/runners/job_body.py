@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from hasteward.domain.quota import parse_quantity
-from hasteward.kit.kubernetes.helper_pods import NO_SIDECAR_ANNOTATIONS, NO_SIDECAR_LABELS
 from hasteward.ports.kubernetes import Json
+from hasteward_kubernetes.domain.quota import parse_quantity
+from hasteward_kubernetes.helper_pods import NO_SIDECAR_ANNOTATIONS, NO_SIDECAR_LABELS
 from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_operator.runners.task_records import HistoryLimits
 

@@ -8,9 +8,9 @@ from datetime import datetime
 from typing import NamedTuple
 
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.quota import parse_shortages
 from hasteward.ports.context import Clock
 from hasteward.ports.kubernetes import EVENTS, PODS, Json, Kubernetes
+from hasteward_kubernetes.domain.quota import parse_shortages
 
 #: how long a pod may take to start: enough to add a node and pull the image
 _START_TIMEOUT_SECONDS = 300.0

@@ -23,8 +23,6 @@ from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.hookspecs import EngineSpec, hookimpl
-from hasteward.kit.kubernetes.discovery import list_clusters
-from hasteward.kit.kubernetes.helper_pods import Helper, helper_pod
 from hasteward.ports.context import (
     DumpOptions,
     DumpProof,
@@ -50,6 +48,8 @@ from hasteward_kit.repair.steps import walk
 from hasteward_kit.scratch.drill import ServerKind, in_a_pod
 from hasteward_kit.scratch.folder import ScratchLocation
 from hasteward_kit.scratch.port import DrillOptions, ScratchServer
+from hasteward_kubernetes.discovery import list_clusters
+from hasteward_kubernetes.helper_pods import Helper, helper_pod
 from hasteward_pitr.port import LoggedChange, PlannedRecovery, RecoveryOptions
 from hasteward_testing.toy.compare import MemorySink, compare_dumps
 from hasteward_testing.toy.drill import ToyScratch

@@ -5,7 +5,7 @@ from __future__ import annotations
 from decimal import Decimal
 from typing import Any
 
-from hasteward.domain.quota import parse_quantity, pod_usage, side_and_resource
+from hasteward_kubernetes.domain.quota import parse_quantity, pod_usage, side_and_resource
 from hasteward_lab.api.errors import ApiError
 
 Object = dict[str, Any]

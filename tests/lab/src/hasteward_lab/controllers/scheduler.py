@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from hasteward.domain.quota import parse_quantity, pod_usage
+from hasteward_kubernetes.domain.quota import parse_quantity, pod_usage
 from hasteward_lab.api import events
 from hasteward_lab.api.resources import CLAIMS, NODES, PODS
 from hasteward_lab.api.store import now

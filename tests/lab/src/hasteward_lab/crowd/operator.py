@@ -18,10 +18,10 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.reading import Reading
 from hasteward.domain.report import Assessment, Authority, Health, TriageReport
 from hasteward.hookspecs import EngineSpec, hookimpl
-from hasteward.kit.kubernetes.discovery import list_clusters
 from hasteward.ports.context import EngineContext
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access
+from hasteward_kubernetes.discovery import list_clusters
 from hasteward_operator.runners.job_body import JobSettings
 from hasteward_operator.serve import ServeRequest
 from hasteward_testing.entry import FakeEntryPoint

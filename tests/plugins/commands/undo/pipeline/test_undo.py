@@ -14,7 +14,7 @@ from hasteward.domain.events import Warned
 from hasteward.domain.plan import Plan
 from hasteward.domain.repair import Entry, Record, RepairRequest, Target
 from hasteward.domain.report import Remediation
-from hasteward.kit.repair.journal import create_journal, journal_name
+from hasteward.pipelines.common.journal import create_journal
 from hasteward.pipelines.repair.rollback import UndoResult
 from hasteward.pipelines.repair.run import repair
 from hasteward.ports.context import EngineContext, PutBack
@@ -22,6 +22,7 @@ from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiForbidden
 from hasteward.testing import ToyEngine, ToyWorld, load_engine
 from hasteward_commands.undo.pipeline import capabilities, needed_capabilities, undo
+from hasteward_kubernetes.journal import journal_name
 from hasteward_testing.toy.heal import fence
 
 MEMBERS = (Capability.TRIAGE, Capability.PLAN, Capability.HEAL)

@@ -1,0 +1,1 @@
+"""Rules about pods, quotas and StatefulSets, without I/O or a clock."""
