@@ -9,11 +9,12 @@ import pytest
 
 #: Both classes were released under the name, so neither can give it up.
 PUBLIC = {
-    "Answer": ["cli/command.py", "kit/processes/answers.py"],
-    "BrokenData": ["app/output/promises.py", "engines/request.py"],  # in the JSON Schemas
-    "RepairRequest": ["domain/repair.py", "repair/request.py"],
-    "Result": ["app/output/document.py", "testing/streams.py"],
-    "World": ["app/world.py", "testing/world.py"],
+    "Answer": ["hasteward/cli/command.py", "hasteward_kit/processes/answers.py"],
+    # in the JSON Schemas
+    "BrokenData": ["hasteward_commands/engines/request.py", "hasteward_monitoring/promises.py"],
+    "RepairRequest": ["hasteward/domain/repair.py", "hasteward_commands/repair/request.py"],
+    "Result": ["hasteward/app/output/document.py", "hasteward_testing/streams.py"],
+    "World": ["hasteward/app/world.py", "hasteward_testing/world.py"],
 }
 
 
@@ -23,6 +24,6 @@ def test_only_public_classes_share_a_name(sources: list[tuple[str, str, ast.Modu
     for place, _text, tree in sources:
         for node in tree.body:
             if isinstance(node, ast.ClassDef) and place.startswith(("core/", "plugins/")):
-                places[node.name].append(place.partition("/src/")[2].partition("/")[2])
+                places[node.name].append(place.partition("/src/")[2])
 
     assert {name: files for name, files in places.items() if len(files) > 1} == PUBLIC

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import inspect
 
-from hasteward import hookspecs
+from hasteward import EngineSpec, ObserverSpec, PluginSpec, hookspecs
 from hasteward.domain.capability import Capability
 
 
 def hooks() -> dict[str, object]:
     return {
         name: member
-        for owner in (hookspecs.PluginSpec, hookspecs.ObserverSpec, hookspecs.EngineSpec)
-        for name, member in vars(owner).items()
+        for owner in (PluginSpec, ObserverSpec, EngineSpec)
+        for name, member in inspect.getmembers(owner)
         if hasattr(member, f"{hookspecs.PROJECT}_spec")
     }
 

@@ -53,5 +53,5 @@ def test_the_front_has_every_request_that_is_made_of_public_values(sources: Sour
         if place.startswith("plugins/") and isinstance(node, ast.ClassDef) and node.name.endswith("Request")
     }
 
-    internal = {"Serve", "Local", "Worker", "Containers", "InstallTimer", "TimerStatus", "RemoveTimer"}
+    internal = {"Api", "Serve", "Local", "Worker", "Containers", "InstallTimer", "TimerStatus", "RemoveTimer"}
     assert requests - set(front.__all__) == {f"{name}Request" for name in internal}

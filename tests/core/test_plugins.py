@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, cast
 
 import pytest
+from made_engines import made_engine
 
 from hasteward import CommandSpec, EngineSpec, PluginSpec, hookimpl, plugins
 from hasteward.domain.capability import Capability, EngineInfo, Supported, Unsupported
@@ -303,7 +304,7 @@ def test_capability_modules_in_the_conventional_place_are_preloaded(
 
     for module in ("steward_ahead.plugin", "plugin_by_itself"):
         Ahead.__module__ = module
-        engine = plugins.Engine(info("good"), Ahead(), frozenset())
+        engine = made_engine(info("good"), Ahead(), frozenset())
         for capability in Capability:
             engine.load(capability)
 

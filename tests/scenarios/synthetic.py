@@ -9,12 +9,13 @@ import sys
 from datetime import UTC, datetime
 from pathlib import Path
 
+from made_engines import made_engine
+
 from hasteward import EngineSpec, hookimpl
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.cluster import ClusterRef
 from hasteward.pipelines.backup.run import BackupOptions, backup
-from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, EngineContext, Run
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.proof import Algorithm
@@ -63,7 +64,7 @@ def main() -> None:
     )
     store = ResticRepository(repository, Password(lambda: password), find_program())
     store.init()
-    engine = Engine(plugin.info(), plugin, frozenset({"dump"}))
+    engine = made_engine(plugin.info(), plugin, frozenset({"dump"}))
     result = backup(engine, context, ClusterRef("synthetic", "db", "pg"), store, BackupOptions())
     # Not ru_maxrss, which includes the peak of the parent process.
     status = Path("/proc/self/status").read_text(encoding="ascii")

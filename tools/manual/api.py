@@ -17,7 +17,8 @@ import hasteward
 PAGES = {"hasteward": "api.md", "hasteward.testing": "api-testing.md", "hasteward.app.front": "api-front.md"}
 #: Types that are described too, if a public signature names them: users need their members.
 INDIRECT = re.compile(
-    r"hasteward\.(ports|domain|kit|testing|hookspecs)\.|.*\.(Settings|Request|Text|ErrorData|StepData)$"
+    r"hasteward\.(ports|domain|hookspecs\.\w+\.(?!\w+Hooks))|hasteward_(kit|kubernetes|testing)\."
+    r"|.*\.(domain|port|log_setup|protection_port)\.|.*\.(Settings|Request|Text|ErrorData|StepData)$"
 )
 INTRODUCTIONS = {
     "Older forms": (
@@ -29,6 +30,7 @@ INTRODUCTIONS = {
     "Types that these refer to": "They occur in the signatures above, but this module does not export them.",
 }
 WIDTH = 80
+CONTRACT = "hasteward_kit.contract"
 
 
 def page(module: str) -> Iterator[str]:
@@ -128,14 +130,18 @@ def _heading(definition: Definition) -> str:
 
 
 def _section(definition: Definition, links: Links) -> Iterator[str]:
-    yield declaration(definition)
+    # A class of the contract has only bases, which are private. Its attributes are in that of core.
+    body = definition
+    if definition.module == CONTRACT:
+        body = find("hasteward.hookspecs", definition.name.replace("Spec", "Hooks"))
+    yield re.sub(r"\b(Engine|Observer|Plugin)Hooks\b", r"\1Spec", declaration(body))
     yield links.prose(_sentence(definition.doc), definition)
-    for member in definition.members():
+    for member in body.members():
         if member.kind == "function" and member.doc and not member.is_decorated("hookspec", "hookimpl"):
             signature = _signature(member, width=1000).removeprefix(member.name).removeprefix(": ")
             text = f"**`{member.name}`** `{signature}`\n\n{links.prose(member.doc, definition)}"
             yield "* " + textwrap.indent(text, "  ").lstrip()
-    if any(member.is_decorated("hookspec") for member in definition.members()):
+    if definition.module == CONTRACT:
         yield f"See [its hooks](hooks.md#{anchor(definition.name)})."
     else:
         yield links.types(definition)
@@ -232,4 +238,7 @@ def _types(definition: Definition) -> list[Definition]:
         nodes += [getattr(part.node, field, None) for field in ("annotation", "args", "returns")]
     names = re.findall(r"\b[A-Z][a-z]\w*", " ".join(map(ast.unparse, filter(None, nodes))))
     found = (find(definition.module, name) for name in sorted(set(names)))
-    return [used for used in found if used and used != definition]
+    types = [used for used in found if used and used != definition]
+    if definition.module == CONTRACT:  # its hooks are in its bases
+        return [used for base in types for used in _types(base)]
+    return types

@@ -212,7 +212,7 @@ def _parse_modules() -> Iterator[Module]:
     for folder in [ROOT / "core", *sorted(ROOT.glob("plugins/*")), *sorted(ROOT.glob("engines/*"))]:
         distribution = folder.name if folder.parent.name == "engines" else "core"
         for file in sorted((folder / "src").rglob("*.py")):
-            if "testing" not in file.relative_to(folder).parts:
+            if folder.name != "testing":
                 text = file.read_text(encoding="utf-8")
                 yield Module(distribution, file, ast.parse(text), text.split("\n"))
 

@@ -9,7 +9,7 @@ from .domain.option import OptionSpec as OptionSpec
 from .domain.option import Kind as Kind
 
 # Every engine
-from .hookspecs import EngineSpec as EngineSpec
+from hasteward_kit.contract import EngineSpec as EngineSpec
 from .hookspecs import hookimpl as hookimpl
 from .domain.capability import EngineInfo as EngineInfo
 from .domain.capability import Capability as Capability
@@ -64,8 +64,8 @@ from hasteward_kit.repair.steps import StepHandler as StepHandler
 from .domain.repair import Record as Record
 
 # Hooks of other plugins
-from .hookspecs import PluginSpec as PluginSpec
-from .hookspecs import ObserverSpec as ObserverSpec
+from hasteward_kit.contract import PluginSpec as PluginSpec
+from hasteward_kit.contract import ObserverSpec as ObserverSpec
 from .hookspecs import hookspec as hookspec
 from .plugins.registry import Plugins as Plugins
 from .plugins.engine import Engine as Engine

@@ -249,6 +249,30 @@ def test_a_guard_of_our_own_is_not_lost_with_its_plugin(
     assert "needs the plugin jobs, which cannot be loaded" in prune.err
 
 
+@pytest.mark.parametrize("words", [BACKUP, ("restore", *CLUSTER, *STORE, "--yes")], ids=["backup", "restore"])
+@pytest.mark.parametrize("plugin", ["kubernetes", "inference"])
+@pytest.mark.parametrize("is_damaged", [False, True], ids=["off", "damaged"])
+def test_a_run_refuses_without_its_lock_or_the_tables_of_its_cluster(
+    cli: Any, monkeypatch: pytest.MonkeyPatch, words: tuple[str, ...], plugin: str, is_damaged: bool
+) -> None:
+    assert cli(*BACKUP).code == 0
+    before = (cli.repository.snapshots(), cli.machine.picture())
+    if is_damaged:
+        entries = [
+            BuiltInEntryPoint(f"hasteward_commands.deleted.{plugin}") if entry.name == plugin else entry
+            for entry in bundle().entry_points
+        ]
+        monkeypatch.setattr(registry, "bundle", lambda: Bundle(tuple(entries)))
+    else:
+        monkeypatch.setenv("HASTEWARD_DISABLE_PLUGINS", plugin)
+
+    (error,) = cli(*words, "--output=json").envelope["errors"]
+
+    assert error["code"] == ("plugin.broken" if is_damaged else "plugin.disabled")
+    assert f"needs the plugin {plugin}," in error["message"]
+    assert (cli.repository.snapshots(), cli.machine.picture()) == before
+
+
 @pytest.fixture
 def replace_project(cli: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Replacer]:
     """Put other files in the place of a bundled project."""

@@ -1,40 +1,17 @@
-"""The hooks that core calls in plugins. These docstrings are the reference manual.
+"""The hooks that core calls. Features declare their own, and `hasteward_kit.contract` gathers them all."""
 
-An engine teaches hasteward one kind of database. Its four main hooks are:
-
-* `triage` reports a cluster's health, with the evidence.
-* `dump` writes a complete dump, and returns its proof.
-* `restore` replaces the cluster's data, and keeps the replaced data.
-* `heal` executes the steps of a repair, or undoes them.
-
-`EngineSpec` has these four, followed by the optional hooks of an engine. `ObserverSpec` and `PluginSpec` have
-the hooks for other plugins.
-
-An engine is a subclass of `EngineSpec` whose hook methods are marked with `hookimpl`; subclassing lets a type
-checker compare the signatures. It is registered in the entry-point group ``hasteward.engines`` under the name
-that `EngineInfo.name` gives. Core calls a hook only on the engine that the cluster belongs to, never on all
-engines, and nothing may wrap it. Arguments are passed by name; they may be added, but are never renamed or
-removed. An implementation names only those that it needs (a type checker objects to that in a subclass, and
-subclassing is optional).
-
-Any other plugin (group ``hasteward.plugins``) is a module with hook functions, or subclasses `ObserverSpec`.
-It can add commands and options, and observe runs; hasteward's own features do the same. Core calls the hooks
-of each observer in a thread of its own, one at a time. If a hook raises or times out, core emits a warning;
-the run and its result are not affected. Only `before_run` can stop a run.
-"""
-
-from hasteward.hookspecs.engine import EngineSpec
+from hasteward.hookspecs.engine import EngineHooks
 from hasteward.hookspecs.markers import ENGINE_GROUP, PLUGIN_GROUP, PROJECT, hookimpl, hookspec
-from hasteward.hookspecs.plugin import CommandSpec, ObserverSpec, PluginSpec
+from hasteward.hookspecs.plugin import CommandSpec, ObserverHooks, PluginHooks
 
 __all__ = [
     "ENGINE_GROUP",
     "PLUGIN_GROUP",
     "PROJECT",
     "CommandSpec",
-    "EngineSpec",
-    "ObserverSpec",
-    "PluginSpec",
+    "EngineHooks",
+    "ObserverHooks",
+    "PluginHooks",
     "hookimpl",
     "hookspec",
 ]

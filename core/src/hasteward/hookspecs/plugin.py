@@ -1,4 +1,4 @@
-"""The hooks with which any plugin adds commands, repositories and status, or observes runs."""
+"""The hooks with which any plugin adds commands, repositories and hooks, or observes runs."""
 
 from __future__ import annotations
 
@@ -11,22 +11,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from hasteward import (
-        ClusterRequest,
-        Evidence,
         Execution,
         Inputs,
-        Listings,
-        LogJob,
-        Message,
-        NamedRepository,
-        Promises,
-        StoreProtection,
     )
-    from hasteward.domain.backups.retention_policy import ConfiguredRetention
     from hasteward.domain.events import PhaseStarted
     from hasteward.domain.option import OptionSpec, Value
-    from hasteward.domain.run import RunInfo, RunOutcome, RunPart
-    from hasteward.ports.context import Reporter
+    from hasteward.domain.run import RunInfo, RunOutcome
     from hasteward.ports.discovery import FoundCluster, NamedCluster
     from hasteward.ports.kubernetes import Kubernetes
     from hasteward.ports.request import Access, RepositoryRequest, Worker
@@ -63,8 +53,8 @@ class CommandSpec:
     internal: bool = False
 
 
-class PluginSpec:
-    """Hooks that any plugin may implement. It may leave out arguments that it does not need."""
+class PluginHooks:
+    """The hooks by which any plugin adds hooks, commands, options, clusters, observers and repositories."""
 
     @hookspec
     def hookspecs(self) -> tuple[object, ...]:
@@ -75,8 +65,6 @@ class PluginSpec:
         MUST be cheap.
         """
         return ()
-
-    # The command line
 
     @hookspec
     def commands(self) -> tuple[CommandSpec, ...]:
@@ -108,12 +96,10 @@ class PluginSpec:
         """
         raise NotImplementedError
 
-    # Observing and guarding runs
-
     @hookspec
     def observers(
         self, options: Mapping[str, Value], log: Callable[[str], None]
-    ) -> Mapping[str, ObserverSpec]:
+    ) -> Mapping[str, ObserverHooks]:
         """Return the observers for one run, by name.
 
         Called wherever the run was started: on the command line, as a job, in the operator or in the console.
@@ -124,72 +110,11 @@ class PluginSpec:
         raise NotImplementedError
 
     @hookspec
-    def restore_guard(self, run: Execution, cluster: ClusterRequest, owner: str) -> Callable[[], None] | None:
-        """Called before ``restore`` or ``undo`` plans, also in a dry run. `owner` is the value of
-        ``--object``, or "". Return a function to be called before each step in which a restore, or the undo
-        of one, replaces live data; it may be called often, and from several threads.
-
-        Both raise `Refused` to stop the run. Unlike in `before_run`, any other error stops it too.
-        """
-        raise NotImplementedError
-
-    @hookspec
-    def restore_reporter(self, run: Execution, cluster: ClusterRequest, owner: str) -> Reporter | None:
-        """Called like `restore_guard`. Return a reporter that also gets the events of the engine.
-
-        The engine waits for its `emit`, which MUST NOT raise, and may be called from several threads.
-        """
-        raise NotImplementedError
-
-    # Notifications
-
-    @hookspec
-    def send(self, url: str, message: Message, seconds: float) -> bool:
-        """Send a notification to `url` within `seconds`. Return False if this plugin does not handle the URL.
-
-        Installed plugins are asked before the bundled ones. If sending fails, raise RunFailed, and leave the
-        URL out of its text: it is a secret.
-        """
-        raise NotImplementedError
-
-    @hookspec
-    def probe(self, url: str, seconds: float) -> str | None:
-        """Return why the server of `url` could not take a notification now.
-
-        Return "" if the server answers within `seconds`, and None if this plugin cannot tell. ``config
-        init``, ``timer install`` and ``doctor`` warn with the text. MUST NOT send a message, raise, or return
-        the URL.
-        """
-        raise NotImplementedError
-
-    @hookspec
-    def remind(self, inputs: Inputs, standing: frozenset[str], parts: Sequence[RunPart] = ()) -> None:
-        """Send reminders of the problems that are still open. MUST be cheap, and MUST NOT raise.
-
-        If ``notify`` is set, the hook is called whenever the timer or ``serve --local`` finds no job due.
-        `standing` is as in `RunOutcome`. Once an hour, `parts` has what ``get status`` reports about this
-        host.
-        """
-        raise NotImplementedError
-
-    # Repositories
-
-    @hookspec
     def repository(self, location: str) -> Callable[[Kubernetes, Access], RepositoryRequest] | None:
         """Give repositories a name. If `location`, such as ``kubernetes:near``, is a name of this plugin,
         return the function that looks up its address, password and credentials. MUST be cheap.
 
         Core asks only about locations with a scheme that restic does not know.
-        """
-        raise NotImplementedError
-
-    @hookspec
-    def repositories(self, run: Execution, access: Access) -> tuple[NamedRepository, ...]:
-        """Return all repositories to which this plugin gives a name.
-
-        ``get repositories`` lists them, and ``key rotate`` does not replace a password in a Secret that
-        another of them uses. Raise a HastewardError if they cannot be listed: ``get repositories`` then
-        warns, and ``key rotate`` fails.
         """
         raise NotImplementedError
 
@@ -210,15 +135,6 @@ class PluginSpec:
         raise NotImplementedError
 
     @hookspec
-    def store_protection(self, run: Execution, request: RepositoryRequest) -> StoreProtection | None:
-        """If the repository is in a store that can lock its files, return what checks and renews the locks.
-
-        ``init``, ``prune`` and ``doctor`` ask before they change anything. MUST NOT connect to anything.
-        Raise if something that the answer needs is missing, such as a library.
-        """
-        raise NotImplementedError
-
-    @hookspec
     def worker(self, run: Any, repositories: tuple[RepositoryRequest, ...]) -> Worker | None:
         """Return a worker that carries out the requests of `run`, the `Execution`, where a PVC is mounted.
 
@@ -226,60 +142,9 @@ class PluginSpec:
         """
         raise NotImplementedError
 
-    @hookspec
-    def log_jobs(self, inputs: Inputs) -> Sequence[LogJob]:
-        """Return the jobs of this machine that save logs, so that ``doctor`` checks what they need.
 
-        It MUST NOT ask a database, nor raise for an invalid job.
-        """
-        raise NotImplementedError
-
-    # Retention
-
-    @hookspec
-    def configured_retention(self, inputs: Inputs) -> Sequence[ConfiguredRetention]:
-        """Return the retention that this machine's configuration sets for the repository to be pruned.
-
-        Called for a prune, with its `inputs`: a job, and each ``--keep`` option that was not given by hand,
-        keeps at least as much. If the hook raises, the prune does not begin.
-        """
-        raise NotImplementedError
-
-    @hookspec
-    def cluster_retention(
-        self, run: Execution, access: Access, clusters: Callable[[], Sequence[FoundCluster]], by_policy: bool
-    ) -> Sequence[ConfiguredRetention]:
-        """Return the retention that is declared for the clusters in Kubernetes, which `clusters` lists.
-
-        Called where the prune runs, which may be the Job that mounts a PVC. With `by_policy`, the answers
-        alone decide, and clusters that no answer names are left alone: MUST leave out what is suspended or
-        uncertain. Otherwise the answers count like those of `configured_retention`, and a `HastewardError`,
-        or no answer in 15 seconds, stops the prune. Where answers differ, the most is kept.
-        """
-        raise NotImplementedError
-
-    # Status
-
-    @hookspec
-    def promises(self, run: Execution, access: Access, clusters: tuple[FoundCluster, ...]) -> Promises:
-        """Return what this plugin has promised for the `clusters`, and which of its promises are broken.
-
-        Called by ``get status``. MUST NOT change anything. An error fails the command.
-        """
-        raise NotImplementedError
-
-    @hookspec
-    def evidence(self, inputs: Inputs, listings: Listings) -> Iterable[Evidence]:
-        """Return the facts about this machine and its clusters that ``get status`` is to judge.
-
-        `listings` reads each repository once for all plugins. MUST NOT change anything. An error fails the
-        command.
-        """
-        raise NotImplementedError
-
-
-class ObserverSpec(PluginSpec):
-    """Hooks of a plugin that observes runs, for audit, metrics or notifications."""
+class ObserverHooks(PluginHooks):
+    """The hooks that follow a run from its start to its end."""
 
     #: set it in an observer that `observers` returns, to leave out the runs that are `part_of` something else
     whole_runs_only = False

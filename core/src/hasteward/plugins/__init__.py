@@ -4,7 +4,7 @@ Each entry point is imported, registered and checked separately: a plugin that f
 ``hasteward engines``, and the others still work.
 """
 
-from hasteward.plugins.engine import Engine, OptionalHook
+from hasteward.plugins.engine import Engine
 from hasteward.plugins.entry_points import DISABLE_VARIABLE, EntryPoint, installed_entry_points, switched_off
 from hasteward.plugins.plugin import OBSERVER_SECONDS, Broken, Lookup, Observer, Plugin, observer
 from hasteward.plugins.registry import INSTALL_AN_ENGINE, NO_PLUGINS, Plugins, built_in, load
@@ -19,7 +19,6 @@ __all__ = [
     "EntryPoint",
     "Lookup",
     "Observer",
-    "OptionalHook",
     "Plugin",
     "Plugins",
     "built_in",

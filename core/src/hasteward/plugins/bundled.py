@@ -16,7 +16,7 @@ from typing import Any
 from hasteward.facade import is_installed
 from hasteward.hookspecs import PLUGIN_GROUP
 
-ESSENTIAL_PROJECTS = ("commands", "kit", "kubernetes", "monitoring", "restic", "via")
+ESSENTIAL_PROJECTS = ("commands", "kit", "kubernetes", "monitoring", "pitr", "restic", "via")
 #: Each is a group that ``HASTEWARD_DISABLE_PLUGINS`` can switch off. A build without one keeps only the
 #: modules that declare its commands and options, so that their use is refused by name.
 OPTIONAL_PROJECTS = ("hosts", "notices", "operator", "s3")

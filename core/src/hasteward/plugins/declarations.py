@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
 from hasteward.domain.errors import InvalidInput
-from hasteward.hookspecs import PROJECT, EngineSpec, ObserverSpec, PluginSpec
+from hasteward.hookspecs import PROJECT, EngineHooks, ObserverHooks, PluginHooks
 from hasteward.hookspecs.internal import InternalHooks
 
 
@@ -20,9 +20,9 @@ class Declaration(NamedTuple):
         """Return whether a plugin of this kind may implement the hook."""
         if not isinstance(self.namespace, type):
             return True
-        if issubclass(self.namespace, EngineSpec):
+        if issubclass(self.namespace, EngineHooks):
             return is_engine
-        if issubclass(self.namespace, ObserverSpec):
+        if issubclass(self.namespace, ObserverHooks):
             return not is_engine
         return is_built_in or self.namespace is not InternalHooks
 
@@ -51,4 +51,4 @@ def with_hooks_of(known: Declarations, namespaces: Iterable[Any], owner: str) ->
     return declarations
 
 
-CORE_HOOKS = with_hooks_of({}, (EngineSpec, PluginSpec, ObserverSpec, InternalHooks), owner="")
+CORE_HOOKS = with_hooks_of({}, (EngineHooks, PluginHooks, ObserverHooks, InternalHooks), owner="")

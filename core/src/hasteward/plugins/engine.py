@@ -7,7 +7,7 @@ import importlib
 import inspect
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any, Literal, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import pluggy
 
@@ -17,42 +17,18 @@ from hasteward.domain.option import OptionSpec, Value
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.hookspecs import (
     CommandSpec,
-    EngineSpec,
 )
-from hasteward.plugins.declarations import CORE_HOOKS
 from hasteward.plugins.entry_points import EntryPoint
-from hasteward.plugins.manager import call_hook, check_hooks, implements_hook, new_manager, takes_argument
+from hasteward.plugins.manager import call_hook, implements_hook, takes_argument
+
+if TYPE_CHECKING:
+    from hasteward import EngineSpec
 
 #: why a capability is missing, if the engine gives no reason
 NOT_IMPLEMENTED = "the engine does not implement it"
-#: the hooks that an engine may lack
-OptionalHook = (
-    Literal[
-        "layout",
-        "export",
-        "contents",
-        "identify",
-        "put_back",
-        "plan_stop",
-        "capture",
-        "survey",
-        "in_container",
-        "kept",
-        "kept_in_use",
-        "skip_reason",
-        "discard",
-        "recovery_window",
-        "changes",
-        "later_commits",
-        "logs",
-        "compare_live",
-        "compare_rows",
-    ]
-    | Capability
-)
 
 
-class _EngineHooks:
+class _HookProxy:
     """A proxy that turns a method call into a hook call on one engine's own plugin manager.
 
     `Engine` gives the proxy the type `EngineSpec`.
@@ -90,24 +66,24 @@ class Engine:
         implemented: frozenset[str],
         options: tuple[OptionSpec, ...] = (),
         *,
-        manager: pluggy.PluginManager | None = None,
+        manager: pluggy.PluginManager,
     ) -> None:
         """Wrap `plugin`, which implements the hooks named in `implemented`.
 
         A capability that `info` does not mention is supported if its hook is implemented. `manager` is the
-        pluggy manager with which the plugin is already registered; by default a new one is made.
+        pluggy manager with which the plugin is registered.
         """
         missing = Unsupported(NOT_IMPLEMENTED)
         implied = {hook: Supported() if hook in implemented else missing for hook in Capability}
         self.commands: tuple[CommandSpec, ...] = ()
         self.info = replace(info, capabilities={**implied, **info.capabilities})
         self.options = options
-        self._manager = manager or _checked_manager(info.name, plugin)
-        self.hooks = cast("EngineSpec", _EngineHooks(plugin, self._manager))
+        self._manager = manager
+        self.hooks = cast("EngineSpec", _HookProxy(plugin, self._manager))
         self._plugin = plugin
         self._implemented = implemented
 
-    def supports(self, hook: OptionalHook) -> bool:
+    def supports(self, hook: str) -> bool:
         """Return whether the engine implements `hook` and does not declare it as unsupported."""
         declared = self.info.capability(Capability(hook)) if hook in self.info.capabilities else None
         return hook in self._implemented and not isinstance(declared, Unsupported)
@@ -165,14 +141,15 @@ class Engine:
     def load(self, capability: Capability) -> None:
         """Import the engine's code for `capability` in advance.
 
-        The code is expected in a module of that name next to the plugin. Hooks import their code on the first
-        call; the caller saves that time by importing it while it waits for the API server. An ImportError is
-        ignored here, because the hook will raise it.
+        The code is expected in a module of that name next to the plugin, or in its module ``run``. Hooks
+        import their code on the first call; the caller saves that time by importing it while it waits for the
+        API server. An ImportError is ignored here, because the hook will raise it.
         """
         package = self.module.rpartition(".")[0]
         if package:
             with contextlib.suppress(ImportError):
                 importlib.import_module(f"{package}.{capability}")
+                importlib.import_module(f"{package}.{capability}.run")
 
     def require(self, capability: Capability) -> EngineSpec:
         """Return the engine's hooks, or raise InvalidInput if the engine does not support `capability`."""
@@ -192,20 +169,13 @@ class Engine:
                 return self.hooks
 
 
-def _checked_manager(name: str, plugin: object) -> pluggy.PluginManager:
-    """Return a manager for an engine that comes from no entry point."""
-    manager = new_manager(name, plugin)
-    check_hooks(manager, CORE_HOOKS, is_engine=True)
-    return manager
-
-
 def new_engine(
     entry: EntryPoint, plugin: object, manager: pluggy.PluginManager, options: tuple[OptionSpec, ...]
 ) -> Engine:
     """Wrap a registered plugin as an `Engine`. Raise InvalidInput if its ``info()`` is missing or wrong."""
     if not implements_hook(manager, "info"):
         raise InvalidInput("an engine must implement the hook info()")
-    hooks = cast("EngineSpec", _EngineHooks(plugin, manager))
+    hooks = cast("EngineSpec", _HookProxy(plugin, manager))
     info = hooks.info()
     if not isinstance(info, EngineInfo):
         raise InvalidInput(f"info() returned {type(info).__name__}, not EngineInfo")

@@ -12,7 +12,7 @@ from hasteward.domain.option import OptionSpec, Value
 from hasteward.hookspecs import (
     ENGINE_GROUP,
     CommandSpec,
-    ObserverSpec,
+    ObserverHooks,
 )
 from hasteward.plugins.bundled import BuiltInEntryPoint
 from hasteward.plugins.declarations import CORE_HOOKS, Declarations
@@ -64,7 +64,7 @@ class Observer:
 
 
 def observer(
-    name: str, plugin: ObserverSpec, seconds: float = OBSERVER_SECONDS, declared: Declarations = CORE_HOOKS
+    name: str, plugin: ObserverHooks, seconds: float = OBSERVER_SECONDS, declared: Declarations = CORE_HOOKS
 ) -> Observer:
     """Wrap an observer that does not come from an entry point; its signatures are checked as well."""
     manager = new_manager(name, plugin)

@@ -16,7 +16,14 @@ from hasteward.hookspecs import (
     ENGINE_GROUP,
     CommandSpec,
 )
-from hasteward.plugins.bundled import OPTIONAL_PROJECTS, BuiltInEntryPoint, Bundle, absent_groups, bundle
+from hasteward.plugins.bundled import (
+    ESSENTIAL_PROJECTS,
+    OPTIONAL_PROJECTS,
+    BuiltInEntryPoint,
+    Bundle,
+    absent_groups,
+    bundle,
+)
 from hasteward.plugins.conflicts import distinct_commands, initial_reservations, reserve_options
 from hasteward.plugins.declarations import CORE_HOOKS, Declarations, with_hooks_of
 from hasteward.plugins.engine import Engine, new_engine
@@ -209,9 +216,18 @@ def _load_built_in(plugins: Bundle, disabled: frozenset[str]) -> Plugins:
         Broken(project, f"hasteward_{project}", reason, is_project=True)
         for project, reason in plugins.damaged
     )
-    return _load(
-        plugins.entry_points, reserved=(), after=replace(NO_PLUGINS, broken=damaged), disabled=disabled
-    )
+    before = replace(NO_PLUGINS, broken=damaged, declared=_bundled_hooks())
+    return _load(plugins.entry_points, reserved=(), after=before, disabled=disabled)
+
+
+@functools.cache
+def _bundled_hooks() -> Declarations:
+    """Return the hooks of core and of the essential projects, each of which declares them in its package.
+
+    They exist even while that plugin is switched off, so that those who implement them still load.
+    """
+    packages = [BuiltInEntryPoint(f"hasteward_{project}") for project in ESSENTIAL_PROJECTS]
+    return _import_all(packages, CORE_HOOKS).declared
 
 
 def load(
@@ -222,8 +238,7 @@ def load(
     If two engines have the same name, neither is used. `reserved` are the names of core's own settings, which
     a plugin cannot use for its options.
     """
-    # A plugin may implement the hooks of a built-in plugin that is switched off. Nothing calls them then.
-    declared = {**built_in().dormant().declared, **built_in().declared, **after.declared}
+    declared = {**_bundled_hooks(), **after.declared}
     ordered = sorted(entry_points, key=lambda entry: entry.name)
     return _load(ordered, reserved, replace(after, declared=declared), switched_off())
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hasteward.hookspecs import hookimpl
+from hasteward_monitoring.specs import MonitoringHooks
 
 if TYPE_CHECKING:
     from hasteward.app.observing.assignment import Assignment
@@ -18,3 +19,9 @@ def run_parts(work: Assignment, answer: Envelope) -> list[RunPart]:
     from hasteward_monitoring.findings import parts_of
 
     return parts_of(work, answer)
+
+
+@hookimpl
+def hookspecs() -> tuple[object, ...]:
+    """Declare the hooks of this project."""
+    return (MonitoringHooks,)

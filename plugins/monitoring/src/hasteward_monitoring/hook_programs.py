@@ -11,7 +11,7 @@ from hasteward.adapters.secrets import Secrets
 from hasteward.domain.errors import ExitCode, Refused, RunFailed
 from hasteward.domain.hosts.command_secrets import masked_text, secrets_in
 from hasteward.domain.run import RunInfo, RunOutcome
-from hasteward.hookspecs import ObserverSpec, hookimpl
+from hasteward.hookspecs import ObserverHooks, hookimpl
 
 #: the variables that are passed on; none of them holds a secret
 _INHERITED_VARIABLES = ("PATH", "HOME", "USER", "LOGNAME", "SHELL", "LANG", "LC_ALL", "TZ", "TMPDIR")
@@ -48,7 +48,7 @@ def environment(
 
 
 @dataclass(frozen=True, slots=True)
-class HookPrograms(ObserverSpec):
+class HookPrograms(ObserverHooks):
     """An observer that runs the hook programs of a run, or of one `job`.
 
     They run only for the commands in `verbs`, each for at most `seconds`. `detail` logs their output.

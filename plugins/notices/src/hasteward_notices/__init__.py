@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.shared.hooks import HOOK_TIMEOUT
 from hasteward.config.setting import Setting, setting_of
 from hasteward.domain.option import Kind, OptionSpec, Value
-from hasteward.hookspecs import CommandSpec, ObserverSpec, hookimpl
+from hasteward.hookspecs import CommandSpec, ObserverHooks, hookimpl
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -82,7 +82,7 @@ def commands() -> tuple[CommandSpec, ...]:
 
 
 @hookimpl
-def observers(options: Mapping[str, Value], log: Callable[[str], None]) -> Mapping[str, ObserverSpec]:
+def observers(options: Mapping[str, Value], log: Callable[[str], None]) -> Mapping[str, ObserverHooks]:
     """Return the observers that the user has configured, by name."""
     from hasteward_notices.observer_setup import configured_observers
 

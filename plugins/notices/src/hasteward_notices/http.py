@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.run import RunInfo, RunOutcome
-from hasteward.hookspecs import ObserverSpec, hookimpl
+from hasteward.hookspecs import ObserverHooks, hookimpl
 from hasteward_monitoring.ping import ping, post
 from hasteward_monitoring.scheduling.attention import FULL
 from hasteward_notices.memory import notification_state
@@ -17,7 +17,7 @@ _PINGED = frozenset({"backup", "run"})
 
 
 @dataclass(frozen=True, slots=True)
-class Ping(ObserverSpec):
+class Ping(ObserverHooks):
     """Pings a monitor such as healthchecks.io for backups and jobs: ``URL/start``, then ``URL`` or
     ``URL/fail``.
     """
@@ -60,7 +60,7 @@ class Ping(ObserverSpec):
 
 
 @dataclass(frozen=True, slots=True)
-class Notice(ObserverSpec):
+class Notice(ObserverHooks):
     """Sends the run report as JSON, if the run has failed or found an alarm, or `always`."""
 
     whole_runs_only = True

@@ -9,7 +9,7 @@ from datetime import datetime
 
 from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
-from hasteward.hookspecs import ObserverSpec, hookimpl
+from hasteward.hookspecs import ObserverHooks, hookimpl
 from hasteward.plugins import Plugins, built_in
 from hasteward_monitoring.notifications import NO_URL, SENT_IN_PART, scheme, send
 from hasteward_notices.memory import notification_state, receipt_for
@@ -24,7 +24,7 @@ def origin() -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Messages(ObserverSpec):
+class Messages(ObserverHooks):
     """Sends at most one message for a run to each URL. What was not delivered goes with the next run."""
 
     whole_runs_only = True

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from hasteward.cli.catalog import installed
 from hasteward.domain.errors import HastewardError, InvalidInput
-from hasteward.hookspecs import ObserverSpec
+from hasteward.hookspecs import ObserverHooks
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 def configured_observers(
     options: Mapping[str, Any], log: Callable[[str], None]
-) -> Iterator[tuple[str, ObserverSpec]]:
+) -> Iterator[tuple[str, ObserverHooks]]:
     """Yield the name and observer of the configured hook programs, ping, notice and messages.
 
     A run that a hook program has started gets no observers, so that hooks cannot recurse. `log` receives

@@ -6,8 +6,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from hasteward import plugins
-from hasteward.hookspecs import ENGINE_GROUP, EngineSpec
+from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.plugins import Engine
+from hasteward_kit.contract import EngineSpec
 
 
 @dataclass(frozen=True, slots=True)

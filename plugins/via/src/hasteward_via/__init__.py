@@ -6,6 +6,7 @@ import os
 from typing import TYPE_CHECKING
 
 from hasteward.hookspecs import hookimpl
+from hasteward_via.specs import HostEngineHooks
 
 if TYPE_CHECKING:
     from hasteward.ports.host import Host
@@ -30,3 +31,9 @@ def site() -> Site:
     from hasteward_via.host_site import HostSite
 
     return HostSite()
+
+
+@hookimpl
+def hookspecs() -> tuple[object, ...]:
+    """Declare the hooks of this project."""
+    return (HostEngineHooks,)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from made_engines import made_engine
 from nightly_site import Site
 
 from hasteward import Gap
@@ -14,7 +15,6 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.repair import Target
 from hasteward.domain.report import Remediation
 from hasteward.pipelines.backup.escrow import Escrow, plan_steps
-from hasteward.plugins import Engine
 
 CLUSTER = ClusterRef("toy", "db", "box")
 TARGET = Target("box-2", 2, Remediation.RESEED, "it lost its way", gives_up="branch 3 of box-2: 2 commits")
@@ -22,7 +22,7 @@ NOBODY: Any = None
 
 
 def test_an_engine_that_cannot_dump_cannot_save_before_a_reseed() -> None:
-    engine = Engine(EngineInfo("toy", "a toy"), NOBODY, frozenset())
+    engine = made_engine(EngineInfo("toy", "a toy"), NOBODY, frozenset())
 
     with pytest.raises(Refused, match="cannot dump") as caught:
         plan_steps(engine, CLUSTER, (TARGET,), wanted=True)

@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from made_engines import made_engine
 
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.errors import InvalidInput, Refused, Unproven
@@ -21,7 +22,6 @@ from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.pipelines.snapshots.catalog import find_snapshot, with_selection
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.sections import StoredSections
-from hasteward.plugins import Engine
 from hasteward_commands.export.pipeline import export
 
 ANY = SnapshotFilter()
@@ -197,7 +197,7 @@ def test_triage_is_the_engines_answer_and_writes_nothing(world: Any, cluster: An
     info = EngineInfo("toy", "a toy", capabilities={Capability.TRIAGE: Supported()})
     spec = type("Spec", (), {"triage": lambda _self, **_given: report})()
 
-    assert triage(Engine(info, spec, frozenset({"triage"})), world.context(), cluster) is report
+    assert triage(made_engine(info, spec, frozenset({"triage"})), world.context(), cluster) is report
     assert world.kubernetes.writes == []
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from made_engines import made_engine
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed
@@ -17,7 +18,6 @@ from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.pipelines.restore.run import RestoreParameters, restore
 from hasteward.pipelines.snapshots.catalog import list_backups
 from hasteward.pipelines.snapshots.manifests import manifest_of
-from hasteward.plugins import Engine
 from hasteward.ports.context import RestoreOptions
 from hasteward.testing import ToyEngine, ToyWorld
 from hasteward_pitr.lineage import StoredLineage
@@ -38,7 +38,7 @@ class Shared:
         self.lineage: StoredLineage | None = None
         plugin = world.engine.require(Capability.DUMP)
         plugin.identify = self._identify
-        self.engine = Engine(plugin.info(), plugin, frozenset({"dump", "restore", "identify"}))
+        self.engine = made_engine(plugin.info(), plugin, frozenset({"dump", "restore", "identify"}))
 
     def _identify(self, **_: Any) -> Identity | None:
         if isinstance(self.who, HastewardError):

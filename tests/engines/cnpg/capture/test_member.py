@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from made_engines import made_engine
 
 from hasteward import testing
 from hasteward.domain.errors import HastewardError, InvalidInput
@@ -15,7 +16,7 @@ from hasteward_commands.backup.member import save_member
 from tests.engines.cnpg.support.heal_kit import DIVERGED, make
 
 HOOKS = frozenset({"triage", "dump", "capture"})
-ENGINE = Engine(plugin.info(), plugin, HOOKS)
+ENGINE = made_engine(plugin.info(), plugin, HOOKS)
 
 
 def save(world: testing.World, instance: int = 3, engine: Engine = ENGINE) -> BackupResult:
@@ -56,5 +57,5 @@ def test_an_engine_that_cannot_capture_says_why_it_cannot_dump() -> None:
     _, world = make("down")
 
     with pytest.raises(HastewardError) as caught:
-        save(world, engine=Engine(plugin.info(), plugin, HOOKS - {"capture"}))
+        save(world, engine=made_engine(plugin.info(), plugin, HOOKS - {"capture"}))
     assert caught.value.code == "dump.member_unread"

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 import sweeps
+from made_engines import made_engine
 
 from hasteward import testing
 from hasteward.cli.render.hints import hint_lines
@@ -17,7 +18,6 @@ from hasteward.domain.reading import Known, Unread
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Remediation
 from hasteward.pipelines.repair.rollback import undo
-from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PodRef
 from hasteward_cnpg.diagnose import report
@@ -33,7 +33,7 @@ from tests.engines.cnpg.support.evidence_kit import UP
 from tests.engines.cnpg.support.heal_kit import CLUSTER, DIVERGED, REPLICA
 from tests.engines.cnpg.support.space_kit import SEGMENT, FullTruth
 
-ENGINE = Engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal"}))
+ENGINE = made_engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal"}))
 PLAIN, CHOSEN = RepairRequest(escrow=False), RepairRequest(3, force=True, escrow=False)
 COMMAND = "hasteward repair -e cnpg -c pg -n db -i 3 --force"
 LOST = "the WAL that pg-1 keeps for pg-3, which must be cloned afterwards"

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from typing import Any
 
 import pytest
+from made_engines import made_engine
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.events import StepDone
 from hasteward.domain.reading import Unread
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Remediation
-from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, ApiUnavailable, Json, PodRef, Resource
 from hasteward.testing import FakeKubernetes
@@ -25,7 +25,7 @@ from hasteward_testing.kubernetes import Result
 from tests.engines.cnpg.support.heal_kit import Truth
 from tests.engines.cnpg.support.space_kit import FullTruth, make
 
-ENGINE = Engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal"}))
+ENGINE = made_engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal"}))
 
 
 @dataclass

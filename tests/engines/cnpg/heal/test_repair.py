@@ -9,12 +9,12 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from made_engines import made_engine
 
 from hasteward import testing
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
 from hasteward.domain.plan import Plan
 from hasteward.domain.repair import RepairRequest
-from hasteward.plugins import Engine
 from hasteward.ports.kubernetes import (
     PERSISTENT_VOLUME_CLAIMS,
     PODS,
@@ -27,7 +27,7 @@ from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES, HIBERNATION, RE
 from tests.engines.cnpg.support.heal_kit import DIVERGED, REPLICA, STUCK, WITHOUT_COMMITS, Data, Truth, make
 from tests.engines.cnpg.support.repair_kit import annotate, repair, touched
 
-ENGINE = Engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal"}))
+ENGINE = made_engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal"}))
 Change = Callable[[Truth, testing.World], None]
 
 
@@ -318,7 +318,7 @@ def test_a_member_that_was_unfenced_and_promoted_meanwhile_is_not_fenced_again()
 
     hooks: Any = SimpleNamespace(triage=plugin.triage, plan=plugin.plan, heal=heal)
     with pytest.raises(Refused, match="pg-3 is the current or the next primary"):
-        world.repair(Engine(plugin.info(), hooks, frozenset(vars(hooks))), RepairRequest(escrow=False))
+        world.repair(made_engine(plugin.info(), hooks, frozenset(vars(hooks))), RepairRequest(escrow=False))
 
     assert set(fences) == {'["pg-9"]'}
 

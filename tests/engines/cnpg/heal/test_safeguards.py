@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from made_engines import made_engine
 from plans import Planner
 
 from hasteward import testing
@@ -18,7 +19,6 @@ from hasteward.domain.report import Authority, Remediation
 from hasteward.pipelines.repair.decision import GateRefusal, GateRule
 from hasteward.pipelines.repair.gates import decide
 from hasteward.pipelines.repair.run import RepairResult
-from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward_cnpg.analyse import analyse
@@ -39,7 +39,7 @@ from hasteward_testing.kubernetes import FakeKubernetes, Result
 from tests.engines.cnpg.support.heal_kit import CLUSTER, SICK, make
 from tests.engines.cnpg.support.hidden_model import Event, Sight, World, played, shown
 
-ENGINE = Engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal"}))
+ENGINE = made_engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal"}))
 
 
 def repair(world: testing.World, **request: Any) -> RepairResult:

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 import sweeps
+from made_engines import made_engine
 
 from hasteward import testing
 from hasteward.domain.errors import HastewardError, Refused
@@ -14,7 +15,6 @@ from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Remediation
 from hasteward.pipelines.repair.rollback import undo
 from hasteward.pipelines.repair.run import repair
-from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS
 from hasteward_cnpg.plugin import plugin
@@ -24,7 +24,7 @@ from hasteward_testing.conformance.heal import HealConformance
 from tests.engines.cnpg.support import space_kit
 from tests.engines.cnpg.support.space_kit import FullTruth, make
 
-ENGINE = Engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal"}))
+ENGINE = made_engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal"}))
 UNSAVED = RepairRequest(escrow=False)
 
 

@@ -10,6 +10,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from made_engines import made_engine
 
 from hasteward import testing
 from hasteward.domain.errors import HastewardError, Refused
@@ -20,7 +21,6 @@ from hasteward.pipelines.repair.advice import with_advice
 from hasteward.pipelines.repair.offline_triage import mark_hanging_illegible, triage
 from hasteward.pipelines.repair.rollback import undo
 from hasteward.pipelines.repair.run import repair
-from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES
 from hasteward_cnpg.analyse.members import readable_when_stopped
@@ -41,7 +41,7 @@ from tests.engines.cnpg.support.evidence_kit import UP, cluster_of, primary_at
 from tests.engines.cnpg.support.heal_kit import BEHIND, DIVERGED, make
 
 HOOKS = frozenset({"triage", "plan", "plan_stop", "heal"})
-ENGINE = Engine(plugin.info(), plugin, HOOKS)
+ENGINE = made_engine(plugin.info(), plugin, HOOKS)
 STOP = "hasteward triage -e cnpg -c pg -n db --deep=stop"
 
 

@@ -7,11 +7,11 @@ from functools import partial
 
 import pytest
 import sweeps
+from made_engines import made_engine
 from worst_moment import Point, play, points, sweep
 
 from hasteward import Depth, Held, Known, Refused, RepairRequest, Unread
 from hasteward.pipelines.repair.rollback import undo
-from hasteward.plugins import Engine
 from hasteward_cnpg.analyse.rewinds import endangered_by_rewind
 from hasteward_cnpg.evidence import Evidence
 from hasteward_cnpg.resources import FENCED_INSTANCES, HELD_BY, RECONCILIATION
@@ -21,7 +21,7 @@ from hasteward_testing.kubernetes import Result
 from tests.engines.cnpg.support.busy_kit import REPAIRS, Busy, broken
 from tests.engines.cnpg.support.heal_kit import CLUSTER, DIVERGED, REPLICA, STUCK, WithADump
 
-ENGINE = Engine(WithADump().info(), WithADump(), frozenset({"triage", "plan", "heal", "dump"}))
+ENGINE = made_engine(WithADump().info(), WithADump(), frozenset({"triage", "plan", "heal", "dump"}))
 REWIND = RepairRequest(instance=3, force=True)
 UNTOUCHED = {FENCED_INSTANCES: '["pg-9"]'}
 

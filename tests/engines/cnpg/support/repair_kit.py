@@ -5,17 +5,18 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from made_engines import made_engine
+
 from hasteward import testing
 from hasteward.domain.repair import RepairRequest
 from hasteward.pipelines.repair.run import RepairResult
-from hasteward.plugins import Engine
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, Json
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS
 
 from tests.engines.cnpg.support.heal_kit import WithADump
 
-ENGINE = Engine(plugin.info(), WithADump(), frozenset({"triage", "plan", "plan_stop", "heal", "dump"}))
+ENGINE = made_engine(plugin.info(), WithADump(), frozenset({"triage", "plan", "plan_stop", "heal", "dump"}))
 REPAIR = "hasteward repair -e cnpg -c pg -n db"
 
 

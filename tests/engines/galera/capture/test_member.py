@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 import pytest
+from made_engines import made_engine
 
 from hasteward import PODS, HastewardError, testing
 from hasteward.domain.snapshots.listing import SnapshotType
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult
-from hasteward.plugins import Engine
 from hasteward_commands.backup.member import save_member
 from hasteward_galera.plugin import plugin
 
 from tests.engines.galera.support.galera_heal import make
 
-ENGINE = Engine(plugin.info(), plugin, frozenset({"triage", "dump", "capture"}))
+ENGINE = made_engine(plugin.info(), plugin, frozenset({"triage", "dump", "capture"}))
 
 
 def save(world: testing.World, instance: int) -> BackupResult:

@@ -10,13 +10,13 @@ from pathlib import Path
 from typing import Any
 
 import yaml
+from made_engines import made_engine
 from plans import Planner
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Diagnosis, TriageReport
 from hasteward.pipelines.repair.run import RepairResult, repair
-from hasteward.plugins import Engine
 from hasteward.ports.context import Depth, EngineContext, Run
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, SECRETS, Json, PodRef
 from hasteward_galera.facts import shell, starting
@@ -33,7 +33,9 @@ CLUSTER = ClusterRef("galera", "db", "db")
 PASSWORD = "root's \"pass\\word"
 U = "67a44ea9-63a8-11ef-98a2-2b0c0aa0a627"
 OTHER = "99999999-63a8-11ef-98a2-2b0c0aa0a627"
-ENGINE = Engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal", "dump", "restore", "put_back"}))
+ENGINE = made_engine(
+    plugin.info(), plugin, frozenset({"triage", "plan", "heal", "dump", "restore", "put_back"})
+)
 
 
 def node(number: int, start: int = 1) -> str:

@@ -14,10 +14,11 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any
 
+from made_engines import made_engine
+
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.repair import RepairRequest
 from hasteward.pipelines.repair.run import RepairResult, repair
-from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, SECRETS, PodRef, Resource
 from hasteward_testing.clock import VirtualClock
@@ -36,7 +37,7 @@ CREATE_POD = "^kubectl patch statefulset .* --dry-run=client .* kubectl create "
 CLUSTER = ClusterRef("vault", "vault", "bao")
 TOKEN = "s.canary0123456789"
 START = datetime(2026, 11, 25, 3, 0, tzinfo=UTC)
-ENGINE = Engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal", "dump", "restore"}))
+ENGINE = made_engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal", "dump", "restore"}))
 _LABELS = {
     "app.kubernetes.io/name": "openbao",
     "app.kubernetes.io/instance": "bao",

@@ -12,7 +12,7 @@ from hasteward.config.resolve import Origin, Resolved, resolve_job
 from hasteward.config.setting import setting_of
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Warned
-from hasteward.hookspecs import PLUGIN_GROUP, ObserverSpec, hookimpl
+from hasteward.hookspecs import PLUGIN_GROUP, ObserverHooks, hookimpl
 from hasteward.plugins import (
     DISABLE_VARIABLE,
     NO_PLUGINS,
@@ -102,7 +102,7 @@ def _observing_plugins(
     yield from reloaded.observers
 
 
-class _BrokenPluginVeto(ObserverSpec):
+class _BrokenPluginVeto(ObserverHooks):
     """Stands in for a plugin that cannot observe the run. It vetoes the run, which other observers report."""
 
     def __init__(self, name: str, reason: str) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from hasteward.hookspecs import CommandSpec, ObserverSpec, hookimpl
+from hasteward.hookspecs import CommandSpec, ObserverHooks, hookimpl
 
 
 @hookimpl
@@ -22,7 +22,7 @@ def commands() -> tuple[CommandSpec, ...]:
 
 
 @hookimpl
-def observers() -> Mapping[str, ObserverSpec]:
+def observers() -> Mapping[str, ObserverHooks]:
     """Return the observer that writes the record of each run."""
     from hasteward_commands.runs.recording import Recording
 

@@ -13,7 +13,7 @@ from typing import BinaryIO
 from hasteward.cli.signals import can_stop
 from hasteward.domain.errors import DependencyError, InvalidInput
 from hasteward.domain.run import RunInfo, RunOutcome
-from hasteward.hookspecs import ObserverSpec, hookimpl
+from hasteward.hookspecs import ObserverHooks, hookimpl
 from hasteward_commands.runs.records import RunRecord, Runs, user
 
 #: monitoring runs this command every minute, which would push out all other records
@@ -21,7 +21,7 @@ _UNRECORDED_COMMAND = "triage"
 _POLL_SECONDS = 0.2
 
 
-class Recording(ObserverSpec):
+class Recording(ObserverHooks):
     """Records one run. Where nothing can be written, as in a Kubernetes Job, there is no record."""
 
     whole_runs_only = True

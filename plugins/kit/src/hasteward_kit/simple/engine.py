@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 from hasteward.domain.capability import Capability, EngineInfo, Right, Unsupported
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.option import OptionSpec
-from hasteward.hookspecs import EngineSpec, hookimpl
+from hasteward.hookspecs import hookimpl
+from hasteward_kit.contract import EngineSpec
 from hasteward_kit.simple.definition import EngineDefinition
 
 if TYPE_CHECKING:

@@ -15,8 +15,8 @@ from hasteward.domain.capability import Capability, Unsupported
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
-from hasteward.hookspecs import EngineSpec
 from hasteward.plugins import Engine, Plugins
+from hasteward_kit.contract import EngineSpec
 from hasteward_testing.entry import FakeEntryPoint
 from hasteward_testing.faults import FAILURES, FailNth, Killed, KillNth
 from hasteward_testing.reporter import Approval

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hasteward.domain.capability import Capability
 from hasteward.domain.check import Check
 from hasteward.domain.reading import Known, Reading, Unread
-from hasteward.hookspecs import EngineSpec
 from hasteward.ports.discovery import FoundCluster
+from hasteward_kit.contract import EngineSpec
 from hasteward_testing.conformance.base import Conformance, failed_calls, lost_streams
 from hasteward_testing.world import World
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from hasteward.domain.capability import OCCASIONAL, Capability, Supported, Unsupported
 from hasteward.domain.cluster import ClusterRef
-from hasteward.hookspecs import EngineSpec
+from hasteward_kit.contract import EngineSpec
 from hasteward_testing.conformance.base import Conformance
 
 _IO_EVENTS = ("open", "os.", "socket.", "subprocess.", "shutil.", "urllib.", "import")

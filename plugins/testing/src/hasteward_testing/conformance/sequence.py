@@ -12,7 +12,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Plan
 from hasteward.pipelines.restore.run import RestoreParameters, restore
-from hasteward.plugins import Engine, OptionalHook
+from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions
 from hasteward_commands.kept.pipeline import discard, list_kept
 from hasteward_commands.undo.pipeline import undo
@@ -48,7 +48,7 @@ class SequenceConformance(Conformance):
         create what it needs.
         """
 
-    def _engine_with(self, *hooks: OptionalHook) -> Engine:
+    def _engine_with(self, *hooks: str) -> Engine:
         """Return the engine. Skips the test unless it can dump and restore, and implements all `hooks`."""
         engine = self.addressed(Capability.DUMP, Capability.RESTORE)
         if missing := [hook for hook in hooks if not engine.supports(hook)]:

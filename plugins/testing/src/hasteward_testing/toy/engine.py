@@ -22,7 +22,7 @@ from hasteward.domain.report import Diagnosis, Health, Remediation, TriageReport
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import Selection
-from hasteward.hookspecs import EngineSpec, hookimpl
+from hasteward.hookspecs import hookimpl
 from hasteward.ports.context import (
     DumpOptions,
     DumpProof,
@@ -41,6 +41,7 @@ from hasteward.ports.host import Place
 from hasteward.ports.kubernetes import PODS, Resource
 from hasteward.streams.proof import Algorithm
 from hasteward_commands.diff.port import CompareOptions, RowComparison
+from hasteward_kit.contract import EngineSpec
 from hasteward_kit.domain.kept_data import KeptData, require_listed
 from hasteward_kit.processes.sections import SectionWriter
 from hasteward_kit.processes.streaming import upload

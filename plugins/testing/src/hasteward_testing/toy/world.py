@@ -7,11 +7,11 @@ from dataclasses import replace
 from typing import Any, Self
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.hookspecs import EngineSpec
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.ports.context import DumpProof, DumpSink
 from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, Json, PodRef, Resource
 from hasteward.streams.proof import Algorithm
+from hasteward_kit.contract import EngineSpec
 from hasteward_kit.processes.sections import SectionWriter
 from hasteward_testing.entry import load_engine
 from hasteward_testing.host import FakeHost

@@ -17,10 +17,11 @@ from hasteward.domain.capability import Capability, EngineInfo, Right, Supported
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.reading import Reading
 from hasteward.domain.report import Assessment, Authority, Health, TriageReport
-from hasteward.hookspecs import EngineSpec, hookimpl
+from hasteward.hookspecs import hookimpl
 from hasteward.ports.context import EngineContext
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access
+from hasteward_kit.contract import EngineSpec
 from hasteward_kubernetes.discovery import list_clusters
 from hasteward_operator.runners.job_body import JobSettings
 from hasteward_operator.serve import ServeRequest

@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from made_engines import made_engine
 
 from hasteward.domain.errors import (
     ExitCode,
@@ -26,7 +27,6 @@ from hasteward.domain.recovery.request import LATEST_VERIFIED
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.pipelines.snapshots.catalog import find_snapshot, list_backups
-from hasteward.plugins import Engine
 from hasteward.testing import Approval, ToyEngine, ToyWorld
 from hasteward_commands.verify.pipeline.verdict import VerifyResult
 
@@ -315,7 +315,7 @@ def test_a_verdict_that_cannot_be_stored_is_said_all_the_same(world: ToyWorld) -
 
 def test_a_snapshot_in_another_format_is_refused(world: ToyWorld) -> None:
     other = replace(world.engine.info, dump_format="toy-2")
-    world.engine = Engine(other, world.toy, frozenset({"dump", "drill"}))
+    world.engine = made_engine(other, world.toy, frozenset({"dump", "drill"}))
 
     with pytest.raises(Refused, match=f"{newest(world).snapshot.short_id} has format toy-1"):
         verify(world)
