@@ -86,6 +86,8 @@ class NoPosition:
     """The reason why a dump has no position in the binary log."""
 
     reason: str
+    #: whether the server committed during every start of the dump, which ``--binlog-lock`` should prevent
+    is_server_busy: bool = False
 
 
 def without_snapshot(engines: Mapping[str, str], settled: Collection[str]) -> list[str]:
@@ -184,7 +186,7 @@ def _snapshot_end(report: bytes | SnapshotSearch) -> LogEnd | NoPosition:
     MASTER TO MASTER_LOG_FILE='bin.000002', MASTER_LOG_POS=342;``.
     """
     if isinstance(report, SnapshotSearch):
-        return report.end or NoPosition(report.reason)
+        return report.end or NoPosition(report.reason, is_server_busy=report.is_server_busy)
     offset = _OFFSET.search(report)
     gtid = _GTID.search(report)
     if offset is None or gtid is None:

@@ -7,6 +7,7 @@ from hasteward_sql.mysql.collect.binlog_status import filter_option, status_sql
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.log_settings import how_to_log, with_restart
 from hasteward_sql.mysql.dump.attempts import DumpAttempts
+from hasteward_sql.mysql.dump.binlog_position import NoPosition
 from hasteward_sql.mysql.facts.manifest import Catalog
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
 
@@ -20,8 +21,7 @@ def report_position(context: EngineContext, server: Server, attempts: DumpAttemp
     emit = context.reporter.emit
     if server.found.get(LOG_BIN) == "ON":
         text = attempts.record_position(catalog)
-        # Only the reasons that blame a busy server mention this option.
-        is_too_busy = "--binlog-lock" in catalog.get("no_position", "")
+        is_too_busy = isinstance(attempts.binlog, NoPosition) and attempts.binlog.is_server_busy
         # A position that is missing, or holds only for some tables, limits point-in-time recovery.
         step = StepDone("dump", text, routine="binlog" in catalog)
         emit(Warned("dump.no_position", text) if is_too_busy else step)

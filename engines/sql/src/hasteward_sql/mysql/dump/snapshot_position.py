@@ -47,6 +47,10 @@ class _UnprovenStartError(Exception):
     """Raised to abort a run of the dump program whose position in the binary log is not known."""
 
 
+class _PauseError(Exception):
+    """Raised to end the search if the writes of a busy server could not be paused. Its text says why."""
+
+
 @dataclass(slots=True)
 class SnapshotSearch:
     """Runs one dump. Afterwards, `end` is the position of its snapshot, or `reason` says why it has none."""
@@ -57,6 +61,8 @@ class SnapshotSearch:
     may_lock: bool = False
     end: LogEnd | None = None
     reason: str = BUSY
+    #: whether the server's commits are to blame for `reason`, as opposed to an error of the search
+    is_server_busy: bool = True
     #: the search's own SQL sessions; closing them ends a pause of writes
     _sessions: ExitStack = field(default_factory=ExitStack)
 
@@ -79,11 +85,14 @@ class SnapshotSearch:
                             return self._attempt_dump(control, argv, write, what=what, feed=feed)
                         if self.context.clock.now() > deadline:
                             break
+        except _PauseError as error:
+            self.reason = one_line(str(error))
         except RunFailed as error:
             if self.end is not None:
                 raise
             # A failed search must not fail the backup. A real dump error recurs in the caller's plain dump.
             self.reason = one_line(error.message)
+            self.is_server_busy = False
         return None
 
     def _open_sessions(self, *, pause: bool) -> Coprocess:
@@ -97,13 +106,17 @@ class SnapshotSearch:
         control.ask("SELECT 1;")
         if not pause:
             return control
+        self.is_server_busy = True
         if missing := missing_privileges(server):
             self.reason = f"the server is busy, and --binlog-lock needs: {grant_sql(server, missing)}"
             return control
         self.reason = _STILL_BUSY  # reported only if the attempts during the pause fail too
         text = f"the server is busy, so writes wait for at most {PAUSE_SECONDS} seconds (--binlog-lock)"
         context.reporter.emit(StepDone("dump", text))
-        self._sessions.enter_context(paused_writes(context, server, control))
+        try:
+            self._sessions.enter_context(paused_writes(context, server, control))
+        except RunFailed as error:
+            raise _PauseError(error.message) from error
         return control
 
     def _attempt_dump(

@@ -405,8 +405,9 @@ def _run_recovery(
                 location=location,
             )
         except DependencyError as error:
-            is_on_host = isinstance(location.place, HostRef)
-            hint = error.hint.partition("   #")[0] if is_on_host else error.hint
+            hint = error.hint
+            if error.code == "scratch.programs" and isinstance(location.place, HostRef):
+                hint = "--programs DIR"  # the error also offers an image, which only a pod can use
             raise Untried(error.message, hint=hint) from error
         _store_logs(logs, base, route, scratch.server)
         started = dump_time(base.manifest, logs.ahead)["started"]
