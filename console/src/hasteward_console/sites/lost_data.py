@@ -197,15 +197,29 @@ class _Comparison:
         ]
         self._report.remedies += remedies
 
-    def _add_tables(self, listing: hw.Json, named: Sequence[hw.Json], whole: Loss | None) -> list[Remedy]:
-        """Report the `named` tables in the `listing` of their database, and return their restores."""
-        entries = {entry["name"]: entry for entry in listing["entries"]}
-        tables = [named_loss(entries[loss["name"]], loss) for loss in named if loss["name"] in entries]
-        self._report.losses += [whole, *tables] if whole else tables
-        are_all_gone = len(tables) == listing["total"] > 1 and all(loss.state == "missing" for loss in tables)
-        if not are_all_gone and (len(tables) < len(named) or self._report.more):
-            return [whole_remedy(listing["entry"])]
-        return remedies_within(listing["entry"], tables, listing["total"])
+    def _add_tables(
+        self, listing: hw.Json, named: Sequence[hw.Json], database_loss: Loss | None
+    ) -> list[Remedy]:
+        """Report what a database that still exists has lost, and return the restores that bring it back.
+
+        `listing` is the database in the last backup that had the data. `named` are the gap's losses in this
+        database: its tables, and `database_loss` if the database has shrunk as a whole.
+        """
+        database = listing["entry"]
+        table_count = listing["total"]
+        tables = {entry["name"]: entry for entry in listing["entries"]}
+        table_losses = [named_loss(tables[loss["name"]], loss) for loss in named if loss["name"] in tables]
+        if database_loss:
+            self._report.losses.append(database_loss)
+        self._report.losses += table_losses
+
+        is_every_table_lost = table_count > 1 and len(table_losses) == table_count
+        are_all_gone = is_every_table_lost and all(loss.state == "missing" for loss in table_losses)
+        # Restores of single tables would not cover a loss that is unnamed, or is not of a listed table.
+        has_other_losses = self._report.more > 0 or len(table_losses) < len(named)
+        if has_other_losses and not are_all_gone:
+            return [whole_remedy(database)]
+        return remedies_within(database, table_losses, table_count)
 
     async def _add_files(self, snapshot: str, directory: hw.Json, only: Sequence[str]) -> list[Remedy]:
         """Report the files that a directory has lost, or `only` these entries. Return their restores."""

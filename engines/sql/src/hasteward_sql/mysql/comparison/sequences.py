@@ -71,23 +71,34 @@ def fed_sequences(staged: Sequence[StagedRows]) -> list[FedSequence]:
     return sequences
 
 
-def _holder(feed: NumberFeed, parts: Sequence[StagedRows]) -> Holder:
-    """Describe a column for the rule. `parts` are the staged rows that write to it."""
-    table = parts[0].table
+def _holder(feed: NumberFeed, writers: Sequence[StagedRows]) -> Holder:
+    """Describe a column that a sequence fills, so that the rule can read its numbers before any is written.
+
+    `writers` are the staged rows that the script writes to the column; all belong to one table. The rule gets
+    the live rows (`before`), the staged rows (`arriving`), and both together (`after`).
+    """
+    table = writers[0].table
     key = narrowest_key(feed.holder.column, table.unique_keys)
-    names = [feed.holder.column, *(key.others if key else ())]
-    selects = []
-    for rows in parts:
-        sources = {name.lower(): identifier(name) for name in rows.columns}
-        sources |= {live.lower(): identifier(staged) for live, staged in rows.written.items()}
-        values = ", ".join(f"{sources.get(name, 'NULL')} AS {identifier(name)}" for name in names)
-        selects.append(f"SELECT {values} FROM {rows.name}")
-    live = identifier(table.name)
-    live_rows = f"SELECT {', '.join(map(identifier, names))} FROM {live}"
+    columns = [feed.holder.column]
+    if key:
+        columns += key.others
+    live_table = identifier(table.name)
+    live_rows = f"SELECT {', '.join(map(identifier, columns))} FROM {live_table}"
+    staged_rows = " UNION ALL ".join(_select_staged(rows, columns) for rows in writers)
     return Holder(
         feed,
         key,
-        after=f"({' UNION ALL '.join([live_rows, *selects])})",
-        before=live,
-        arriving=f"({' UNION ALL '.join(selects)})",
+        after=f"({live_rows} UNION ALL {staged_rows})",
+        before=live_table,
+        arriving=f"({staged_rows})",
     )
+
+
+def _select_staged(rows: StagedRows, columns: Sequence[str]) -> str:
+    """Return a SELECT of the staged values for the live table's `columns`; NULL for a column not staged."""
+    sources = {name.lower(): identifier(name) for name in rows.columns}
+    # For a column that the script writes, the new value counts.
+    for live_column, staged_column in rows.written.items():
+        sources[live_column.lower()] = identifier(staged_column)
+    values = [f"{sources.get(column, 'NULL')} AS {identifier(column)}" for column in columns]
+    return f"SELECT {', '.join(values)} FROM {rows.name}"

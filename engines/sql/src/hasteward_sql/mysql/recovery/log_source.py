@@ -260,24 +260,40 @@ def _scan(stream: BinaryIO, file: str, at: int, size: int, saved_end: int) -> _S
 
 def find_break(logs: BinaryLogs, saved: LogRange, until: datetime) -> LogBreak | None:
     """Return why the server's logs do not continue a range that was saved at `until`, or None if they do."""
-    file = saved.file
-    if logs.sizes.get(file, 0) >= saved.end and _has_seam(logs, saved):
+    is_long_enough = logs.sizes.get(saved.file, 0) >= saved.end
+    if is_long_enough and _has_seam(logs, saved):
         return None
-    is_same_file = bool(logs.sizes.get(file)) and logs.created_at(file) == int(saved.details[CREATED])
     oldest = next(name for name, size in logs.sizes.items() if size)
-    # A purge removes the oldest files first, and RESET MASTER and a state transfer remove all.
-    if is_same_file or logs.created_at(oldest) < int(until.timestamp()):
+    if _has_lost_saved_events(logs, saved, oldest=oldest, saved_at=until):
         cause = "as after a crash without sync_binlog, or on another server or an older copy of its volume"
-        return LogBreak(f"the server's logs lack what was saved of {file}, {cause}", has_data=False)
+        return LogBreak(f"the server's logs lack what was saved of {saved.file}, {cause}", has_data=False)
+    reason = _why_file_is_gone(logs, saved.file, oldest=oldest)
     # GTIDs are issued again after a reset or a rollback, but not if the log begins after the saved ones.
-    has_gtids = saved.branch is not None and was_issued_before(saved.branch, logs.opening_gtids(oldest))
-    has_data = True if has_gtids else None
+    if saved.branch is not None and was_issued_before(saved.branch, logs.opening_gtids(oldest)):
+        return LogBreak(reason, has_data=True)
+    return LogBreak(reason, has_data=None)
+
+
+def _has_lost_saved_events(logs: BinaryLogs, saved: LogRange, *, oldest: str, saved_at: datetime) -> bool:
+    """Return whether the logs, which lack the `saved` events, cannot have been rid of them on purpose.
+
+    A purge removes the oldest files first, and RESET MASTER and a state transfer remove all. None of them
+    leaves the saved file itself, or an `oldest` file that already existed when the events were saved.
+    """
+    has_file = bool(logs.sizes.get(saved.file))
+    if has_file and logs.created_at(saved.file) == int(saved.details[CREATED]):
+        return True
+    return logs.created_at(oldest) < int(saved_at.timestamp())
+
+
+def _why_file_is_gone(logs: BinaryLogs, file: str, *, oldest: str) -> str:
+    """Say what has become of the saved `file`, judging by the names of the server's files."""
     if _base_name(oldest) != _base_name(file):
-        return LogBreak(f"the server's log has another name: {oldest} instead of {file}", has_data)
-    if file in logs.sizes or file_number(oldest) < file_number(file):
-        cause = "as by RESET MASTER, a state transfer, older files or a new server"
-        return LogBreak(f"{file} was replaced, {cause}", has_data)
-    return LogBreak(f"{file} was purged before its end was saved", has_data)
+        return f"the server's log has another name: {oldest} instead of {file}"
+    has_restarted_numbers = file in logs.sizes or file_number(oldest) < file_number(file)
+    if has_restarted_numbers:
+        return f"{file} was replaced, as by RESET MASTER, a state transfer, older files or a new server"
+    return f"{file} was purged before its end was saved"
 
 
 def _base_name(file: str) -> str:
