@@ -22,7 +22,7 @@ from hasteward_standalone.collect.location import find_place
 from hasteward_standalone.databases import DbType
 from hasteward_standalone.drill import drill
 from hasteward_standalone.evidence import SecretRef, StandaloneDatabaseSpec, parse_spec
-from hasteward_standalone.facts import parse_settings
+from hasteward_standalone.facts.settings import parse_settings
 from hasteward_standalone.resources import OPTIONS
 from hasteward_testing.clock import VirtualClock
 from hasteward_testing.kubernetes import FakeKubernetes, Result

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, CompareOptions, EngineContext, LiveData, RestoreSource, RowComparison
-from hasteward_standalone.facts import parse_settings
+from hasteward_standalone.facts.settings import parse_settings
 from hasteward_standalone.operations import DatabaseOperations, operations_on, reader_of
 
 

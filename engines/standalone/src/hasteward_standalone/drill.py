@@ -20,7 +20,7 @@ from hasteward import (
     on_this_machine,
 )
 from hasteward_standalone.collect.location import container_of, find_place, is_running, selected_pods
-from hasteward_standalone.facts import StandaloneSettings, check_superuser, parse_settings
+from hasteward_standalone.facts.settings import StandaloneSettings, check_superuser, parse_settings
 from hasteward_standalone.operations import operations_on
 
 

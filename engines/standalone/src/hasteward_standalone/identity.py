@@ -13,7 +13,7 @@ from hasteward import (
     PodRef,
     short,
 )
-from hasteward_standalone.facts import StandaloneSettings, parse_settings
+from hasteward_standalone.facts.settings import StandaloneSettings, parse_settings
 from hasteward_standalone.operations import operations_on
 
 #: the StatefulSet's UID is stable; that of a pod or of a Deployment's ReplicaSet changes

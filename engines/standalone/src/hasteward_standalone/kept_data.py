@@ -13,7 +13,7 @@ from hasteward import (
     discard_scratch,
     kept_scratch,
 )
-from hasteward_standalone.facts import WITHOUT_RECOVERY, parse_settings
+from hasteward_standalone.facts.settings import WITHOUT_RECOVERY, parse_settings
 from hasteward_standalone.operations import KeptDataOperations, operations_on
 
 

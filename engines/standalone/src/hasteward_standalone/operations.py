@@ -40,7 +40,7 @@ if TYPE_CHECKING:
         Selection,
         ServerKind,
     )
-    from hasteward_standalone.facts import StandaloneSettings
+    from hasteward_standalone.facts.settings import StandaloneSettings
 
 
 class KeptDataOperations(NamedTuple):

@@ -16,7 +16,7 @@ from hasteward import (
     SavedChain,
     Selection,
 )
-from hasteward_standalone.facts import parse_settings
+from hasteward_standalone.facts.settings import parse_settings
 from hasteward_standalone.identity import owner_identifiers
 from hasteward_standalone.operations import operations_on
 

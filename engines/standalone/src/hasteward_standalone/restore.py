@@ -9,7 +9,7 @@ from hasteward import (
     RestoreOutcome,
     RestoreSource,
 )
-from hasteward_standalone.facts import check_superuser, parse_settings
+from hasteward_standalone.facts.settings import check_superuser, parse_settings
 from hasteward_standalone.operations import operations_on
 
 

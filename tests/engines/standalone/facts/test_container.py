@@ -9,8 +9,8 @@ import pytest
 from hasteward import Container, InvalidInput
 from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward_standalone.databases import DbType
-from hasteward_standalone.facts import parse_settings
 from hasteward_standalone.facts.containers import login_of, use_of
+from hasteward_standalone.facts.settings import parse_settings
 
 
 def container(image: str, *variables: str, volumes: tuple[str, ...] = (), **labels: str) -> Container:

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from hasteward import HostRef, Refused
-from hasteward_standalone.facts import parse_settings
+from hasteward_standalone.facts.settings import parse_settings
 from hasteward_standalone.postgres.primary import find_server
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres

@@ -14,7 +14,7 @@ from hasteward.ports.request import Access, Confirmation
 from hasteward_sql.postgresql.facts.role import ServerRole
 from hasteward_standalone.collect.location import find_place
 from hasteward_standalone.evidence import parse_spec
-from hasteward_standalone.facts import parse_settings
+from hasteward_standalone.facts.settings import parse_settings
 from hasteward_standalone.postgres.facts import choose_primary
 from hasteward_testing.kubernetes import FakeKubernetes
 

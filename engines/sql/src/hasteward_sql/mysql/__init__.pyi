@@ -40,9 +40,6 @@ from .facts.quoting import batches as batches
 from .facts.quoting import identifier as identifier
 from .facts.quoting import option_file as option_file
 from .facts.quoting import qualified as qualified
-from .recovery import RestorePreview as RestorePreview
-from .recovery import recover as recover
-from .recovery import window as window
 from .recovery.accidents import list_changes as list_changes
 from .recovery.binlog.log_events import gtids_by_domain as gtids_by_domain
 from .recovery.binlog.logs import find_logs as find_logs
@@ -50,6 +47,9 @@ from .recovery.binlog.logs import list_logs as list_logs
 from .recovery.later_commits import has_later_commits as has_later_commits
 from .recovery.log_source import BinlogSource as BinlogSource
 from .recovery.log_source import log_source as log_source
+from .recovery.plan import RestorePreview as RestorePreview
+from .recovery.plan import recover as recover
+from .recovery.plan import window as window
 from .recovery.scratch_site import ScratchSite as ScratchSite
 from .recovery.scratch_site import choose_site as choose_site
 from .restore.kept_data import discard as discard

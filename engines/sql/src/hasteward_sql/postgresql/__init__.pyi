@@ -29,10 +29,10 @@ from .collect.server import state_of as state_of
 from .comparison.compare import compare_snapshots as compare_snapshots
 from .comparison.compare import compare_with_live as compare_with_live
 from .contents import list_contents as list_contents
-from .dump import write as write
 from .dump.damage import DamagedTableError as DamagedTableError
 from .dump.databases import Source as Source
 from .dump.gaps import staleness as staleness
+from .dump.run import write as write
 from .dump.selection import Choice as Choice
 from .dump.selection import choose_databases as choose_databases
 from .dump.selection import report_closed as report_closed
@@ -73,7 +73,6 @@ from .recovery.plan import with_restore as with_restore
 from .recovery.recovered_server import RecoveredPostgres as RecoveredPostgres
 from .recovery.recovered_server import require_on_history as require_on_history
 from .recovery.recovered_server import roll_back_prepared as roll_back_prepared
-from .restore import restore_snapshot as restore_snapshot
 from .restore.gates import space_needed as space_needed
 from .restore.kept_data import discard as discard
 from .restore.kept_data import in_use as in_use
@@ -82,6 +81,7 @@ from .restore.model import DatabaseRestore as DatabaseRestore
 from .restore.model import Destination as Destination
 from .restore.model import Texts as Texts
 from .restore.model import UnchangedCheck as UnchangedCheck
+from .restore.run import restore_snapshot as restore_snapshot
 from .restore.scripts.replay import supports_restrict as supports_restrict
 from .restore.undo import undo_restore as undo_restore
 from .scratch import POSTGRESQL as POSTGRESQL

@@ -41,10 +41,12 @@ from hasteward_sql.postgresql.collect.capacity import free_memory
 from hasteward_sql.postgresql.collect.catalog import read_globals
 from hasteward_sql.postgresql.collect.client import Login, environment, one_line, run_script
 from hasteward_sql.postgresql.collect.server import Server, connect
-from hasteward_sql.postgresql.dump import Source, choose_databases, write
 from hasteward_sql.postgresql.dump.catalog import is_from_standby
 from hasteward_sql.postgresql.dump.create import DatabaseCreation
+from hasteward_sql.postgresql.dump.databases import Source
 from hasteward_sql.postgresql.dump.dump_program import content_argv
+from hasteward_sql.postgresql.dump.run import write
+from hasteward_sql.postgresql.dump.selection import choose_databases
 from hasteward_sql.postgresql.facts.configuration import (
     RECORDED_SETTINGS,
     configuration_line,
@@ -61,10 +63,10 @@ from hasteward_sql.postgresql.facts.outside import (
     is_wrapper,
 )
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
-from hasteward_sql.postgresql.restore import execute, prepare
 from hasteward_sql.postgresql.restore.gates import source_major
 from hasteward_sql.postgresql.restore.load.snapshot import SnapshotLoader
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, Destination, PreparedRestore, Texts
+from hasteward_sql.postgresql.restore.run import execute, prepare
 from hasteward_sql.postgresql.restore.server.survey import survey_server
 
 #: With these settings the server connects to nothing, accepts no remote connection and runs no external

@@ -25,7 +25,7 @@ from hasteward import (
     text_of,
 )
 from hasteward_standalone.databases import DbType
-from hasteward_standalone.facts import StandaloneSettings
+from hasteward_standalone.facts.settings import StandaloneSettings
 
 _DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 #: labels that name the application of a pod

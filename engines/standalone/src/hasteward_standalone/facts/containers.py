@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from hasteward import Container, ContainerUse, InvalidInput, Value
 from hasteward_standalone.databases import DATABASES, DbType
-from hasteward_standalone.facts import parse_settings
+from hasteward_standalone.facts.settings import parse_settings
 from hasteward_standalone.resources import DEFAULT_USERS
 
 _LABELS = frozenset(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hasteward import Check, CheckStatus, EngineContext, Place, check_programs
-from hasteward_standalone.facts import StandaloneSettings
+from hasteward_standalone.facts.settings import StandaloneSettings
 from hasteward_standalone.files.collect.shell import measure
 from hasteward_standalone.files.collect.tar import find_tar
 

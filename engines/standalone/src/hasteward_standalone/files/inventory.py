@@ -15,7 +15,7 @@ from typing import IO
 
 from hasteward import DumpObject
 from hasteward_standalone.files.collect.backup import SQLITE
-from hasteward_standalone.files.plan import sidecars_of
+from hasteward_standalone.files.plan.scope import sidecars_of
 
 _CHUNK_BYTES = 1024 * 1024
 #: pax headers that repeat what other fields say, or describe the tar itself

@@ -29,8 +29,8 @@ from hasteward_sql import Address
 from hasteward_standalone.mongo.archiving import Archiver
 from hasteward_standalone.mongo.collect.client import PORT, Client
 from hasteward_standalone.mongo.inventory import ArchiveInventory, Changes
-from hasteward_standalone.mongo.restore import restore
 from hasteward_standalone.mongo.restore.inert import SCRATCH_OPTION
+from hasteward_standalone.mongo.restore.run import restore
 
 #: Arguments: the folder, the release. Expired documents must stay, or they would count as lost.
 _START = (

@@ -7,7 +7,7 @@ from dataclasses import replace
 from hasteward import ClusterRef, EngineContext, InvalidInput, Place
 from hasteward_sql import Tls, login_hint
 from hasteward_standalone.collect.connection.credentials import read_credentials
-from hasteward_standalone.facts import StandaloneSettings
+from hasteward_standalone.facts.settings import StandaloneSettings
 from hasteward_standalone.mongo.collect.client import EXTERNAL, Client, find_tools
 
 

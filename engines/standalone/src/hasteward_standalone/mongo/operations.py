@@ -55,7 +55,7 @@ class Operations(DatabaseOperations):
 
     def restore(self, source: RestoreSource, options: RestoreOptions) -> RestoreOutcome:
         """Restore beside the live collections, and swap."""
-        from hasteward_standalone.mongo.restore import restore
+        from hasteward_standalone.mongo.restore.run import restore
 
         return restore(self.context, self.cluster, self._client(self.place()), source, options)
 

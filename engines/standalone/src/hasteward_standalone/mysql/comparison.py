@@ -8,7 +8,7 @@ from hasteward import ClusterRef, CompareOptions, EngineContext, RestoreSource, 
 from hasteward_sql import mysql
 from hasteward_sql.mysql import compare_backups, compare_with_server, without_position
 from hasteward_standalone.collect.location import find_place
-from hasteward_standalone.facts import parse_settings
+from hasteward_standalone.facts.settings import parse_settings
 from hasteward_standalone.mysql.login import mysql_server
 
 

@@ -9,7 +9,7 @@ from hasteward_sql import Address, Tls, mysql
 from hasteward_standalone.collect.connection.credentials import read_credentials
 from hasteward_standalone.collect.connection.tls import with_system_cas
 from hasteward_standalone.collect.connection.variables import apply_environment
-from hasteward_standalone.facts import StandaloneSettings
+from hasteward_standalone.facts.settings import StandaloneSettings
 
 
 def mysql_server(

@@ -146,7 +146,7 @@ class Operations(DatabaseOperations):
     def recover(self, options: RecoveryOptions) -> PlannedRecovery:
         """Plan a recovery from a dump and the binary logs."""
         from hasteward_sql import mysql
-        from hasteward_standalone.facts import check_superuser
+        from hasteward_standalone.facts.settings import check_superuser
 
         check_superuser(self.wanted, as_superuser=bool(options.restore and options.restore.as_superuser))
         site = self._scratch_site(options)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hasteward import ClusterRef, CompareOptions, EngineContext, RestoreSource, RowComparison
 from hasteward_sql.postgresql import Login, compare_snapshots, compare_with_live
-from hasteward_standalone.facts import parse_settings
+from hasteward_standalone.facts.settings import parse_settings
 from hasteward_standalone.postgres.dump import source_of
 from hasteward_standalone.postgres.primary import find_server
 

@@ -10,7 +10,7 @@ from hasteward_sql.postgresql import ClientPrograms, Login, Server, choose_progr
 from hasteward_standalone.collect.connection.credentials import read_credentials
 from hasteward_standalone.collect.connection.tls import with_system_cas
 from hasteward_standalone.collect.connection.variables import apply_environment
-from hasteward_standalone.facts import StandaloneSettings
+from hasteward_standalone.facts.settings import StandaloneSettings
 
 
 def postgresql_server(

@@ -31,7 +31,7 @@ from hasteward import (
 )
 from hasteward_sql.postgresql import Server, ServerRole, read_role, state_of
 from hasteward_standalone.collect.location import container_of, find_place, is_running, selected_pods
-from hasteward_standalone.facts import StandaloneSettings, parse_settings
+from hasteward_standalone.facts.settings import StandaloneSettings, parse_settings
 from hasteward_standalone.postgres.facts import choose_primary, describe_standby
 from hasteward_standalone.postgres.login import postgresql_server
 

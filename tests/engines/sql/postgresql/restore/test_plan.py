@@ -8,7 +8,6 @@ import pytest
 
 from hasteward.domain.snapshots.manifest import Section
 from hasteward_sql.postgresql.facts.capacity import MIB
-from hasteward_sql.postgresql.restore import describe_swap
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, LiveDatabase
 from hasteward_sql.postgresql.restore.plan import (
     DatabaseUsage,
@@ -17,6 +16,7 @@ from hasteward_sql.postgresql.restore.plan import (
     activity_notes,
     restore_plan,
 )
+from hasteward_sql.postgresql.restore.run import describe_swap
 from hasteward_sql.postgresql.restore.scripts.databases import create_database
 from hasteward_sql.postgresql.restore.server.survey import describe_activity
 

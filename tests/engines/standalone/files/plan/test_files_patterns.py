@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from hasteward.domain.errors import InvalidInput, Refused
-from hasteward_standalone.facts import parse_settings
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.files.plan import FileSelection, swap_scope
+from hasteward_standalone.facts.settings import parse_settings
+from hasteward_standalone.files.plan.scope import FileSelection, swap_scope
 
 PATHS = ["a.log", "cache", "cache/x", "app/cache/y", "app/b.log", "app/deep/c.log", "srv", "[x]", "x"]
 

@@ -9,7 +9,12 @@ import pytest
 from hasteward import Refused, Restores
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.facts import RestoreFolder, Traces
-from hasteward_standalone.files.plan import FileSelection, SwapScope, entries_to_restore, with_sidecar_names
+from hasteward_standalone.files.plan.scope import (
+    FileSelection,
+    SwapScope,
+    entries_to_restore,
+    with_sidecar_names,
+)
 from hasteward_standalone.files.plan.undo import caution, interrupted_restore, last_common_restore, undo_scope
 
 FIRST, SECOND = (RestoreFolder(f".hasteward-old-2026010{day}T000000Z", f"r{day}") for day in (1, 2))

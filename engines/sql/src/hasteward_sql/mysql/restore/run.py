@@ -41,7 +41,7 @@ from hasteward_sql.mysql.facts.quoting import identifier
 from hasteward_sql.mysql.facts.rejections import Omissions
 from hasteward_sql.mysql.restore.counters.raiser import CounterRaiser
 from hasteward_sql.mysql.restore.edits.catalog_correction import reconciled
-from hasteward_sql.mysql.restore.edits.other_product import prepare_move
+from hasteward_sql.mysql.restore.edits.other_product.run import prepare_move
 from hasteward_sql.mysql.restore.inert.definers import powerless_definers
 from hasteward_sql.mysql.restore.kept_usage import record_baselines
 from hasteward_sql.mysql.restore.load.empty_schema import check_empty, make_live, publish

@@ -26,7 +26,9 @@ from hasteward_sql.postgresql.collect.catalog import read_globals
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.look import read_look
 from hasteward_sql.postgresql.comparison.dialect import PostgresDialect
-from hasteward_sql.postgresql.dump import Source, choose_databases, write
+from hasteward_sql.postgresql.dump.databases import Source
+from hasteward_sql.postgresql.dump.run import write
+from hasteward_sql.postgresql.dump.selection import choose_databases
 from hasteward_sql.postgresql.facts.excluded_rows import ExcludedRows, Name
 
 #: pg_dump fails on the rows of these tables, which would keep all others from being compared

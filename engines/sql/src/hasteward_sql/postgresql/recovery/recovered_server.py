@@ -24,9 +24,11 @@ from hasteward_sql.postgresql.collect.catalog import ServerGlobals, read_globals
 from hasteward_sql.postgresql.collect.client import Login, query, run_script
 from hasteward_sql.postgresql.collect.replica import listed_in, unlogged_tables
 from hasteward_sql.postgresql.collect.server import Server
-from hasteward_sql.postgresql.dump import Source, choose_databases, select, write
+from hasteward_sql.postgresql.dump.databases import Source
 from hasteward_sql.postgresql.dump.gaps import DROPPING_CONNECTION_LIMIT
 from hasteward_sql.postgresql.dump.incomplete import mark_of
+from hasteward_sql.postgresql.dump.run import write
+from hasteward_sql.postgresql.dump.selection import choose_databases, select
 from hasteward_sql.postgresql.facts.marks import has_our_name
 from hasteward_sql.postgresql.recovery.history import WalHistory, format_lsn
 from hasteward_sql.postgresql.recovery.live_server import read_wal_state

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hasteward import ClusterRef, EngineContext, InvalidInput, Place, capture
 from hasteward_standalone.collect.connection.tls import require_certificate
 from hasteward_standalone.collect.location import read_password
-from hasteward_standalone.facts import StandaloneSettings
 from hasteward_standalone.facts.containers import login_of, login_variables
+from hasteward_standalone.facts.settings import StandaloneSettings
 
 #: Prints each variable that is named, or the content of its NAME_FILE, as the official images read them.
 #: If $1 is "given", we have a password, and the file of one need not be readable.

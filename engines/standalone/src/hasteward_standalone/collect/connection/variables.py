@@ -13,7 +13,7 @@ from pathlib import Path
 
 from hasteward import EngineContext, HostRef, InvalidInput, Place, PodRef, Warned, capture
 from hasteward_standalone.databases import DbType
-from hasteward_standalone.facts import StandaloneSettings, parse_settings
+from hasteward_standalone.facts.settings import StandaloneSettings, parse_settings
 
 #: variables that an option stands for; of two for one option, the later wins
 _POSTGRESQL = {"PGHOST": "db_host", "PGPORT": "db_port", "PGUSER": "db_user", "PGPASSWORD": "secret_file"}

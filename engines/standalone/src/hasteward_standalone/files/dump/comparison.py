@@ -28,7 +28,7 @@ from hasteward_standalone.files.dump.gaps import (
 )
 from hasteward_standalone.files.dump.links import LINKS, check_links
 from hasteward_standalone.files.dump.sqlite_sizes import DATA_BYTES, corrected_sizes
-from hasteward_standalone.files.plan import SIDECARS, sidecars_of
+from hasteward_standalone.files.plan.scope import SIDECARS, sidecars_of
 from hasteward_standalone.resources import saved_folders
 
 #: GNU tar writes an extended header of two blocks before the ordinary one

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from hasteward import DumpSink, RestoreSource
 from hasteward_standalone.files.collect.backup import END_OF_TAR, DirectoryBackup, TarEntry
-from hasteward_standalone.files.plan import sidecars_of
+from hasteward_standalone.files.plan.scope import sidecars_of
 
 
 def export(source: RestoreSource, sink: DumpSink, asked: Sequence[str]) -> None:

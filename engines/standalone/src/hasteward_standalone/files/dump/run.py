@@ -77,7 +77,7 @@ from hasteward_standalone.files.dump.gaps import (
     exclude_option,
     last_backup,
 )
-from hasteward_standalone.files.plan import SIDECARS, sidecars_of
+from hasteward_standalone.files.plan.scope import SIDECARS, sidecars_of
 from hasteward_standalone.files.plan.undo import all_leftovers, interrupted_undo
 
 #: a tar ends with at least two zeroed blocks

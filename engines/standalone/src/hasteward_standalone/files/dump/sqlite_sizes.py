@@ -12,7 +12,7 @@ from collections.abc import Collection, Mapping
 from hasteward import RestoreSource
 from hasteward_standalone.files.collect.backup import SQLITE, DirectoryBackup
 from hasteward_standalone.files.collect.contents import saved_nodes
-from hasteward_standalone.files.plan import sidecars_of
+from hasteward_standalone.files.plan.scope import sidecars_of
 
 #: in the catalog of a backup with SQLite databases, unless it has counted their sidecars; see `DumpProof`
 DATA_BYTES = "data_bytes"

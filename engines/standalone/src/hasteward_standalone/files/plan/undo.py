@@ -9,7 +9,7 @@ from itertools import takewhile
 from hasteward import EarlierRestores, Hint, KeptBy, Refused, Restores, Suggestion, last_restore
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.facts import RestoreFolder, Traces
-from hasteward_standalone.files.plan import SIDECARS, Listing, SwapScope, all_ancestors, parent
+from hasteward_standalone.files.plan.scope import SIDECARS, Listing, SwapScope, all_ancestors, parent
 
 
 def interrupted_restore(directories: Collection[Traces]) -> str:

@@ -13,7 +13,7 @@ from hasteward import EngineContext, HostRef, Place, Refused, some_of
 from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.files.collect.host_path import host_path
 from hasteward_standalone.files.collect.shell import PREFIX, printable_name, script_output
-from hasteward_standalone.files.plan import SIDECARS
+from hasteward_standalone.files.plan.scope import SIDECARS
 
 #: Prints "updates binary 812 sqlite3/app.db" for each process that can write to a file in the folder $1.
 #: Files are compared by device and inode, because a container knows them by other paths. A shared mapping

@@ -60,7 +60,7 @@ from hasteward_standalone.files.collect.shell import (
     wipe_command,
 )
 from hasteward_standalone.files.collect.tar import GNU, Tar, check_readable, find_tar
-from hasteward_standalone.files.plan import SIDECARS, FileSelection
+from hasteward_standalone.files.plan.scope import SIDECARS, FileSelection
 from hasteward_standalone.files.restore.destination_access import DestinationAccess, plan_access
 from hasteward_standalone.files.restore.kept_data import delete, require_unneeded
 from hasteward_standalone.files.restore.kept_use import warn_of_holders

@@ -26,7 +26,7 @@ from hasteward_standalone.files.collect.shell import (
 )
 from hasteward_standalone.files.collect.sqlite import recognize_databases
 from hasteward_standalone.files.collect.tar import GNU, Tar
-from hasteward_standalone.files.plan import (
+from hasteward_standalone.files.plan.scope import (
     FileSelection,
     Listing,
     SwapScope,

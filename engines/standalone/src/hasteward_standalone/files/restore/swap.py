@@ -46,7 +46,7 @@ from hasteward_standalone.files.collect.shell import (
 )
 from hasteward_standalone.files.collect.tar import SHELL
 from hasteward_standalone.files.facts import Traces
-from hasteward_standalone.files.plan import SwapScope
+from hasteward_standalone.files.plan.scope import SwapScope
 from hasteward_standalone.files.restore.site import STORE
 
 #: exit statuses of a swap that has changed nothing

@@ -26,7 +26,7 @@ from hasteward_standalone.files.collect.listing import Finder
 from hasteward_standalone.files.collect.shell import printable_name, require_readable
 from hasteward_standalone.files.collect.tar import find_tar
 from hasteward_standalone.files.facts import NOT_KNOWN, RestoreFolder
-from hasteward_standalone.files.plan import SwapScope
+from hasteward_standalone.files.plan.scope import SwapScope
 from hasteward_standalone.files.plan.undo import (
     all_leftovers,
     earlier_restores,

@@ -1,0 +1,199 @@
+"""Runs a dump: writes the roles, each database and the settings, and returns the manifest's catalog."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from dataclasses import replace
+from typing import Any
+
+from hasteward import (
+    Captured,
+    DumpSink,
+    EngineContext,
+    Progress,
+    Question,
+    RunFailed,
+    SectionWriter,
+    Warned,
+    end_orphans,
+)
+from hasteward_sql.parallel import choose_session_count, machine_question, read_machine
+from hasteward_sql.postgresql.collect.catalog import ServerGlobals, parameters_query
+from hasteward_sql.postgresql.collect.client import Login, Query, environment, json_query, one_line, run_each
+from hasteward_sql.postgresql.collect.programs import without_wrapper
+from hasteward_sql.postgresql.collect.replica import listed_in
+from hasteward_sql.postgresql.dump import gaps
+from hasteward_sql.postgresql.dump.catalog import catalog_entry
+from hasteward_sql.postgresql.dump.databases import DatabaseWriter, Source
+from hasteward_sql.postgresql.dump.sections import (
+    HEADER,
+    global_settings_sql,
+    memberships_sql,
+    role_settings_sql,
+    role_sql,
+    tablespaces_sql,
+)
+from hasteward_sql.postgresql.dump.selection import Choice
+from hasteward_sql.postgresql.facts.excluded_rows import shown
+from hasteward_sql.postgresql.facts.memberships import membership_entry
+
+#: Up to this number of databases, preparing a parallel dump costs more time than it saves.
+_FEW_DATABASES = 4
+_MAX_PARALLEL_DUMPS = 4
+#: free connections for our role, and the bytes of the shared buffers
+_CAPACITY = """
+SELECT json_build_array(least(current_setting('max_connections')::int
+  - current_setting('superuser_reserved_connections')::int - (SELECT count(datid) FROM pg_stat_activity),
+  nullif(rolconnlimit, -1) - (SELECT count(*) FROM pg_stat_activity WHERE usename = rolname)),
+ pg_size_bytes(current_setting('shared_buffers'))) FROM pg_roles WHERE rolname = session_user
+"""
+
+
+def write(
+    context: EngineContext,
+    source: Source,
+    sink: DumpSink,
+    found: ServerGlobals,
+    choice: Choice,
+    *,
+    unlogged: Sequence[str] = (),
+    salvage: bool = False,
+) -> tuple[SectionWriter, dict[str, Any]]:
+    """Dump the roles, the databases in `choice` and the server-wide settings to `sink`.
+
+    Return the writer, which holds each section's digest, and the catalog for the manifest. `found` holds the
+    server's shared catalogs. `unlogged` names the tables whose rows a standby lacks.
+
+    A damaged table raises DamagedTableError. With `salvage` it is dumped without rows instead, and is a gap.
+    """
+    end_orphans(context, source.login.place)
+    reporter = context.reporter
+    reporter.emit(Progress("dump", 0, about=sum(size for _, size in choice.sizes)))
+    if source.in_recovery:
+        for table in unlogged:
+            reporter.emit(gaps.unlogged_table_gap(table))
+    writer = SectionWriter(context, sink, found.algorithm)
+    _write_globals(writer, found)
+    _warn_of_globals(context, found)
+    major = source.release.major
+    login = without_wrapper(context, replace(source.login, major=major), major)
+    width = _parallel_dump_count(context, login) if len(choice.databases) > _FEW_DATABASES else 1
+    options = _options_query(context, login)
+    parameters = parameters_query(context, login, major)
+    run_each(context, options, parameters)
+    pg_dump_options = options.result()
+    if not choice.unlogged_rows:
+        pg_dump_options.append("--no-unlogged-table-data")
+    databases = DatabaseWriter(
+        context,
+        replace(source, login=login),
+        writer,
+        found,
+        options=pg_dump_options,
+        choice=choice,
+        width=width,
+        salvage=salvage,
+    )
+    entries = databases.write(choice.databases)
+    while entries is None:
+        # A schema change or a damaged table has spoiled the dump, and all output was discarded. Start again.
+        _write_globals(writer, found)
+        entries = databases.write(choice.databases)
+    for database in entries:
+        if source.in_recovery:
+            entries[database]["unlogged"] = listed_in(database, unlogged)
+        for damage in databases.damaged.get(database, ()):
+            reporter.emit(gaps.unread_table_gap(database, damage))
+    parameter_grants = parameters.result() if parameters else []
+    # The settings for all roles come last, so that they do not affect the load when the dump is replayed.
+    writer.text("everybody", "", global_settings_sql(found.settings, parameter_grants, found.superuser))
+    excluded = [*choice.excluded, *databases.gone]
+    catalog = catalog_entry(found, parameter_grants) | {"databases": entries, "excluded": excluded}
+    catalog["standby"] = source.in_recovery
+    return writer, catalog | _omissions(replace(choice, without_rows=databases.without_rows), dumped=entries)
+
+
+def _omissions(choice: Choice, dumped: Container[str]) -> dict[str, Any]:
+    """Return the catalog entries that list tables dumped without rows, and what the login may not read."""
+    emptied = {}
+    for database, without_rows in choice.without_rows.items():
+        if database in dumped:
+            emptied[database] = [shown(table) for table in without_rows.tables]
+    omissions: dict[str, Any] = {}
+    if emptied:
+        omissions["without_rows"] = emptied
+    if choice.unseen:
+        omissions["unseen"] = list(choice.unseen)
+    return omissions
+
+
+def _parallel_dump_count(context: EngineContext, login: Login) -> int:
+    """Return how many databases to dump in parallel, given the free connections, cores and memory.
+
+    Behind a pooler it is one, because the dumps would wait for each other if the pool were full.
+    """
+    if login.pooled:
+        return 1
+    capacity = json_query(context, login, _CAPACITY)
+    measured = Query(machine_question(login.place), lambda answer: answer)
+    run_each(context, capacity, measured)
+    connections, buffers = capacity.result()
+    machine = read_machine(context, login.place, measured.result(), buffers=buffers)
+    # Each dump takes two connections. One of the dumps mostly waits for its turn, and so needs no core.
+    return choose_session_count(
+        0,  # no number was asked for
+        replace(machine, cores=min(_MAX_PARALLEL_DUMPS, (machine.cores or 1) + 1)),
+        connections=connections // 2,
+        busy=False,
+        sort_bytes=0,
+    )
+
+
+def _write_globals(writer: SectionWriter, server_globals: ServerGlobals) -> None:
+    """Write the sections that precede the databases: header, roles, memberships and tablespaces."""
+    writer.text("header", "", HEADER)
+    for role in server_globals.roles:
+        writer.text("role", str(role["rolname"]), role_sql(role, server_globals.superuser))
+    for role in server_globals.roles:
+        if role["settings"]:
+            writer.text("role-settings", str(role["rolname"]), role_settings_sql(role))
+    grants = [membership_entry(row) for row in server_globals.memberships]
+    writer.text("memberships", "", memberships_sql(grants, server_globals.superuser))
+    writer.text("tablespaces", "", tablespaces_sql(server_globals.tablespaces))
+
+
+def _warn_of_globals(context: EngineContext, server_globals: ServerGlobals) -> None:
+    """Warn about what the dump cannot reproduce: texts that are not UTF-8, and tablespaces."""
+    for what in server_globals.garbled:
+        context.reporter.emit(gaps.garbled_text_gap(what))
+    if server_globals.tablespaces:
+        names = ", ".join(str(row["name"]) for row in server_globals.tablespaces)
+        text = f"tablespaces {names} are not in the dump: create them before a restore"
+        context.reporter.emit(Warned("dump.tablespaces", text))
+
+
+def _options_query(context: EngineContext, login: Login) -> Query[list[str]]:
+    """Return a query whose result is the list of options for every run of pg_dump.
+
+    It runs ``pg_dump --help``, to learn whether this version has ``--restrict-key``.
+    """
+
+    def parse(answer: Captured) -> list[str]:
+        if answer.exit_status != 0:
+            raise RunFailed(
+                f"pg_dump --help in {login} exited with {answer.exit_status}: {one_line(answer.stderr)}",
+                hint="install pg_dump there",
+                code="dump.no_pg_dump",
+            )
+        lock = f"--lock-wait-timeout={round(context.tuning.lock_seconds * 1000)}"
+        options = [*login.options, lock]
+        if login.pooled:
+            # A pooler drops our startup settings. pg_dump sets most of them itself, but not the role.
+            options.append("--role=none")
+        key = "".join(letter for letter in context.run.id if letter.isascii() and letter.isalnum())
+        # Newer versions guard their output against psql commands with a key, which must be alphanumeric.
+        if b"--restrict-key" in answer.stdout and key:
+            options.append(f"--restrict-key={key}")  # instead of a random key for each database
+        return options
+
+    return Query(Question(login.place, [*environment(context, login=login), "pg_dump", "--help"]), parse)
