@@ -49,9 +49,9 @@ from .recovery.log_source import BinlogSource as BinlogSource
 from .recovery.log_source import log_source as log_source
 from .recovery.plan import RestorePreview as RestorePreview
 from .recovery.plan import recover as recover
-from .recovery.plan import window as window
 from .recovery.scratch_site import ScratchSite as ScratchSite
 from .recovery.scratch_site import choose_site as choose_site
+from .recovery.window import window as window
 from .restore.kept_data import discard as discard
 from .restore.kept_data import list_kept as list_kept
 from .restore.kept_usage import in_use as in_use

@@ -38,6 +38,15 @@ EXTENSIONS_WITHOUT_USER_DATA: Final = {
 TEST_DATABASE: Final = {CRON: "contrib_regression"}
 
 
+def kept_name(job: str, number: int, name: str) -> str:
+    """Return the name under which the replaced database `name` is kept. `job` is the run's start time.
+
+    If PostgreSQL would truncate the result, the database's `number` within the run is used instead of `name`.
+    """
+    kept = f"{OLD_PREFIX}{job}_{name}"
+    return kept if len(kept.encode()) <= NAME_BYTES else f"{OLD_PREFIX}{job}_{number}"
+
+
 def kept_schema(job: str) -> str:
     """Return the schema for the rows of a table that this job replaces. No backup contains it."""
     return f"{OLD_PREFIX}{job}"

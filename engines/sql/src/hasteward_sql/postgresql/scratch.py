@@ -66,7 +66,8 @@ from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.restore.gates import source_major
 from hasteward_sql.postgresql.restore.load.snapshot import SnapshotLoader
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, Destination, PreparedRestore, Texts
-from hasteward_sql.postgresql.restore.run import execute, prepare
+from hasteward_sql.postgresql.restore.preparation import prepare
+from hasteward_sql.postgresql.restore.run import execute
 from hasteward_sql.postgresql.restore.server.survey import survey_server
 
 #: With these settings the server connects to nothing, accepts no remote connection and runs no external

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
@@ -13,74 +12,46 @@ from typing import Protocol
 
 from hasteward import (
     ClusterRef,
-    DependencyError,
     EngineContext,
     Flags,
-    HostRef,
     InvalidInput,
-    LastCommit,
     LoggedChange,
-    PhaseStarted,
     Plan,
     PlannedRecovery,
     RecoveryOptions,
-    RecoveryWindow,
     Refused,
     RestoreOptions,
     RestoreSource,
     Reversal,
     Selection,
     Step,
-    Untried,
-    Warned,
     counted,
     rounded_size,
 )
-from hasteward_sql.mysql.collect.binlog_status import OLDEST
 from hasteward_sql.mysql.collect.catalog import SYSTEM, is_ours
 from hasteward_sql.mysql.collect.client import Flavour, Server
-from hasteward_sql.mysql.facts.doubtful_tables import check_doubts, describe_doubt, skipped_objects
-from hasteward_sql.mysql.facts.manifest import catalog_of, dump_time, position_of
+from hasteward_sql.mysql.facts.doubtful_tables import check_doubts, describe_doubt
+from hasteward_sql.mysql.facts.manifest import catalog_of
 from hasteward_sql.mysql.recovery.base_backups import (
     describe_partial,
-    earliest_recovery_time,
-    usable_dumps,
 )
 from hasteward_sql.mysql.recovery.base_choice import (
     check_format,
     check_left_out,
     choose_base,
-    events_after,
-    log_format,
-    revised_route,
     selected_doubts,
 )
 from hasteward_sql.mysql.recovery.binlog.mysql_events import is_transaction_id
 from hasteward_sql.mysql.recovery.binlog.reader import LogReader
-from hasteward_sql.mysql.recovery.initial_doubts import read_start
-from hasteward_sql.mysql.recovery.key_indexes import KeyIndexes
 from hasteward_sql.mysql.recovery.log_choice import LogChoice, log_choices
-from hasteward_sql.mysql.recovery.memory_tables import empty_after_restart
-from hasteward_sql.mysql.recovery.monitoring import newest_window
-from hasteward_sql.mysql.recovery.release_settings import first_settings, with_settings
 from hasteward_sql.mysql.recovery.repeated_ids import require_unique
-from hasteward_sql.mysql.recovery.replay import replay, store_events
 from hasteward_sql.mysql.recovery.route import ReplayRoute, format_utc, no_such_change
-from hasteward_sql.mysql.recovery.saved_logs import SavedLogs
-from hasteward_sql.mysql.recovery.scratch_server import (
-    RecoveredMariadb,
-    check_no_restore_in_progress,
-    load_base,
-    start_scratch_like,
-)
+from hasteward_sql.mysql.recovery.run import run_recovery, scratch_bytes
+from hasteward_sql.mysql.recovery.saved_logs import SavedLogs, describe_logs
 from hasteward_sql.mysql.recovery.scratch_site import ScratchSite, host_site
 from hasteward_sql.mysql.recovery.starts import Starts
-from hasteward_sql.mysql.recovery.visibility import Visibility
 from hasteward_sql.mysql.restore.preflight.plan import preview
-from hasteward_sql.mysql.scratch import MYSQL
 
-#: How many dumps `window` examines. Each costs a read of the repository; the real window may begin earlier.
-_WINDOW_DUMPS = 14
 #: how many dropped schemas a hint names
 _NAMED_DROPS = 5
 
@@ -90,58 +61,6 @@ class RestorePreview(Protocol):
 
     def __call__(self, source: RestoreSource, options: RestoreOptions, *, schemas: Sequence[str]) -> Plan:
         """Return the plan of the restore."""
-
-
-def window(
-    context: EngineContext,
-    _cluster: ClusterRef,
-    server: Server,
-    options: RecoveryOptions,
-    *,
-    member: str = "",
-    site: ScratchSite | None = None,
-) -> RecoveryWindow | None:
-    """Return the recoverable period: from the oldest dump that the binary logs continue, until now.
-
-    Return None for releases that are too old for it. For `member` and `site` see `recover`.
-    """
-    if server.release < OLDEST:
-        return None
-    if options.monitoring:
-        return newest_window(context, server, options, member)
-    logs, options = log_choices(context, server, options, member)[0]
-    check_format(logs, force=False)
-    bases = list(islice(usable_dumps(logs, options), _WINDOW_DUMPS))
-    first = min(earliest_recovery_time(logs, base.manifest) for base in bases)
-    start = read_start(logs, bases[0])
-    visibility = Visibility.of(context, options, lower_case=start.tracker.lower_case)
-    doubts = [pair for pair in sorted(start.tracker.doubts.items()) if visibility.shows(pair[0].schema)]
-    notes = [f"{table} may need --force: {doubt.reason}" for table, doubt in doubts]
-    if lacking := describe_partial(bases[0].manifest):
-        notes += lacking
-        if log_format(logs) != "ROW":
-            notes.append(
-                "a recovery needs --force if statements write there; binlog_format=ROW prevents that"
-            )
-    newest = next(iter(options.backups()), bases[0])
-    if reason := catalog_of(newest.manifest).get("no_position"):
-        notes.append(f"the newest backup has no position, so an older one and its logs are needed: {reason}")
-    if start.needs_programs:
-        notes.append(
-            "statements were logged during the last backup: their replay can spread an inconsistency from a"
-            " non-transactional table to other tables; binlog_format=ROW prevents that"
-        )
-    try:
-        site = site or host_site(context, options)
-        site.require_programs(logs.flavour, logs.scratch_version)
-    except Untried as error:
-        notes.append(f"a recovery cannot start without --programs DIR: {error.message}")
-    return RecoveryWindow(
-        _describe(logs),
-        datetime.fromtimestamp(first, UTC),
-        datetime.fromtimestamp(max(first, _end(logs)), UTC),
-        tuple(notes),
-    )
 
 
 def recover(
@@ -184,7 +103,7 @@ def recover(
         names = [name for name in names if options.selection.holds(name)]
         check_doubts(selected_doubts(route, options), restore)
         plan = preview_restore(base, restore, schemas=names)
-    needed_bytes = _scratch_bytes(base, route)
+    needed_bytes = scratch_bytes(base, route)
     version = logs.scratch_version
     site.require_programs(logs.flavour, version)
     site.require_space(needed_bytes)
@@ -195,7 +114,7 @@ def recover(
             Reversal.REVERSIBLE,
         ),
         Step(f"load backup {base.snapshot_id[:8]} of {base.manifest.started} into it"),
-        Step(f"replay {counted(route.transactions, 'transaction')} of {_describe(logs)}{last}"),
+        Step(f"replay {counted(route.transactions, 'transaction')} of {describe_logs(logs)}{last}"),
     )
     notes = [
         *map(describe_doubt, route.tables_in_doubt()),
@@ -211,7 +130,7 @@ def recover(
     plan = replace(
         plan, title=f"recover {cluster} from its binary logs", steps=steps, notes=(*notes, *plan.notes)
     )
-    run = partial(_run_recovery, cluster, logs, options=options, site=site, version=version)
+    run = partial(run_recovery, cluster, logs, options=options, site=site, version=version)
     start = partial(Starts(logs, options, base, route).first_that_works, run)
     saved_until = logs.saved.until if isinstance(logs, SavedLogs) else None
     return PlannedRecovery(
@@ -275,15 +194,6 @@ def _first_route(
     raise refusals[0]
 
 
-def _describe(logs: LogReader) -> str:
-    return "the saved binary logs" if isinstance(logs, SavedLogs) else "the binary logs"
-
-
-def _end(logs: LogReader) -> int:
-    """Return the server's time before which the logs have every commit."""
-    return int(logs.saved.until.timestamp()) if isinstance(logs, SavedLogs) else logs.now
-
-
 def _user_schemas(base: RestoreSource, route: ReplayRoute) -> list[str]:
     """Return the user's schemas at the end of the route, in order."""
     names = [name for name in route.schemas if not is_ours(name)]
@@ -333,108 +243,3 @@ def _check_request(logs: LogReader, options: RecoveryOptions, *, later: Sequence
             hint="give the moment by that clock",
             code="recovery.clock",
         )
-
-
-def _scratch_bytes(base: RestoreSource, route: ReplayRoute) -> int:
-    """Estimate the bytes that the scratch server needs.
-
-    The logs count three times: they are stored, and their rows need pages and indexes.
-    """
-    return MYSQL.room(base.manifest) + 3 * route.length
-
-
-def _store_logs(logs: LogReader, base: RestoreSource, route: ReplayRoute, scratch: Server) -> None:
-    """Copy the log events to replay onto the backup `base` into the scratch server's folder, if any.
-
-    They are not streamed, because the live server disconnects a reader that waits for a long statement.
-    """
-    if route.gtid:
-        with closing(events_after(logs, base)) as events:
-            adapt = partial(with_settings, logs=logs, base=base.manifest)
-            store_events(logs.context, scratch, events, route, adapt)
-
-
-def _replay(
-    context: EngineContext, scratch: Server, route: ReplayRoute, options: RecoveryOptions
-) -> list[str]:
-    """Replay the stored events, and return the warnings about the result."""
-    with route.visibility.hiding(context, route.schemas) as discreet:
-        indexes = KeyIndexes.read(discreet, scratch, route.tracker)
-        remade = indexes.make_again() if route.remakes_indexes else set()
-    warnings = list(replay(context, scratch, route))
-    with route.visibility.hiding(context, route.schemas):
-        differing = remade | indexes.outlived()
-    if tables := [table for table in differing if options.selection.holds(table.schema)]:
-        warnings.append(
-            f"the indexes of {route.visibility.tables(tables)} may differ in name or number: the log changes"
-            " their keys, and a dump does not show which indexes the server had made for foreign keys"
-        )
-    return warnings
-
-
-@contextmanager
-def _run_recovery(
-    cluster: ClusterRef,
-    logs: LogReader,
-    base: RestoreSource,
-    route: ReplayRoute,
-    options: RecoveryOptions,
-    *,
-    site: ScratchSite,
-    version: str,
-) -> Iterator[RecoveredMariadb]:
-    """Start a scratch server, load the `base` backup, replay the route, and yield the recovered server."""
-    context = logs.context
-    catalog = catalog_of(base.manifest)
-    # the server may have been upgraded since the dump, and its programs with it
-    manifest = replace(base.manifest, server_version=version)
-    settings = first_settings(logs, base.manifest)
-    with site.open(_scratch_bytes(base, route), settings.host_zone) as location:
-        try:
-            scratch = start_scratch_like(
-                context,
-                cluster,
-                settings,
-                manifest=manifest,
-                options=options.scratch,
-                location=location,
-            )
-        except DependencyError as error:
-            hint = error.hint
-            if error.code == "scratch.programs" and isinstance(location.place, HostRef):
-                hint = "--programs DIR"  # the error also offers an image, which only a pod can use
-            raise Untried(error.message, hint=hint) from error
-        _store_logs(logs, base, route, scratch.server)
-        started = dump_time(base.manifest, logs.ahead)["started"]
-        if options.target.time:  # the time of the dump may be an estimate
-            started = min(started, int(options.target.time.timestamp()))
-        is_verification = not options.saves and not options.keep
-        with route.visibility.hiding(scratch.context, catalog["schemas"]) as discreet:
-            loading = replace(scratch, context=discreet)
-            skipped = load_base(loading, base, started, may_skip=not is_verification)
-        # The loaded backup may put more tables in doubt, through its foreign keys and skipped objects.
-        revised = revised_route(logs, base, options, route, scratch=scratch.server, skipped=skipped)
-        if revised is not route:
-            route = replace(revised, doubts=route.doubts, remakes_indexes=route.remakes_indexes)
-            if options.restore:
-                check_doubts(selected_doubts(route, options), options.restore)
-            # again, because the stored events tolerate errors only on the tables in doubt
-            _store_logs(logs, base, route, scratch.server)
-        last = LastCommit(datetime.fromtimestamp(started, UTC), position_of(catalog)["gtid"])
-        if route.gtid:
-            context.reporter.emit(PhaseStarted("replay", f"replaying the binary logs up to {route.gtid}"))
-            route = replace(route, doubts=[*route.doubts, *_replay(context, scratch.server, route, options)])
-            check_no_restore_in_progress(scratch, options.selection)
-            last = LastCommit(max(last.time, datetime.fromtimestamp(route.time, UTC)), route.gtid)
-        with route.visibility.hiding(context, route.schemas) as discreet:
-            empty_after_restart(discreet, scratch.server, route.tracker)
-        tables = route.tables_in_doubt()
-        # a restore warns of the tables that it loads
-        unreported = tables if options.keep or not options.restore else []
-        for doubt in (*route.doubts, *map(describe_doubt, unreported)):
-            context.reporter.emit(Warned("recovery.doubt", doubt))
-        for lacking in skipped_objects(unreported, RestoreOptions()):
-            context.reporter.emit(Warned("recovery.doubt", f"the recovered server lacks: {lacking.sql}"))
-        zone = logs.live.zone if logs.live else catalog.get("time_zone", "")
-        events = catalog.get("events", {})
-        yield RecoveredMariadb(scratch, location, last, zone, tables, events, route.visibility)

@@ -149,3 +149,8 @@ class ContinuedLogs(BinaryLogs):
         return (
             self._saved.stored_events(file, at) if file in self._purged else super().stored_events(file, at)
         )
+
+
+def describe_logs(logs: LogReader) -> str:
+    """Return what a message calls these logs."""
+    return "the saved binary logs" if isinstance(logs, SavedLogs) else "the binary logs"

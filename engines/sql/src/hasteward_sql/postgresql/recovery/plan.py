@@ -17,7 +17,7 @@ from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
-from hasteward_sql.postgresql.names import BUILTIN_DATABASES
+from hasteward_sql.postgresql.names import BUILTIN_DATABASES, kept_name
 from hasteward_sql.postgresql.recovery.recovered_server import unlogged_by_database
 from hasteward_sql.postgresql.restore import gates
 from hasteward_sql.postgresql.restore.load.early_rename import vacancy_notes
@@ -40,7 +40,6 @@ from hasteward_sql.postgresql.restore.preflight.new_owner import (
     settings_to_keep,
 )
 from hasteward_sql.postgresql.restore.preflight.roles import judge_roles
-from hasteward_sql.postgresql.restore.run import kept_name
 from hasteward_sql.postgresql.restore.server.blockers import blocker_notes
 from hasteward_sql.postgresql.restore.server.history import restores_of, with_unique_job
 from hasteward_sql.postgresql.restore.server.survey import survey_server

@@ -25,7 +25,7 @@ from hasteward import (
 )
 from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.facts.marks import KeptMark, Swap, read_mark
-from hasteward_sql.postgresql.names import CRON_SETTING, OLD_PREFIX
+from hasteward_sql.postgresql.names import CRON_SETTING, OLD_PREFIX, kept_name
 from hasteward_sql.postgresql.restore.gates import check_commits, check_swappable
 from hasteward_sql.postgresql.restore.load.background_workers import check_cron_after_undo
 from hasteward_sql.postgresql.restore.model import (
@@ -39,7 +39,6 @@ from hasteward_sql.postgresql.restore.model import (
 )
 from hasteward_sql.postgresql.restore.plan import activity_notes, leftover_steps, replica_steps
 from hasteward_sql.postgresql.restore.preflight.lost_access import check_undo
-from hasteward_sql.postgresql.restore.run import kept_name
 from hasteward_sql.postgresql.restore.scripts import timescale
 from hasteward_sql.postgresql.restore.scripts.databases import swap_record
 from hasteward_sql.postgresql.restore.server.blockers import blocker_notes
