@@ -9,6 +9,7 @@ from functools import partial
 
 from hasteward import Contents, Item, RestoreSource
 from hasteward_sql.contents import of_databases, table_item
+from hasteward_sql.postgresql.facts.manifest import catalog_of
 from hasteward_sql.postgresql.facts.table.definition import table_names
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.names import FORMAT
@@ -30,7 +31,7 @@ def list_contents(source: RestoreSource, place: tuple[str, ...], *, recursive: b
 def _table_items(source: RestoreSource, database: str) -> Iterator[Item]:
     """Yield each table of a database, with its size in the dump and on disk where they are known."""
     part_sizes = source.manifest.part_sizes(f"database:{database}")
-    entry = source.manifest.catalog["databases"][database]
+    entry = catalog_of(source.manifest)["databases"][database]
     names = _read_table_names(source, database, part_sizes)
     emptied = {QualifiedName(*name) for name in entry.get("emptied", ())}
     disk_sizes = entry.get("sizes") or {}
@@ -55,7 +56,7 @@ def _read_table_names(source: RestoreSource, database: str, parts: Collection[st
     `parts` are the dump's headings as the manifest lists them, such as ``table public.orders``. They are
     trusted if they name as many tables as the server counted at the backup.
     """
-    entry = source.manifest.catalog["databases"][database]
+    entry = catalog_of(source.manifest)["databases"][database]
     names = [QualifiedName(*match.groups()) for match in map(_UNAMBIGUOUS_TABLE.fullmatch, parts) if match]
     foreign_tables = sum(part.startswith("foreign table ") for part in parts)
     counts = entry.get("counts") or {}

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import Final, cast
 
 from hasteward import (
     OBJECT_FAILED,
@@ -53,8 +53,9 @@ from hasteward_sql.postgresql.facts.configuration import (
     settings_like_source,
 )
 from hasteward_sql.postgresql.facts.errors import is_constraint_violation, what_to_provide
-from hasteward_sql.postgresql.facts.excluded_rows import ExcludedRows
+from hasteward_sql.postgresql.facts.excluded_rows import ExcludedRows, Name
 from hasteward_sql.postgresql.facts.inventory import Blocks, Columns, DumpInventory
+from hasteward_sql.postgresql.facts.manifest import DatabaseEntry, catalog_of
 from hasteward_sql.postgresql.facts.outside import (
     NO_CONNECTIONS,
     NO_FOREIGN_TABLES,
@@ -159,7 +160,7 @@ class PostgresScratch:
     blocks: Blocks = field(default_factory=dict)
     columns: Columns = field(default_factory=dict)
     _target: PreparedRestore | None = None
-    _restored_entries: Mapping[str, Any] = field(default_factory=dict)
+    _restored_entries: Mapping[str, DatabaseEntry] = field(default_factory=dict)
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
         """Restore every database, including ``postgres`` and ``template1``.
@@ -178,7 +179,7 @@ class PostgresScratch:
             lambda _context: None,
             disposable=True,
         )
-        names = tuple(self.manifest.catalog["databases"])
+        names = tuple(catalog_of(self.manifest)["databases"])
         # Keep the replaced databases: they are empty, and dropping a database forces a checkpoint.
         options = RestoreOptions(databases=names, keep_old=True, as_superuser=self.as_superuser)
         self._target = prepare(
@@ -217,9 +218,9 @@ class PostgresScratch:
         """Dump everything that was restored, leaving out the same rows as the backup did."""
         server_globals = read_globals(self.context, self.server.login)
         source = Source(self.server.login, self.server.release, in_recovery=False)
-        stored = self.manifest.catalog["databases"]
+        stored = catalog_of(self.manifest)["databases"]
         emptied = {
-            name: ExcludedRows(tuple(entry["emptied"]))
+            name: ExcludedRows(tuple(cast("list[Name]", entry["emptied"])))
             for name, entry in stored.items()
             if "emptied" in entry
         }
@@ -231,12 +232,12 @@ class PostgresScratch:
         )
         writer, catalog = write(self.context, source, sink, server_globals, choice)
         self._restored_entries = catalog["databases"]
-        return DumpProof("", self.server.release.text, writer.sections, catalog)
+        return DumpProof("", self.server.release.text, writer.sections, dict(catalog))
 
     def inventory(self) -> DumpInventory:
         """Return a new reader that lists the objects in the stored dump or in the scratch server's dump."""
         incomplete = [
-            name for name, entry in self.manifest.catalog["databases"].items() if "incomplete" in entry
+            name for name, entry in catalog_of(self.manifest)["databases"].items() if "incomplete" in entry
         ]
         return DumpInventory(_superuser_name(self.manifest), self.blocks, self.columns, incomplete)
 
@@ -278,7 +279,7 @@ class PostgresScratch:
         CREATE DATABASE depends on the version of pg_dump.
         """
         major = self.server.release.major
-        stored = DatabaseCreation(database, self.manifest.catalog["databases"][database], major).sql()
+        stored = DatabaseCreation(database, catalog_of(self.manifest)["databases"][database], major).sql()
         restored = DatabaseCreation(database, self._restored_entries[database], major).sql()
         return sorted(stored.splitlines()) == sorted(restored.splitlines())
 
@@ -358,7 +359,9 @@ def start(
     server = connect(context, login)
     _make_tablespaces(context, server, manifest, folder)
     # An isolated pod may run the dump's code as superuser. On this machine, --as-superuser must allow it.
-    superuser_in_pod = in_pod and any(entry["superuser"] for entry in manifest.catalog["databases"].values())
+    superuser_in_pod = in_pod and any(
+        entry["superuser"] for entry in catalog_of(manifest)["databases"].values()
+    )
     overridden = {name.lower() for name, _ in options.settings} & {name.lower() for name in RECORDED_SETTINGS}
     return PostgresScratch(
         context,
@@ -366,7 +369,7 @@ def start(
         manifest,
         server,
         as_superuser=options.as_superuser or superuser_in_pod,
-        like_source="configuration" in manifest.catalog and not rejected and not overridden,
+        like_source="configuration" in catalog_of(manifest) and not rejected and not overridden,
         rejected=rejected,
     )
 
@@ -404,7 +407,7 @@ def _source_settings(context: EngineContext, manifest: Manifest, place: Place) -
 
     maintenance_work_mem is limited by the free memory in `place`, where the scratch server runs.
     """
-    recorded = manifest.catalog.get("configuration")
+    recorded = catalog_of(manifest).get("configuration")
     free_bytes = None
     if "maintenance_work_mem" in str(recorded):
         reading = free_memory(context, place, str(place))
@@ -415,7 +418,7 @@ def _source_settings(context: EngineContext, manifest: Manifest, place: Place) -
 
 def _extensions(manifest: Manifest) -> set[str]:
     """Return the extensions of all databases in the backup."""
-    entries = manifest.catalog["databases"].values()
+    entries = catalog_of(manifest)["databases"].values()
     return {str(row["name"]) for entry in entries for row in entry["extensions"]}
 
 
@@ -444,12 +447,12 @@ def _check_started(answer: Captured, major: int) -> list[str]:
 
 def _superuser_name(manifest: Manifest) -> str:
     """Return the source's bootstrap superuser, whose name the scratch server's superuser gets too."""
-    return str(manifest.catalog.get("superuser") or "postgres")
+    return str(catalog_of(manifest).get("superuser") or "postgres")
 
 
 def _make_tablespaces(context: EngineContext, server: Server, manifest: Manifest, folder: str) -> None:
     """Create the source's tablespaces in the scratch folder: the dump uses them without creating them."""
-    names = [str(row["name"]) for row in manifest.catalog.get("tablespaces", [])]
+    names = [str(row["name"]) for row in catalog_of(manifest).get("tablespaces", [])]
     if not names:
         return
     names_by_path = {f"{folder}/spaces/{number}": name for number, name in enumerate(names)}

@@ -11,6 +11,7 @@ from hasteward_sql.postgresql.collect.catalog import FIRST_OWN_OID
 from hasteward_sql.postgresql.collect.client import Login, json_queries, query
 from hasteward_sql.postgresql.collect.ownership import ownership_queries
 from hasteward_sql.postgresql.facts.access import Access, Membership, Roles, database_acl, object_acls
+from hasteward_sql.postgresql.facts.manifest import SettingsEntry
 from hasteward_sql.postgresql.facts.marks import MARK_PATTERN
 from hasteward_sql.postgresql.facts.ownership import Ownership, parse_owners, rights_sql
 from hasteward_sql.postgresql.facts.rights import rights_in
@@ -71,7 +72,7 @@ def read_roles(context: EngineContext, login: Login) -> Roles:
     return _roles(query(context, login, _SERVER))
 
 
-def read_role_settings(context: EngineContext, login: Login) -> dict[str, list[Mapping[str, Any]]]:
+def read_role_settings(context: EngineContext, login: Login) -> dict[str, list[SettingsEntry]]:
     """Return the settings that roles have in each database, as in a manifest."""
     return {name: row["settings"] for name, row in query(context, login, _SERVER)["databases"].items()}
 

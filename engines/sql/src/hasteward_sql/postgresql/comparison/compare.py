@@ -72,7 +72,7 @@ def compare_with_live(
             raise RunFailed(
                 f"database {database} was dropped, renamed or closed meanwhile", code="dump.failed"
             )
-        return DumpProof(str(server.login), server.release.text, writer.sections, catalog)
+        return DumpProof(str(server.login), server.release.text, writer.sections, dict(catalog))
 
     compare = partial(compare_rows, context, dialect, snapshot, options, dump_live)
     return compare_admitted(context, look, database, compare)

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from hasteward import RestoreSource
+from hasteward_sql.postgresql.facts.manifest import catalog_of
 from hasteward_sql.postgresql.facts.rights import Action
 from hasteward_sql.postgresql.facts.table.large_objects import pieces, rights_of
 from hasteward_sql.postgresql.stored import read_section
@@ -58,7 +59,7 @@ def creation(
 ) -> Iterator[str]:
     """Yield SQL that creates those objects of the `snapshot` that are missing and have `references`."""
     numbers = set[int]().union(*(column.numbers for column in references))
-    counts = snapshot.manifest.catalog["databases"][database].get("counts") or {}
+    counts = catalog_of(snapshot.manifest)["databases"][database].get("counts") or {}
     if not numbers or counts.get("large_objects") == 0:
         return
     yield _STAGE

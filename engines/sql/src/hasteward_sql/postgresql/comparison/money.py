@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from typing import Any
+from typing import Any, cast
 
 from hasteward_sql.comparison.dialect import TakeRows
 from hasteward_sql.comparison.tables import Column, Table, TableName
+from hasteward_sql.postgresql.facts.manifest import Catalog
 from hasteward_sql.postgresql.facts.money import spelling
 from hasteward_sql.postgresql.restore.rows.reader import RowReader
 
@@ -45,7 +46,7 @@ class MoneyReader(RowReader):
     def finish(self, catalog: Mapping[str, Any]) -> Mapping[TableName, Table]:
         """End the dump, and return its tables."""
         tables = super().finish(catalog)
-        self.locale = dump_locale(catalog, self._database, self._user)
+        self.locale = dump_locale(cast("Catalog", catalog), self._database, self._user)
         earlier = self._snapshot.locale if self._snapshot else ""
         if not (earlier and self.locale) or spelling(earlier) == spelling(self.locale):
             return tables
@@ -60,13 +61,14 @@ class MoneyReader(RowReader):
         return column
 
 
-def dump_locale(catalog: Mapping[str, Any], database: str, user: str) -> str:
+def dump_locale(catalog: Catalog, database: str, user: str) -> str:
     """Return ``lc_monetary`` in a session of `user` in `database`, or "" if the `catalog` does not tell."""
-    entry = catalog.get("databases", {}).get(database, {})
-    if recorded := entry.get("money_locale"):
-        return str(recorded)
+    entry = catalog.get("databases", {}).get(database)
+    if entry and (recorded := entry.get("money_locale")):
+        return recorded
     # Earlier releases have recorded only the settings from which it follows.
-    in_database = {setting["role"]: setting["config"] for setting in entry.get("settings") or ()}
+    settings = entry.get("settings") if entry else None
+    in_database = {setting["role"]: setting["config"] for setting in settings or ()}
     of_roles = {role["name"]: role["settings"] for role in catalog.get("roles", ())}
     by_precedence = (
         in_database.get(user),

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from hasteward_sql.postgresql.facts.encoding import encoded
-from hasteward_sql.postgresql.facts.memberships import Row
+from hasteward_sql.postgresql.facts.manifest import DatabaseProperties
 from hasteward_sql.postgresql.facts.ownership import privileges_in_order
 from hasteward_sql.postgresql.facts.quoting import alter_setting, connect, identifier
 
@@ -29,7 +29,7 @@ class DatabaseCreation:
     """
 
     database: str
-    entry: Row
+    entry: DatabaseProperties
     major: int
     keywords: Collection[str] = ()
 
@@ -93,6 +93,7 @@ class DatabaseCreation:
         clauses = ["TEMPLATE = template0", f"ENCODING = {_string(entry['encoding'])}"]
         if self.major >= _PROVIDERS_FROM:
             clauses.append(f"LOCALE_PROVIDER = {entry['provider']}")
+        locales: dict[str, str | None]
         if entry["collate"] == entry["ctype"]:
             locales = {"LOCALE": entry["collate"]}
         else:

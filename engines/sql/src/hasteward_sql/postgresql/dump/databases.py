@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from itertools import takewhile
-from typing import Any, NoReturn
+from typing import NoReturn, cast
 
 from hasteward import (
     Download,
@@ -56,6 +56,7 @@ from hasteward_sql.postgresql.facts.damage import Damage
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.excluded_rows import LARGE_OBJECTS, ExcludedRows, shown
 from hasteward_sql.postgresql.facts.inventory import title
+from hasteward_sql.postgresql.facts.manifest import DatabaseEntry, TablesEntry
 from hasteward_sql.postgresql.facts.memberships import Row
 from hasteward_sql.postgresql.facts.obstacles import obstacles
 from hasteward_sql.postgresql.facts.ownership import Ownership, parse_owners, parse_ownership, rights_sql
@@ -102,7 +103,7 @@ class _Content:
     """
 
     spans: list[str]
-    tables: dict[str, Any]
+    tables: TablesEntry
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,9 +167,9 @@ class DatabaseWriter:
         #: the databases that were dropped, renamed or closed during the backup
         self.gone: list[str] = []
 
-    def write(self, databases: Sequence[Row]) -> dict[str, Any] | None:
+    def write(self, databases: Sequence[Row]) -> dict[str, DatabaseEntry] | None:
         """Dump `databases` and return their manifest entries, or None if the whole dump must start again."""
-        entries: dict[str, Any] = {}
+        entries: dict[str, DatabaseEntry] = {}
         self._span_bytes_left = _SPAN_BYTES
         self.gone = []
         try:
@@ -182,7 +183,7 @@ class DatabaseWriter:
             self._end_running()
         return entries
 
-    def _dump_with_retries(self, rows: Sequence[Row]) -> dict[str, Any] | None:
+    def _dump_with_retries(self, rows: Sequence[Row]) -> DatabaseEntry | None:
         """Dump the first database in `rows` and return its manifest entry, or None if it has disappeared.
 
         The first attempt also starts the dumps of the other databases in `rows`, to save time later.
@@ -431,7 +432,7 @@ class DatabaseWriter:
                 watch=recorder.write,
                 appendix=appendix.extend,
             )
-        tables = row_sizes.entry() if recorder.has_understood else {}
+        tables: TablesEntry = row_sizes.entry() if recorder.has_understood else {}
         return _Content(list(map(str, recorder.spans())), tables), bytes(appendix)
 
     def _end_running(self) -> None:
@@ -441,7 +442,7 @@ class DatabaseWriter:
                 _, (stack, _) = self._running.popitem()
                 cleanup.push(stack)
 
-    def _finish_database(self, row: Row, dumped: _DumpedDatabase) -> dict[str, Any]:
+    def _finish_database(self, row: Row, dumped: _DumpedDatabase) -> DatabaseEntry:
         """Write the sequences and privileges that follow a database's content; return its manifest entry."""
         source = self._source
         name = str(row["datname"])
@@ -464,7 +465,7 @@ class DatabaseWriter:
 
     def _manifest_entry(
         self, row: Row, dumped: _DumpedDatabase, ownership: Ownership, *, roles: set[str]
-    ) -> dict[str, Any]:
+    ) -> DatabaseEntry:
         """Return the manifest entry of a dumped database, and warn about what its dump lacks.
 
         `roles` are the roles that its restore needs. `dumped.before` is set only if the catalog could not be
@@ -479,7 +480,8 @@ class DatabaseWriter:
                 f"{text}; their counts are not recorded; every table that existed throughout is saved",
             )
             counts = None
-        entry = database_entry(row) | content_entry(counts, ownership) | dumped.content.tables
+        parts = {**database_entry(row), **content_entry(counts, ownership), **dumped.content.tables}
+        entry = cast("DatabaseEntry", parts)
         entry["one_moment"] = dumped.before is None
         entry["sizes"] = printable(dumped.catalog["sizes"])
         entry["roles"] = printable(sorted(roles))
@@ -496,7 +498,10 @@ class DatabaseWriter:
             entry["spans"] = spans
             self._span_bytes_left -= size
         if emptied := self.without_rows.get(name):
-            entry |= excluded_entry(emptied, entry["counts"], self._source.release.major)
+            entry = {**entry, **excluded_entry(emptied, self._source.release.major)}
+        if "on_partitions" in entry and entry["counts"]:
+            # A restore then creates fewer constraints than the server has counted.
+            entry["counts"].pop("constraints", None)
         entry["left_out"] = self._report_missing(name, ownership)
         return entry
 

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any
 
 from hasteward import (
     Captured,
@@ -35,6 +34,7 @@ from hasteward_sql.postgresql.dump.sections import (
 )
 from hasteward_sql.postgresql.dump.selection import Choice
 from hasteward_sql.postgresql.facts.excluded_rows import shown
+from hasteward_sql.postgresql.facts.manifest import Catalog
 from hasteward_sql.postgresql.facts.memberships import membership_entry
 
 #: Up to this number of databases, preparing a parallel dump costs more time than it saves.
@@ -58,7 +58,7 @@ def write(
     *,
     unlogged: Sequence[str] = (),
     salvage: bool = False,
-) -> tuple[SectionWriter, dict[str, Any]]:
+) -> tuple[SectionWriter, Catalog]:
     """Dump the roles, the databases in `choice` and the server-wide settings to `sink`.
 
     Return the writer, which holds each section's digest, and the catalog for the manifest. `found` holds the
@@ -107,24 +107,23 @@ def write(
     parameter_grants = parameters.result() if parameters else []
     # The settings for all roles come last, so that they do not affect the load when the dump is replayed.
     writer.text("everybody", "", global_settings_sql(found.settings, parameter_grants, found.superuser))
-    excluded = [*choice.excluded, *databases.gone]
-    catalog = catalog_entry(found, parameter_grants) | {"databases": entries, "excluded": excluded}
+    catalog = catalog_entry(found, parameter_grants, entries)
+    catalog["excluded"] = [*choice.excluded, *databases.gone]
     catalog["standby"] = source.in_recovery
-    return writer, catalog | _omissions(replace(choice, without_rows=databases.without_rows), dumped=entries)
+    _add_omissions(catalog, replace(choice, without_rows=databases.without_rows))
+    return writer, catalog
 
 
-def _omissions(choice: Choice, dumped: Container[str]) -> dict[str, Any]:
-    """Return the catalog entries that list tables dumped without rows, and what the login may not read."""
+def _add_omissions(catalog: Catalog, choice: Choice) -> None:
+    """List in `catalog` the tables that were dumped without rows, and what the login may not read."""
     emptied = {}
     for database, without_rows in choice.without_rows.items():
-        if database in dumped:
+        if database in catalog["databases"]:
             emptied[database] = [shown(table) for table in without_rows.tables]
-    omissions: dict[str, Any] = {}
     if emptied:
-        omissions["without_rows"] = emptied
+        catalog["without_rows"] = emptied
     if choice.unseen:
-        omissions["unseen"] = list(choice.unseen)
-    return omissions
+        catalog["unseen"] = list(choice.unseen)
 
 
 def _parallel_dump_count(context: EngineContext, login: Login) -> int:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hasteward_sql.postgresql.facts.encoding import encoded, set_encoding
+from hasteward_sql.postgresql.facts.manifest import MembershipEntry, ParameterGrantEntry
 from hasteward_sql.postgresql.facts.memberships import Row, grant_sql, grants_in_order
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.server_settings import parameters_sql, settings_sql
@@ -66,7 +67,9 @@ def role_settings_sql(role: Row) -> bytes:
     return _encode_lines([*settings_sql(role["settings"], str(role["rolname"])), ""])
 
 
-def global_settings_sql(settings: Sequence[str], parameters: Sequence[Row], superuser: str) -> bytes:
+def global_settings_sql(
+    settings: Sequence[str], parameters: Sequence[ParameterGrantEntry], superuser: str
+) -> bytes:
     """Return the section with the settings for all roles, and the grants on parameters."""
     lines = [*settings_sql(settings), *parameters_sql(parameters, superuser)]
     if not lines:
@@ -74,7 +77,7 @@ def global_settings_sql(settings: Sequence[str], parameters: Sequence[Row], supe
     return _encode_lines([*lines, ""])
 
 
-def memberships_sql(memberships: Sequence[Row], superuser: str) -> bytes:
+def memberships_sql(memberships: Sequence[MembershipEntry], superuser: str) -> bytes:
     """Return the GRANT statements for role memberships, with their options and grantors."""
     grants = [grant_sql(row) for row in grants_in_order(memberships, superuser)]
     return _encode_lines([*grants, ""])

@@ -11,10 +11,11 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from hasteward import some_of
 from hasteward_sql.postgresql.facts.encoding import printable
+from hasteward_sql.postgresql.facts.manifest import GrantEntry, SettingsEntry
 from hasteward_sql.postgresql.facts.rights import PUBLIC, Action, Right
 
 #: the subject that stands for the database itself, whatever its name is
@@ -76,7 +77,7 @@ class Access:
     #: The owner of each extension. A backup does not record it.
     extensions: Mapping[str, str] = field(default_factory=dict)
     #: The settings of roles in this database, as in a manifest. Their values may be secret.
-    settings: Sequence[Mapping[str, Any]] = field(default=(), repr=False)
+    settings: Sequence[SettingsEntry] = field(default=(), repr=False)
 
     @cached_property
     def roles(self) -> set[str]:
@@ -125,7 +126,7 @@ class Roles:
         return acting.isdisjoint(self.superusers) and not acting.isdisjoint(holders)
 
 
-def database_acl(owner: str, grants: Iterable[Mapping[str, Any]] | None) -> Acl:
+def database_acl(owner: str, grants: Iterable[GrantEntry] | None) -> Acl:
     """Return the ACL of a database. `grants` are as in a manifest, and None if they were never changed."""
     if grants is None:
         return Acl(owner, frozenset(Privilege(PUBLIC, name) for name in ("CONNECT", "TEMPORARY")))
@@ -247,6 +248,8 @@ def _setting_values(access: Access) -> dict[tuple[str, str], str]:
     """Return the values by role and name. A later row overrides an earlier row."""
     values = {}
     for row in access.settings:
+        if row["role"] is None:  # the settings of the database itself
+            continue
         for entry in row["config"]:
             name, _, value = entry.partition("=")
             values[row["role"], name] = value

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from hasteward import InvalidInput
 from hasteward_sql.postgresql.facts.encoding import codec_of, printable
+from hasteward_sql.postgresql.facts.manifest import PartitionKeyEntry
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.facts.statements import NAME, QUALIFIED, unquoted
 
@@ -135,7 +136,7 @@ def not_valid(statement: bytes, keys: Collection[Sequence[str]], encoding: str) 
     return statement
 
 
-def on_partitions(statement: bytes, keys: Sequence[Row], encoding: str) -> bytes:
+def on_partitions(statement: bytes, keys: Sequence[PartitionKeyEntry], encoding: str) -> bytes:
     """Repeat `statement` for each partition instead of its table, if it is about one of the foreign `keys`.
 
     Before PostgreSQL 18 only partitions can have a key that is NOT VALID. Each of `keys` has its "key"

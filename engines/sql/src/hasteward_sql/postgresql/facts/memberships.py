@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from hasteward_sql.postgresql.facts.manifest import MembershipEntry
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 
 Row = Mapping[str, Any]
@@ -12,15 +13,15 @@ Row = Mapping[str, Any]
 _CHECKED_FROM = 16
 
 
-def grants_in_order(
-    grants: Sequence[Row], owner: str, *, what: str = "role", whom: str = "member", on: str = "admin"
-) -> list[Row]:
+def grants_in_order[G: Row](
+    grants: Sequence[G], owner: str, *, what: str = "role", whom: str = "member", on: str = "admin"
+) -> list[G]:
     """Order grants so that each comes after the grant that entitles its grantor (PostgreSQL 16 checks).
 
     The `owner` may always grant. `what`, `whom` and `on` are the keys under which a row has the granted
     object, the grantee and the grant option.
     """
-    ordered: list[Row] = []
+    ordered: list[G] = []
     remaining = list(grants)
     grantors: set[tuple[str, str | None]] = set()
     while remaining:
@@ -39,7 +40,7 @@ def grants_in_order(
     return ordered
 
 
-def grant_sql(row: Row) -> str:
+def grant_sql(row: MembershipEntry) -> str:
     """Return the GRANT for a role membership, with PostgreSQL 16's options only if the source had them."""
     options = []
     if row["inherit"] is not None:
@@ -57,7 +58,7 @@ def grant_sql(row: Row) -> str:
     return sql + ";"
 
 
-def grant_or_fallback(row: Row, major: int) -> str:
+def grant_or_fallback(row: MembershipEntry, major: int) -> str:
     """Return SQL that grants a role membership on a server of version `major`.
 
     The original grantor is tried first, and the superuser if the server refuses that. A source before
@@ -71,7 +72,7 @@ def grant_or_fallback(row: Row, major: int) -> str:
     return f"DO {literal(body)};"
 
 
-def membership_entry(row: Row) -> dict[str, Any]:
+def membership_entry(row: Row) -> MembershipEntry:
     """Return the manifest entry of a role membership; `inherit` and `set` are null before PostgreSQL 16."""
     return {
         "role": row["role"],

@@ -5,9 +5,7 @@ In another locale the same text is another amount, or none: ``$12.34`` is ``12,3
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
+from hasteward_sql.postgresql.facts.manifest import DatabaseEntry
 from hasteward_sql.postgresql.facts.quoting import literal
 
 _SPELLED_LIKE_C = frozenset({"C", "POSIX", "en_US", "English_United States"})
@@ -19,7 +17,7 @@ def spelling(locale: str) -> str:
     return "C" if territory in _SPELLED_LIKE_C else territory
 
 
-def read_as_dumped(entry: Mapping[str, Any]) -> str:
+def read_as_dumped(entry: DatabaseEntry) -> str:
     """Return the SQL that makes a session read money as the dump of a database has written it.
 
     `entry` is the database's entry in the manifest. The result is "" if it records no locale.

@@ -8,13 +8,13 @@ and would also take their other databases and tablespaces.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any
 
 from hasteward_sql.postgresql.facts.access import DATABASE_OWNER, PUBLIC_SCHEMA
 from hasteward_sql.postgresql.facts.encoding import decoded, encoded
+from hasteward_sql.postgresql.facts.manifest import GrantEntry, SettingsEntry
 from hasteward_sql.postgresql.facts.quoting import STRING, identifier, unquote
 from hasteward_sql.postgresql.facts.rights import PUBLIC, Action, Right, parse_right
 from hasteward_sql.postgresql.facts.statements import Chunks, Part, edited, masked, parts
@@ -193,21 +193,22 @@ class Handover:
         listed = ", ".join(map(identifier, dict.fromkeys(roles)))
         return statement[: policy.start("roles")] + listed + statement[policy.end("roles") :]
 
-    def database_grants(self, grants: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    def database_grants(self, grants: Sequence[GrantEntry]) -> list[GrantEntry]:
         """Return the manifest's privileges on the database itself, all granted by the new owner."""
-        rewritten = []
+        rewritten: list[GrantEntry] = []
         for grant in grants:
             grantee = self.owner if grant["grantee"] == self.dumped_owner else grant["grantee"]
             if grantee is None or self._exists(grantee):
                 rewritten.append({**grant, "grantor": self.owner, "grantee": grantee})
         return rewritten
 
-    def settings(self, rows: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    def settings(self, rows: Sequence[SettingsEntry]) -> list[SettingsEntry]:
         """Return the manifest's settings of the database, and of roles in it, for the target's roles."""
-        rewritten = []
+        rewritten: list[SettingsEntry] = []
         # Later rows override earlier ones, so the new owner's own settings come last.
         for row in sorted(rows, key=lambda row: row["role"] == self.owner):
             role = row["role"]
+            roles: Sequence[str | None]
             if role in self.former_owners:
                 roles = self._with_heir(role)
             else:

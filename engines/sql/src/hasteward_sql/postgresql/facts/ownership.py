@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from hasteward_sql.postgresql.facts.encoding import decoded, encoded, printable, set_encoding
+from hasteward_sql.postgresql.facts.manifest import ExtensionEntry, GrantEntry
 from hasteward_sql.postgresql.facts.memberships import grants_in_order
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 
@@ -53,7 +54,7 @@ class Ownership:
     rights: tuple[Row, ...]
     defaults: tuple[Row, ...]
     superuser: tuple[str, ...]
-    extensions: tuple[Row, ...]
+    extensions: tuple[ExtensionEntry, ...]
     #: tables of extensions with rows that pg_dump leaves out
     members: tuple[Row, ...] = ()
     #: roles that the content names: in policies, user mappings and the settings of functions
@@ -168,13 +169,13 @@ def if_exists(sql: str) -> str:
     return f"DO {literal(body)};"
 
 
-def _grant_sql(grant: Row, target: str, column: str = "") -> str:
+def _grant_sql(grant: GrantEntry, target: str, column: str = "") -> str:
     grantee = "PUBLIC" if grant["grantee"] is None else identifier(grant["grantee"])
     option = " WITH GRANT OPTION" if grant["grantable"] else ""
     return f"GRANT {grant['privilege']}{column} ON {target} TO {grantee}{option};"
 
 
-def privileges_sql(grants: Sequence[Row], target: str, owner: str) -> Iterator[str]:
+def privileges_sql(grants: Sequence[GrantEntry], target: str, owner: str) -> Iterator[str]:
     """Yield the GRANT statements for a database or a parameter, each issued by its original grantor."""
     for grant in privileges_in_order(grants, owner):
         if grant["grantor"] == owner:
@@ -185,7 +186,7 @@ def privileges_sql(grants: Sequence[Row], target: str, owner: str) -> Iterator[s
             yield "RESET SESSION AUTHORIZATION;"
 
 
-def privileges_in_order(grants: Sequence[Row], owner: str) -> list[Row]:
+def privileges_in_order(grants: Sequence[GrantEntry], owner: str) -> list[GrantEntry]:
     """Order grants so that each comes after the grant that gives its grantor the grant option."""
     return grants_in_order(grants, owner, what="privilege", whom="grantee", on="grantable")
 

@@ -9,8 +9,9 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from hasteward_sql.postgresql.facts.manifest import TablesEntry
 from hasteward_sql.postgresql.facts.statements import END_OF_ROWS, NAME, QUALIFIED, Part, unquoted
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.table_rows import (
@@ -108,7 +109,7 @@ class RowSizes:
         if held and (keys := held.keys(key_columns)):
             self._rows[table] = self._rows[table].with_keys(keys)
 
-    def entry(self) -> dict[str, Any]:
+    def entry(self) -> TablesEntry:
         """Return ``rows``, ``referenced`` and ``cyclic`` for the database's entry in the manifest."""
         rows: dict[str, TableRows] = defaultdict(TableRows)
         for table, measured in self._rows.items():

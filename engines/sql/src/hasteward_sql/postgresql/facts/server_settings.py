@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from collections.abc import Iterable, Iterator
 
+from hasteward_sql.postgresql.facts.manifest import ParameterGrantEntry
 from hasteward_sql.postgresql.facts.ownership import privileges_sql
 from hasteward_sql.postgresql.facts.quoting import alter_setting, identifier
-
-Row = Mapping[str, Any]
 
 
 def settings_sql(settings: Iterable[str], role: str | None = None) -> list[str]:
@@ -17,9 +15,9 @@ def settings_sql(settings: Iterable[str], role: str | None = None) -> list[str]:
     return [alter_setting(f"ROLE {whom}", entry) for entry in settings]
 
 
-def parameters_sql(grants: Iterable[Row], superuser: str) -> Iterator[str]:
+def parameters_sql(grants: Iterable[ParameterGrantEntry], superuser: str) -> Iterator[str]:
     """Yield the GRANTs on parameters, ordered so that each grantor already has the grant option."""
-    of_parameter: dict[str, list[Row]] = {}
+    of_parameter: dict[str, list[ParameterGrantEntry]] = {}
     for row in grants:
         of_parameter.setdefault(str(row["name"]), []).append(row)
     for name, rows in of_parameter.items():

@@ -29,7 +29,7 @@ class Upgrade:
         """Whether the target has what version `major` introduced, and the source does not."""
         return 0 < self.source < major <= self.target
 
-    def comparable_counts(self, counts: Mapping[str, int] | None) -> Mapping[str, int] | None:
+    def comparable_counts(self, counts: Mapping[str, int] | None) -> dict[str, int] | None:
         """Return the object `counts` without the kinds that the two versions count differently."""
         if counts is None:
             return None

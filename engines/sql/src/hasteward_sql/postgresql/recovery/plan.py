@@ -15,6 +15,7 @@ from hasteward_sql.counters import raise_notes
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.lock import require_free
+from hasteward_sql.postgresql.facts.manifest import catalog_of
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, kept_name
@@ -147,11 +148,13 @@ def _estimate_access(
     """Find who would lose access to `databases`, judging by the last backup before the moment."""
     with suppress(HastewardError):  # the recovery needs no backup
         if backup := next(iter(asked.backups()), None):
-            saved = [live for live in databases if live.name in backup.manifest.catalog.get("databases", ())]
+            saved = [
+                live for live in databases if live.name in catalog_of(backup.manifest).get("databases", ())
+            ]
             if owner:
                 kept = settings_to_keep(context, destination)
                 backup = reowned(backup, [live.name for live in saved], owner, kept).source
-            entries = backup.manifest.catalog.get("databases", {})
+            entries = catalog_of(backup.manifest).get("databases", {})
             incoming = [Incoming(live, live.name, entries[live.name]) for live in saved]
             return replace(
                 check_restore(context, destination, backup, incoming), judged_by=backup.snapshot_id
@@ -230,7 +233,7 @@ def _server_notes(
     expected = None
     with suppress(HastewardError):  # the recovery needs no backup
         if backup := next(iter(asked.backups()), None):
-            catalog = backup.manifest.catalog
+            catalog = catalog_of(backup.manifest)
             databases = options.databases or catalog.get("databases", ())
             expected = judge_roles(context, destination, server, catalog, options, databases=databases)
     notes = [] if options.owner else [revival_note("roles", expected)]
@@ -250,7 +253,7 @@ def _absent_database_note(name: str, server: ServerSurvey, asked: RecoveryOption
         backup = next(iter(asked.backups()), None)
         if backup is not None:
             short_id = backup.snapshot_id[:8]
-            if name in backup.manifest.catalog.get("databases", ()):
+            if name in catalog_of(backup.manifest).get("databases", ()):
                 return f"database {name} is gone from the live server; backup {short_id} has it"
             evidence = f"neither the live server nor backup {short_id} has it"
     names = some_of([database.name for database in _selected_databases(server, Selection())])

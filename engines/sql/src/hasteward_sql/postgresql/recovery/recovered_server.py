@@ -129,7 +129,7 @@ class RecoveredPostgres:
         )
         for name, tables in unlogged_by_database(context, login, choice.names).items():
             catalog["databases"][name]["unlogged"] = tables
-        return DumpProof(str(login), release.text, writer.sections, catalog)
+        return DumpProof(str(login), release.text, writer.sections, dict(catalog))
 
 
 def _require_complete_databases(server_globals: ServerGlobals, selection: Selection) -> None:

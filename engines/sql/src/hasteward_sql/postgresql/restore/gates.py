@@ -10,6 +10,7 @@ from hasteward import Hint, InvalidInput, Manifest, Refused, RestoreOptions, Sug
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.lock_diagnosis import STANDBY_HINT
 from hasteward_sql.postgresql.facts.capacity import MIB
+from hasteward_sql.postgresql.facts.manifest import catalog_of
 from hasteward_sql.postgresql.facts.obstacles import beyond_load_role, is_file_table
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, FORMAT, NAME_BYTES, NEW_PREFIX, OLD_PREFIX
@@ -39,7 +40,7 @@ def check_source(manifest: Manifest, options: RestoreOptions) -> list[str]:
             hint="hasteward export writes any snapshot to a file",
             code="restore.format",
         )
-    dumped = list(manifest.catalog.get("databases", {}))
+    dumped = list(catalog_of(manifest).get("databases", {}))
     unknown = [name for name in options.databases if name not in dumped]
     if unknown:
         raise InvalidInput(

@@ -9,6 +9,7 @@ from typing import Any
 from hasteward import AccessVerdict, Algorithm, ClusterRef, EngineContext, Plan, Section, ServerShare
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.facts.address import Address, Move
+from hasteward_sql.postgresql.facts.manifest import DatabaseEntry, MembershipEntry
 from hasteward_sql.postgresql.facts.marks import RECORD_IN, AddedTable, RestoreRecord, has_our_name, read_mark
 from hasteward_sql.postgresql.facts.parameters import KnownParameters
 from hasteward_sql.postgresql.facts.quoting import setting_items
@@ -194,7 +195,7 @@ class DatabaseRestore:
     new_name: str
     old_name: str
     section: Section
-    entry: Mapping[str, Any]
+    entry: DatabaseEntry
     live: LiveDatabase | None
     search_path: tuple[str, ...] = ()
     copy: bool = False
@@ -320,7 +321,7 @@ class RolePlan:
 
     new: tuple[str, ...] = ()
     #: The role memberships to grant.
-    grants: tuple[Mapping[str, Any], ...] = ()
+    grants: tuple[MembershipEntry, ...] = ()
     verdict: AccessVerdict = field(default_factory=AccessVerdict)
     #: By role, the statements that take its login and its server-wide rights, right after its creation.
     confinements: Mapping[str, Sequence[str]] = field(default_factory=dict)
@@ -341,7 +342,7 @@ class PreparedRestore:
     #: The keys of the snapshot's sections that create the `new_roles` and their settings.
     role_keys: tuple[str, ...]
     #: The role memberships to grant.
-    grants: tuple[Mapping[str, Any], ...]
+    grants: tuple[MembershipEntry, ...]
     leftovers: Leftovers
     tablespaces: tuple[str, ...]
     keep_old: bool

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any
 
 from hasteward import (
     MAY_SKIP,
@@ -14,6 +13,7 @@ from hasteward import (
     RestoreOptions,
     RestoreSource,
 )
+from hasteward_sql.postgresql.facts.manifest import DatabaseEntry, RoleEntry, SettingsEntry, catalog_of
 from hasteward_sql.postgresql.facts.quoting import setting_items
 from hasteward_sql.postgresql.names import CRON, NEW_PREFIX, PASSWORDS, kept_name
 from hasteward_sql.postgresql.restore.gates import (
@@ -111,11 +111,11 @@ def prepare(
     notes += check_capacity(items, server.wal_growth)
 
     setting_statements, server_notes = server_setting_statements(
-        manifest.catalog, server, role_plan, whole=_restores_whole_server(manifest, options)
+        catalog_of(manifest), server, role_plan, whole=_restores_whole_server(manifest, options)
     )
     notes += scope_notes(manifest, server, wanted, lookalikes, leftover.names)
-    notes += omission_notes(manifest.catalog, server, wanted)
-    has_passwords = PASSWORDS not in manifest.catalog.get("unseen", ())
+    notes += omission_notes(catalog_of(manifest), server, wanted)
+    has_passwords = PASSWORDS not in catalog_of(manifest).get("unseen", ())
     if options.from_cluster and new_roles and has_passwords and not options.owner:
         notes.append(f"the missing roles get the passwords that they have in {options.from_cluster}")
     session = session_database(context, server, {*names, *leftover.names})
@@ -152,7 +152,7 @@ def prepare(
     notes += [f"role {row['member']} becomes a member of {row['role']}" for row in target.grants]
     plan = _build_plan(target, source, server, [*notes, *target.role_plan.notes, *server_notes])
     target = replace(target, plan=replace(plan, lacks=tuple(lacks)))
-    return with_inert_roles(target, manifest.catalog) if options.is_copy else target
+    return with_inert_roles(target, catalog_of(manifest)) if options.is_copy else target
 
 
 def databases_to_restore(
@@ -172,7 +172,7 @@ def databases_to_restore(
 
 def _restores_whole_server(manifest: Manifest, options: RestoreOptions) -> bool:
     """Return whether all databases of the dumped server are restored under their own names and owners."""
-    selects_all = not options.databases or set(manifest.catalog["databases"]) <= set(options.databases)
+    selects_all = not options.databases or set(catalog_of(manifest)["databases"]) <= set(options.databases)
     return selects_all and not (options.rename or options.owner or manifest.selected.databases)
 
 
@@ -215,7 +215,7 @@ def _build_plan(
         snapshot=source.snapshot_id,
         member=source.manifest.member,
         finished=source.manifest.dated,
-        recovered="recovered" in source.manifest.catalog,
+        recovered="recovered" in catalog_of(source.manifest),
         place=target.swap_context.destination.texts.place,
         new_roles=target.new_roles,
         leftovers=target.leftovers.names,
@@ -244,8 +244,8 @@ def _build_item(
     """
     section = manifest.section(f"database:{name}")
     assert section is not None  # noqa: S101  check_source made sure; for the type checker
-    entry = manifest.catalog["databases"][name]
-    settings = []
+    entry = catalog_of(manifest)["databases"][name]
+    settings: list[SettingsEntry] = []
     for row in entry["settings"]:
         supported = [setting for setting in row["config"] if server.parameters.accepts(setting)]
         settings.append({**row, "config": supported})
@@ -258,14 +258,14 @@ def _build_item(
         section=section,
         entry={**entry, "settings": settings, "counts": expected_counts(manifest, name)},
         live=server.databases.get(options.rename or name),
-        search_path=_owner_search_path(entry.get("dumped", entry), manifest.catalog.get("roles", [])),
+        search_path=_owner_search_path(entry.get("dumped", entry), catalog_of(manifest).get("roles", [])),
         copy=options.is_copy,
         # Equal names do not prove that the original is gone: a rehearsal on another machine has them too.
         subscribes=options.original_is_gone,
     )
 
 
-def _owner_search_path(entry: Mapping[str, Any], roles: Sequence[Mapping[str, Any]]) -> tuple[str, ...]:
+def _owner_search_path(entry: DatabaseEntry, roles: Sequence[RoleEntry]) -> tuple[str, ...]:
     """Return the schemas in the search path of a database's owner, from the database's manifest `entry`.
 
     The load uses them, followed by the default path, so that functions with unqualified names work. The

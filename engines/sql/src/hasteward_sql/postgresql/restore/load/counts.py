@@ -71,7 +71,7 @@ def compare(item: DatabaseRestore, *, whole: bool, skipped: bool = False) -> str
     if item.entry["counts"] is None:
         return ""
     # The number of indexes that extensions have now is replaced by their number in the backup.
-    extension_indexes = item.entry.get(EXTENSION_INDEXES)
+    extension_indexes = item.entry.get("extension_indexes")
     index_correction = "0"
     if extension_indexes is not None:
         index_correction = f"{int(extension_indexes)} - (counted ->> '{EXTENSION_INDEXES}')::bigint"

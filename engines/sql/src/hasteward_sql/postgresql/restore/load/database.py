@@ -248,8 +248,8 @@ class DatabaseLoader:
         if keys := entry.get("not_valid"):
             # A foreign key into a table whose rows are not in the dump cannot be validated.
             yield partial(not_valid, keys=keys, encoding=entry["encoding"])
-        if keys := entry.get("on_partitions"):
-            yield partial(on_partitions, keys=keys, encoding=entry["encoding"])
+        if moved := entry.get("on_partitions"):
+            yield partial(on_partitions, keys=moved, encoding=entry["encoding"])
         if entry.get("incomplete"):
             yield _without_load_triggers
         # The lists differ if the dump has publications that only a superuser can create.

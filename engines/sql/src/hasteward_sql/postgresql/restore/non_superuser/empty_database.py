@@ -14,6 +14,7 @@ from typing import Final
 from hasteward import EngineContext, RunFailed
 from hasteward_sql.postgresql.collect.catalog import COUNTS, USER_SCHEMA
 from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.facts.manifest import ExtensionEntry
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, ServerSurvey
 from hasteward_sql.postgresql.restore.preflight.builtin_databases import has_content
@@ -55,13 +56,13 @@ class EmptyDatabase:
     writable: bool
     default_privileges: bool
 
-    def has(self, extension: Mapping[str, str]) -> bool:
+    def has(self, extension: ExtensionEntry) -> bool:
         """Return whether this extension of a manifest is installed here, in the same schema."""
         return self.extensions.get(extension["name"]) == extension["schema"]
 
     def has_locale_of(self, item: DatabaseRestore) -> bool:
         """Return whether this database has the encoding and collation that the dumped database had."""
-        keys = ("encoding", "collate", "ctype", "icu_locale", "icu_rules")
+        keys: Final = ("encoding", "collate", "ctype", "icu_locale", "icu_rules")
         return self.locale == [item.entry[key] for key in keys]
 
     def without_existing_kinds(self, item: DatabaseRestore) -> DatabaseRestore:

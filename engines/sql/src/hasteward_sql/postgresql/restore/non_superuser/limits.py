@@ -5,9 +5,8 @@ What the login cannot do is determined first, and is named in the plan.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from hasteward import (
     EngineContext,
@@ -17,6 +16,14 @@ from hasteward import (
 )
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import query
+from hasteward_sql.postgresql.facts.manifest import (
+    GrantEntry,
+    MembershipEntry,
+    RoleAttribute,
+    RoleEntry,
+    SettingsEntry,
+    catalog_of,
+)
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.facts.server_settings import settings_sql
 from hasteward_sql.postgresql.facts.statements import parts
@@ -39,7 +46,7 @@ SELECT json_build_object('createrole', rolcreaterole,
  'sets', array(SELECT name FROM pg_settings WHERE context = 'user') || '{role}')
 FROM pg_roles me WHERE rolname = current_user
 """
-_SUPERUSER_ATTRIBUTES = ("superuser", "replication", "bypassrls")
+_SUPERUSER_ATTRIBUTES: tuple[RoleAttribute, ...] = ("superuser", "replication", "bypassrls")
 
 
 def owned_only(server: ServerSurvey, options: RestoreOptions, wanted: Sequence[str]) -> list[str]:
@@ -106,7 +113,9 @@ def limit_to_privileges(
     notes += _check_owners(abilities, foreign, strict=replaces_live and not force)
 
     lost: list[str] = []
-    roles = [role for role in source.manifest.catalog.get("roles", []) if role["name"] in target.new_roles]
+    roles = [
+        role for role in catalog_of(source.manifest).get("roles", []) if role["name"] in target.new_roles
+    ]
     role_settings = _allowed_role_settings(abilities, server, roles, lost)
     items = []
     for item in target.items:
@@ -159,7 +168,7 @@ def _referenced_roles(
 
 
 def _allowed_role_settings(
-    abilities: _Abilities, server: ServerSurvey, roles: Sequence[Mapping[str, Any]], lost: list[str]
+    abilities: _Abilities, server: ServerSurvey, roles: Sequence[RoleEntry], lost: list[str]
 ) -> list[str]:
     """Return the statements for the settings of the new `roles` that the login may store.
 
@@ -326,7 +335,7 @@ def _limit_item(
     alterable: set[str | None] = {abilities.user, *abilities.alters, *new_roles}
     if not item.live or item.live.owned:
         alterable.add(None)  # The role None stands for the settings of the database itself.
-    settings = []
+    settings: list[SettingsEntry] = []
     for row in item.entry["settings"]:
         subject = f"role {row['role']} in {item.name}" if row["role"] else f"database {item.name}"
         # For a role that the login may not alter, it can set no parameter at all.
@@ -336,27 +345,37 @@ def _limit_item(
     former_owner = item.entry["owner"]
     owner = abilities.user if former_owner in foreign else former_owner
     # The owner becomes the grantor of every privilege, and gets the privileges of the former owner.
-    grants = []
+    grants: list[GrantEntry] = []
     for grant in item.entry["grants"] or ():
         grantee = owner if grant["grantee"] == former_owner else grant["grantee"]
         grants.append({**grant, "grantor": owner, "grantee": grantee})
     # Naming the default tablespace would need a privilege on it.
     tablespace = "" if item.entry["tablespace"] == "pg_default" else item.entry["tablespace"]
-    changed = {"settings": settings, "owner": owner, "grants": grants, "tablespace": tablespace}
-    return replace(item, entry={**item.entry, **changed})
+    entry = item.entry.copy()
+    entry.update({"settings": settings, "owner": owner, "grants": grants, "tablespace": tablespace})
+    return replace(item, entry=entry)
 
 
 def _allowed_memberships(
     abilities: _Abilities, target: PreparedRestore, owners: Collection[str], lost: list[str]
-) -> tuple[Mapping[str, Any], ...]:
+) -> tuple[MembershipEntry, ...]:
     """Return the role memberships that the login can grant, and describe the others in `lost`.
 
     The login joins each new role among `owners`, so that it can give that role its objects. Its other
     memberships stay as they are.
     """
-    plain = {"grantor": None, "admin": False, "inherit": None, "set": None}
     joined = [role for role in target.new_roles if role in owners]
-    grants = [{**plain, "role": role, "member": abilities.user} for role in joined]
+    grants: list[MembershipEntry] = [
+        {
+            "role": role,
+            "member": abilities.user,
+            "grantor": None,
+            "admin": False,
+            "inherit": None,
+            "set": None,
+        }
+        for role in joined
+    ]
     for row in target.grants:
         if row["member"] == abilities.user and row["role"] in joined:
             continue

@@ -9,7 +9,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
-from typing import Any
 
 from hasteward import (
     EngineContext,
@@ -25,6 +24,7 @@ from hasteward import (
 from hasteward_sql.postgresql.collect.catalog import EXTENSION_INDEXES, USER_SCHEMA, read_counts
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.dump.gaps import PROVIDER_DATABASES
+from hasteward_sql.postgresql.facts.manifest import catalog_of
 from hasteward_sql.postgresql.facts.marks import has_our_name
 from hasteward_sql.postgresql.facts.table.definition import table_names
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
@@ -53,9 +53,11 @@ def select_databases(
     """Return `options` with the built-in databases added that are restored without being named."""
     if options.databases or source.manifest.format != FORMAT:
         return options
-    dumped = source.manifest.catalog.get("databases", {})
+    dumped = catalog_of(source.manifest).get("databases", {})
     others = [name for name in dumped if name not in BUILTIN_DATABASES]
-    added = [name for name in BUILTIN_DATABASES if name in dumped and has_user_data(source, name, login)]
+    added: list[str] = [
+        name for name in BUILTIN_DATABASES if name in dumped and has_user_data(source, name, login)
+    ]
     if _POSTGRES in dumped and _POSTGRES not in added:
         if _needs_rest_of_postgres(context, login, source.manifest, server, options):
             added.append(_POSTGRES)
@@ -67,7 +69,7 @@ def has_user_data(source: RestoreSource, database: str, login: Login) -> bool:
 
     If neither the backup's login nor this `login` is a superuser, a superuser's tables are the provider's.
     """
-    catalog = source.manifest.catalog
+    catalog = catalog_of(source.manifest)
     entry = catalog["databases"][database]
     counts = entry.get("counts")
     if counts and counts.get("large_objects"):
@@ -98,9 +100,9 @@ def _needs_rest_of_postgres(
     These may be anybody's, so they only replace an empty database, or that of a server which takes over from
     a lost original. Jobs alone come back only on such a server, and only if it runs pg_cron.
     """
-    dumped = manifest.catalog["databases"]
+    dumped = catalog_of(manifest)["databases"]
     counts = dumped[_POSTGRES].get("counts", {})
-    if counts and any(role["name"] == _POOLER for role in manifest.catalog.get("roles", [])):
+    if counts and any(role["name"] == _POOLER for role in catalog_of(manifest).get("roles", [])):
         counts = {**counts, "functions": max(0, counts["functions"] - 1)}
     runs_cron = CRON_SETTING in server.parameters.names
     if counts and not runs_cron and any(row["name"] == CRON for row in dumped[_POSTGRES]["extensions"]):
@@ -114,7 +116,7 @@ def _needs_rest_of_postgres(
         return True
     if not live.owned:
         return False
-    if "recovered" in manifest.catalog and not user_databases(server):
+    if "recovered" in catalog_of(manifest) and not user_databases(server):
         # The plan that was confirmed before the recovery has named it, as the server's only database.
         return True
     if options.original_is_gone:
@@ -132,8 +134,9 @@ def _has_lost_jobs(
     context: EngineContext, login: Login, manifest: Manifest, server: ServerSurvey, options: RestoreOptions
 ) -> bool:
     """Return whether the server takes over from one that had jobs of pg_cron in "postgres", and has none."""
-    entry = manifest.catalog["databases"].get(_POSTGRES, {})
-    had_jobs = not entry.get("rows", {}).get(_JOBS, "0").startswith("0")  # It begins with their size.
+    entry = catalog_of(manifest)["databases"].get(_POSTGRES)
+    rows = entry.get("rows", {}) if entry else {}
+    had_jobs = not rows.get(_JOBS, "0").startswith("0")  # It begins with their size.
     has_data = any(not server.databases[name].incomplete for name in user_databases(server))
     takes_over = options.original_is_gone or not (options.is_copy or has_data)
     if not (had_jobs and takes_over and login.superuser):
@@ -155,7 +158,7 @@ def expected_in_recovery(
     expected = set()
     with suppress(HastewardError):  # the recovery needs no backup
         if backup := next(iter(backups()), None):
-            dumped = backup.manifest.catalog.get("databases", ())
+            dumped = catalog_of(backup.manifest).get("databases", ())
             expected = {name for name in owned if name in dumped and has_user_data(backup, name, login)}
     for name in owned:
         if name not in expected and server.databases[name].connectable:
@@ -189,7 +192,7 @@ def skipped_data(
         yield Lack(LackKind.ROWS, f"{_POSTGRES}.{_JOBS}", reason, remedy)
     if login.superuser:
         return
-    for name in source.manifest.catalog["databases"]:
+    for name in catalog_of(source.manifest)["databases"]:
         if name not in {*restored, *PROVIDER_DATABASES} and has_user_data(source, name, login):
             reason = f"the database belongs to another role, so {login.user} cannot replace it"
             beside = restore.with_flags(database=name, as_=f"{name}_restored")
@@ -205,7 +208,7 @@ def user_databases(server: ServerSurvey) -> list[str]:
     ]
 
 
-def has_content(counts: Mapping[str, Any] | None) -> bool:
+def has_content(counts: Mapping[str, int] | None) -> bool:
     """Return whether a database with these object counts may hold more than schemas and extensions.
 
     `counts` is None if objects were created or dropped during the dump; the database may then have content.

@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from hasteward import EngineContext, RestoreSource, some_of
 from hasteward_sql.postgresql.facts.encoding import printable
+from hasteward_sql.postgresql.facts.manifest import GrantEntry
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.facts.rights import PUBLIC
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, LiveDatabase, PreparedRestore
@@ -48,7 +49,7 @@ def closed_copy(
 
     privileges = [(owner, privilege) for privilege in _OF_OWNER]
     privileges += [(role, "CONNECT") for role in sorted(admitted - {owner})]
-    grants = [
+    grants: list[GrantEntry] = [
         {"grantor": owner, "grantee": role, "privilege": privilege, "grantable": False}
         for role, privilege in privileges
     ]

@@ -5,16 +5,15 @@ Every role can read these settings.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any
 
+from hasteward_sql.postgresql.facts.manifest import Catalog
 from hasteward_sql.postgresql.facts.passwords import text_without_passwords
 from hasteward_sql.postgresql.facts.server_settings import settings_sql
 from hasteward_sql.postgresql.restore.model import PreparedRestore
 
 
-def with_inert_roles(target: PreparedRestore, catalog: Mapping[str, Any]) -> PreparedRestore:
+def with_inert_roles(target: PreparedRestore, catalog: Catalog) -> PreparedRestore:
     """Return the restore of a copy, `target`, without passwords in the settings of roles, and in its plan."""
     stored = [
         role for role in catalog.get("roles", []) if f"role-settings:{role['name']}" in target.role_keys

@@ -6,7 +6,7 @@ import hashlib
 import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from hasteward import Algorithm, EngineContext, HastewardError, Plan, RestoreOptions, RestoreSource
 from hasteward_sql import lost_access as shared
@@ -23,6 +23,7 @@ from hasteward_sql.postgresql.facts.access import (
     regained_access,
 )
 from hasteward_sql.postgresql.facts.encoding import printable
+from hasteward_sql.postgresql.facts.manifest import DatabaseEntry, MembershipEntry
 from hasteward_sql.postgresql.facts.rights import PUBLIC, Action, rights_in
 from hasteward_sql.postgresql.restore.model import DatabaseExchange, Destination, LiveDatabase, ServerSurvey
 
@@ -32,7 +33,7 @@ class Incoming(NamedTuple):
 
     live: LiveDatabase
     dumped_as: str
-    entry: Mapping[str, Any]
+    entry: DatabaseEntry
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,7 +134,7 @@ def check_restore(
     source: RestoreSource,
     incoming: Iterable[Incoming],
     *,
-    grants: Iterable[Mapping[str, Any]] = (),
+    grants: Iterable[MembershipEntry] = (),
     foreign: Collection[str] = (),
     thorough: bool = False,
 ) -> AccessCheck:

@@ -40,7 +40,7 @@ def missing_rows(
     context: EngineContext, login: Login, source: RestoreSource, item: DatabaseRestore
 ) -> list[Lack]:
     """Return a lack for each table of `item` that comes back without its rows, unless they were excluded."""
-    emptied = {shown(table) for table in item.entry.get("emptied", ())}
+    emptied = {shown((schema, table)) for schema, table in item.entry.get("emptied", ())}
     unlogged = [table for table in _unlogged_tables(source, item) if table not in emptied]
     of_extensions = [str(QualifiedName.of(quoted)) for quoted in item.entry.get("left_out", ())]
     internal = tuple(schema for name, schema in EXTENSIONS_WITHOUT_USER_DATA.items() if item.uses(name))

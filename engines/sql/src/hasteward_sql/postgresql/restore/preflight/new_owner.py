@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from hasteward import (
     EngineContext,
@@ -24,16 +24,22 @@ from hasteward_sql.changed_bytes import ChangedBytes
 from hasteward_sql.postgresql.collect.access import read_role_settings, read_roles
 from hasteward_sql.postgresql.facts.access import Roles
 from hasteward_sql.postgresql.facts.encoding import encoded, printable
+from hasteward_sql.postgresql.facts.manifest import (
+    Catalog,
+    DatabaseEntry,
+    RoleEntry,
+    SettingsEntry,
+    catalog_of,
+)
 from hasteward_sql.postgresql.facts.new_owner import Handover, RoleUses, policy_roles
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.facts.rights import Right, rights_in
 from hasteward_sql.postgresql.restore.model import Destination, ServerSurvey
 
 #: the settings of roles in each live database
-LiveSettings = Mapping[str, Sequence[Mapping[str, Any]]]
+LiveSettings = Mapping[str, Sequence[SettingsEntry]]
 
 _ROLE_SECTIONS = ("role", "role-settings")
-_NO_ATTRIBUTES = {"superuser": False, "replication": False, "bypassrls": False, "settings": None}
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +53,7 @@ class NewOwner:
 
     def handover(self, manifest: Manifest, database: str, rights: Sequence[Right]) -> Handover:
         """Return how the snapshot's `database`, whose section ``rights`` is given, goes to this role."""
-        catalog = manifest.catalog
+        catalog = catalog_of(manifest)
         return Handover(
             owner=self.name,
             dumped_owner=catalog["databases"][database]["owner"],
@@ -57,7 +63,7 @@ class NewOwner:
             superusers=[self.server.superuser, *self.roles.superusers],
         )
 
-    def extension_notes(self, entry: Mapping[str, Any]) -> Iterator[str]:
+    def extension_notes(self, entry: DatabaseEntry) -> Iterator[str]:
         """Yield the plan's note on the extensions in a database's `entry`, which cannot be handed over."""
         names = [row["name"] for row in entry["extensions"]]
         if names and self.name != self.login and self.name not in self.roles.superusers:
@@ -146,7 +152,7 @@ def reowned(source: RestoreSource, databases: Sequence[str], owner: NewOwner, ke
         else:
             stored_rights[section.name] = b"".join(map(bytes, chunks))
 
-    entries = dict(manifest.catalog["databases"])
+    entries = dict(catalog_of(manifest)["databases"])
     rewritten: dict[str, bytes] = {}
     stand_ins: set[str] = set()
     notes: list[str] = []
@@ -173,8 +179,8 @@ def reowned(source: RestoreSource, databases: Sequence[str], owner: NewOwner, ke
 
 
 def _entry(
-    dumped: Mapping[str, Any], handover: Handover, policies: Mapping[str, str], named: set[str]
-) -> dict[str, Any]:
+    dumped: DatabaseEntry, handover: Handover, policies: dict[str, str], named: set[str]
+) -> DatabaseEntry:
     """Return the manifest's entry of a database for its new owner.
 
     The key "dumped" has the stored entry, and "policies" the statements that the load replaces.
@@ -208,8 +214,13 @@ def _notes(handover: Handover) -> Iterator[str]:
             yield f'{owner} does not find schema {role} through "$user": add it to the search_path'
 
 
+def _without_powers(role: RoleEntry) -> RoleEntry:
+    """Return the entry of a stand-in: `role` without its settings and the attributes of a superuser."""
+    return {**role, "superuser": False, "replication": False, "bypassrls": False, "settings": None}
+
+
 def _manifest(
-    dumped: Manifest, entries: Mapping[str, Any], stand_ins: Sequence[str], rewritten: Collection[str]
+    dumped: Manifest, entries: dict[str, DatabaseEntry], stand_ins: list[str], rewritten: Collection[str]
 ) -> Manifest:
     """Return the manifest with these database `entries`, and nothing that changes the rest of the server.
 
@@ -225,11 +236,11 @@ def _manifest(
         else:
             sections.append(section)
     roles = [
-        {**role, **_NO_ATTRIBUTES} if role["name"] in stand_ins else role
-        for role in dumped.catalog.get("roles", ())
+        _without_powers(role) if role["name"] in stand_ins else role
+        for role in catalog_of(dumped).get("roles", ())
     ]
-    catalog = {
-        **dumped.catalog,
+    catalog: Catalog = {
+        **catalog_of(dumped),
         "databases": entries,
         "roles": roles,
         "stand_ins": stand_ins,

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 from hasteward import (
     Manifest,
 )
+from hasteward_sql.postgresql.facts.manifest import Catalog, catalog_of
 from hasteward_sql.postgresql.names import OLD_PREFIX
 from hasteward_sql.postgresql.restore.load import counts
 from hasteward_sql.postgresql.restore.model import (
@@ -49,7 +49,7 @@ def scope_notes(
 
     `dropped` are the leftovers of earlier runs; `lookalikes` are only named like leftovers.
     """
-    catalog = manifest.catalog
+    catalog = catalog_of(manifest)
     notes = []
     if manifest.type == "diverged":
         notes.append(f"the snapshot is the diverged copy of {manifest.member}, not of the primary")
@@ -73,7 +73,7 @@ def scope_notes(
     return notes
 
 
-def omission_notes(catalog: Mapping[str, Any], server: ServerSurvey, wanted: Sequence[str]) -> list[str]:
+def omission_notes(catalog: Catalog, server: ServerSurvey, wanted: Sequence[str]) -> list[str]:
     """Return the plan's notes about what a restore of the `wanted` databases does not bring back."""
     notes = []
     # What the backup's login could not read.

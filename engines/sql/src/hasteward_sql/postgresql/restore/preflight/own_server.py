@@ -8,6 +8,7 @@ from dataclasses import replace
 from hasteward import EngineContext, Manifest
 from hasteward_sql.postgresql.collect.look import parse_look, read_facts
 from hasteward_sql.postgresql.facts.address import Address, Move
+from hasteward_sql.postgresql.facts.manifest import catalog_of
 from hasteward_sql.postgresql.names import CRON
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, Destination, ServerSurvey
 
@@ -23,7 +24,7 @@ def with_move(
 ) -> tuple[DatabaseRestore, ...]:
     """Return `items`, with a `move` for those that may name their own server under its former address."""
     # A recovered backup has recorded the address of its scratch server.
-    recorded = None if "recovered" in manifest.catalog else manifest.catalog.get("address")
+    recorded = None if "recovered" in catalog_of(manifest) else catalog_of(manifest).get("address")
     old = Address.of(recorded) if recorded else None
     extensions = _LOOPBACK_EXTENSIONS if old else (CRON,)
     concerned = {item.name for item in items if any(map(item.uses, extensions))}

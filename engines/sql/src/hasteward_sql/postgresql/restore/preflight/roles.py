@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
-from typing import Any
 
 from hasteward import (
     AccessEvidence,
@@ -25,6 +24,14 @@ from hasteward_sql.postgresql.facts.confinement import (
     is_marked,
     unmarking_sql,
 )
+from hasteward_sql.postgresql.facts.manifest import (
+    Catalog,
+    MembershipEntry,
+    ParameterGrantEntry,
+    RoleAttribute,
+    RoleEntry,
+    catalog_of,
+)
 from hasteward_sql.postgresql.facts.marks import read_kept
 from hasteward_sql.postgresql.facts.memberships import grant_sql
 from hasteward_sql.postgresql.facts.new_owner import OF_SUPERUSERS
@@ -33,7 +40,6 @@ from hasteward_sql.postgresql.facts.server_settings import parameters_sql
 from hasteward_sql.postgresql.names import NEW_PREFIX
 from hasteward_sql.postgresql.restore.model import Destination, RolePlan, ServerSurvey
 
-Row = Mapping[str, Any]
 _WITHOUT_USER_DATA = {"template0", "template1", *PROVIDER_DATABASES}
 
 
@@ -47,7 +53,7 @@ def plan_roles(
     databases: Sequence[str],
 ) -> RolePlan:
     """Decide which roles and memberships the restore of the snapshot's `databases` creates."""
-    catalog = source.manifest.catalog
+    catalog = catalog_of(source.manifest)
     if "stand_ins" in catalog:  # --owner restores no role
         return RolePlan(tuple(name for name in catalog["stand_ins"] if name not in server.roles))
     verdict = judge_roles(context, destination, server, catalog, options, databases=databases)
@@ -101,7 +107,7 @@ def judge_roles(
     context: EngineContext,
     destination: Destination,
     server: ServerSurvey,
-    catalog: Mapping[str, Any],
+    catalog: Catalog,
     options: RestoreOptions,
     *,
     databases: Collection[str],
@@ -162,10 +168,10 @@ def _with_live_rights(
     )
 
 
-def saved_rights(catalog: Mapping[str, Any]) -> list[AccountRights]:
+def saved_rights(catalog: Catalog) -> list[AccountRights]:
     """Return the rights of the roles in a manifest's `catalog`."""
     names = [role["name"] for role in catalog.get("roles", ())]
-    used: dict[str, set[str]] = defaultdict(set)
+    used: dict[str | None, set[str]] = defaultdict(set)
     owned: dict[str, set[str]] = defaultdict(set)
     for database, entry in catalog.get("databases", {}).items():
         owned[entry["owner"]].add(database)
@@ -193,8 +199,8 @@ def saved_rights(catalog: Mapping[str, Any]) -> list[AccountRights]:
 
 
 def _grants(
-    lacking: Sequence[Row], verdict: AccessVerdict, *, changed: set[str], present: set[str]
-) -> Iterator[Row]:
+    lacking: Sequence[MembershipEntry], verdict: AccessVerdict, *, changed: set[str], present: set[str]
+) -> Iterator[MembershipEntry]:
     """Yield the `lacking` memberships that the verdict gives to or in the `changed` roles."""
     for row in lacking:
         pair = (row["member"], row["role"])
@@ -202,15 +208,15 @@ def _grants(
             yield {**row, "grantor": row["grantor"] if row["grantor"] in present else None}
 
 
-def _attributes(role: Row, *, is_superuser: bool) -> list[str]:
+def _attributes(role: RoleEntry, *, is_superuser: bool) -> list[RoleAttribute]:
     """Return the attributes that `role` loses if it is confined, as far as our login can give them."""
-    attributes = ("login", *SERVER_WIDE) if is_superuser else ("login", "createrole")
+    attributes: Sequence[RoleAttribute] = ("login", *SERVER_WIDE) if is_superuser else ("login", "createrole")
     return [attribute for attribute in attributes if role[attribute]]
 
 
 def _indispensable_superusers(source: RestoreSource, databases: Sequence[str]) -> set[str]:
     """Return the owners of objects in `databases` that only a superuser can own, such as event triggers."""
-    entries = source.manifest.catalog["databases"]
+    entries = catalog_of(source.manifest)["databases"]
     keys = [f"rights:{name}" for name in databases if entries[name]["superuser"]]
     owners: set[str] = set()
     for _, chunks in source.read(keys) if keys else ():
@@ -218,7 +224,9 @@ def _indispensable_superusers(source: RestoreSource, databases: Sequence[str]) -
     return owners
 
 
-def _withheld_sql(name: str, lacking: Sequence[Row], verdict: AccessVerdict, *, login: str) -> Iterator[str]:
+def _withheld_sql(
+    name: str, lacking: Sequence[MembershipEntry], verdict: AccessVerdict, *, login: str
+) -> Iterator[str]:
     """Yield the GRANTs of the memberships that role `name` is denied. Our `login` joins owners anyway."""
     for row in lacking:
         pair = (row["member"], row["role"])
@@ -226,8 +234,10 @@ def _withheld_sql(name: str, lacking: Sequence[Row], verdict: AccessVerdict, *, 
             yield grant_sql({**row, "grantor": None})
 
 
-def _parameter_sql(catalog: Mapping[str, Any], name: str) -> Iterator[str]:
+def _parameter_sql(catalog: Catalog, name: str) -> Iterator[str]:
     """Yield the GRANTs of the privileges that role `name` has on parameters in the backup."""
     superuser = catalog.get("superuser", "")
-    rows = [{**row, "grantor": superuser} for row in catalog.get("parameters", ()) if row["grantee"] == name]
+    rows: list[ParameterGrantEntry] = [
+        {**row, "grantor": superuser} for row in catalog.get("parameters", ()) if row["grantee"] == name
+    ]
     return parameters_sql(rows, superuser)

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Any
 
 from hasteward import EngineContext, RestoreSource
 from hasteward_sql.postgresql.collect.client import query
+from hasteward_sql.postgresql.facts.manifest import RoleEntry, catalog_of
 from hasteward_sql.postgresql.facts.server_settings import settings_sql
 from hasteward_sql.postgresql.facts.upgrade import CLOSED_PUBLIC_FROM, NARROW_CREATEROLE_FROM, Upgrade
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, PreparedRestore, ServerSurvey
@@ -16,8 +16,6 @@ from hasteward_sql.postgresql.restore.model import DatabaseRestore, PreparedRest
 _EXTENSION_VERSIONS = "SELECT json_object_agg(name, default_version) FROM pg_available_extensions"
 _MD5_PASSWORD = re.compile(rb" PASSWORD 'md5[0-9a-f]{32}'")
 _BYTE_ORDER = ("C", "POSIX")
-
-_Role = Mapping[str, Any]
 
 
 def for_newer_version(
@@ -31,7 +29,9 @@ def for_newer_version(
     upgrade = Upgrade(target.source_major, destination.server.major)
     if upgrade.source == upgrade.target:
         return target, []
-    roles = [role for role in source.manifest.catalog.get("roles", []) if role["name"] in target.new_roles]
+    roles = [
+        role for role in catalog_of(source.manifest).get("roles", []) if role["name"] in target.new_roles
+    ]
     notes = [*_version_notes(upgrade, roles), *_password_notes(target, source)]
     extension_versions = query(context, destination.login, _EXTENSION_VERSIONS)
     items = []
@@ -46,7 +46,7 @@ def for_newer_version(
     return replace(target, items=tuple(items), known_parameters=survey.parameters), notes
 
 
-def _version_notes(upgrade: Upgrade, roles: Sequence[_Role]) -> Iterator[str]:
+def _version_notes(upgrade: Upgrade, roles: Sequence[RoleEntry]) -> Iterator[str]:
     """Yield the plan's notes on what an upgrade means for configuration, the schema public and CREATEROLE."""
     yield (
         f"from PostgreSQL {upgrade.source} to {upgrade.target}: postgresql.conf, ALTER SYSTEM and pg_hba.conf"
@@ -99,7 +99,7 @@ def _database_notes(item: DatabaseRestore, extension_versions: Mapping[str, str]
 
 
 def _without_removed_settings(
-    target: PreparedRestore, roles: Sequence[_Role], survey: ServerSurvey
+    target: PreparedRestore, roles: Sequence[RoleEntry], survey: ServerSurvey
 ) -> tuple[PreparedRestore, list[str]]:
     """Return `target` without the role settings that the server's version lacks, and a note about each.
 

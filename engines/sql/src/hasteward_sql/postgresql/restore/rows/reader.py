@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from typing import Any, cast
 
 from hasteward import TableNote, Unproven
 from hasteward_sql.comparison.dialect import TakeRows
 from hasteward_sql.comparison.tables import NULL, SEPARATOR, Table, TableName
 from hasteward_sql.postgresql.facts.encoding import encoded, printable
+from hasteward_sql.postgresql.facts.manifest import Catalog, DatabaseEntry
 from hasteward_sql.postgresql.facts.statements import END_OF_ROWS, QUALIFIED, Part, Splitter
 from hasteward_sql.postgresql.names import AIDS_SCHEMA, NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.restore.rows.schema import Relation, Schema, names_of
@@ -138,8 +139,8 @@ class RowReader:
         Raises Unproven if the dump ends within rows.
         """
         list(self._splitter.end())
-        entry = catalog.get("databases", {}).get(self._database, {})
-        for quoted in entry.get("left_out", ()):
+        entry = cast("Catalog", catalog).get("databases", {}).get(self._database)
+        for quoted in entry.get("left_out", ()) if entry else ():
             self._unread[names_of(encoded(quoted))] = _NOT_DUMPED
         tables = {name: Table(name, (), unread=note) for name, note in self._unread.items()}
         for name, relation in self.schema.relations.items():
@@ -197,19 +198,20 @@ class RowReader:
         if rows:
             self._take_rows(copy.table, copy.normalized(in_utf8(rows, self.encoding)))
 
-    def _why_unread(self, root: Relation, entry: Mapping[str, Any]) -> TableNote | None:
+    def _why_unread(self, root: Relation, entry: DatabaseEntry | None) -> TableNote | None:
         """Return why the dump does not give all rows of a table, or None if it does.
 
-        `entry` is the database's entry in the manifest.
+        `entry` is the database's entry in the manifest, if it has one.
         """
         with_rows = [member for member in root.family() if member.is_table and not member.is_partitioned]
         is_unlogged = any(member.is_unlogged for member in with_rows)
-        if is_unlogged and entry.get("unlogged"):
+        if is_unlogged and entry and entry.get("unlogged"):
             return _UNLOGGED
         # Each partition needs a COPY. They are counted, not matched by name, because a COPY may name the root
         # instead of its partition. "emptied" lists the tables whose rows the user has excluded.
         if self._copies[root.name] < len(with_rows):
-            if is_unlogged and list(root.name) not in entry.get("emptied", ()):
+            emptied = entry.get("emptied", []) if entry else []
+            if is_unlogged and list(root.name) not in emptied:
                 return _UNLOGGED
             return _PARTITION_EXCLUDED if self._copies[root.name] else _EXCLUDED
         is_hypertable = bool(root.partitions) and not root.is_partitioned

@@ -6,11 +6,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Final
+from typing import Final
 
 from hasteward import Refused
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.facts.encoding import encoded
+from hasteward_sql.postgresql.facts.manifest import SettingsEntry
 from hasteward_sql.postgresql.facts.outside import (
     CHANNELS,
     STOPPED_BY_DEFINITIONS,
@@ -108,7 +109,7 @@ def start_functions(database: str, libraries: Mapping[str, str]) -> list[str]:
     ]
 
 
-def settings_without_passwords(settings: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
+def settings_without_passwords(settings: Iterable[SettingsEntry]) -> list[SettingsEntry]:
     """Return the dumped `settings` of a database without the passwords of connection strings and URLs."""
     return [{**row, "config": list(map(text_without_passwords, row["config"]))} for row in settings]
 

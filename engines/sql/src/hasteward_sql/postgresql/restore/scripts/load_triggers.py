@@ -17,8 +17,9 @@ parsed here; instead these event triggers are active in the database while its c
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from hasteward_sql.postgresql.facts.manifest import ExtensionEntry
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.names import AIDS_SCHEMA as SCHEMA
 from hasteward_sql.postgresql.restore.model import DatabaseRestore
@@ -381,7 +382,7 @@ def install_triggers(
     return lines
 
 
-def _extension_schema(row: Mapping[str, Any]) -> str | None:
+def _extension_schema(row: ExtensionEntry) -> str | None:
     """Return the schema in which to create the extension; None if the extension creates its own."""
     # "outside" means that its schema is public, pg_catalog, or part of an extension.
     return None if row["outside"] and row["schema"] not in {"public", "pg_catalog"} else str(row["schema"])
@@ -396,7 +397,7 @@ def _literal_or_null(text: str | None) -> str:
     return literal(text) if text else "NULL"
 
 
-def _queue_extension(row: Mapping[str, Any]) -> str:
+def _queue_extension(row: ExtensionEntry) -> str:
     """Return the INSERT that queues an extension, which an event trigger creates once its schema exists.
 
     Only TimescaleDB gets its dumped version, because its catalog rows load into no other.

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Iterable
 
+from hasteward_sql.postgresql.facts.manifest import Catalog, ParameterGrantEntry
 from hasteward_sql.postgresql.facts.server_settings import parameters_sql, settings_sql
 from hasteward_sql.postgresql.restore.model import RolePlan, ServerSurvey
 
 
 def server_setting_statements(
-    catalog: Mapping[str, Any], server: ServerSurvey, roles: RolePlan, *, whole: bool
+    catalog: Catalog, server: ServerSurvey, roles: RolePlan, *, whole: bool
 ) -> tuple[tuple[str, ...], list[str]]:
     """Return the statements that restore server-wide settings and parameter grants, and notes for the plan.
 
@@ -34,7 +34,7 @@ def server_setting_statements(
     # The dumped server's bootstrap superuser stands in for each grantor that this restore does not create.
     superuser = catalog.get("superuser", "")
     new_roles = set(roles.new) - roles.verdict.confined
-    grants = []
+    grants: list[ParameterGrantEntry] = []
     for row in catalog.get("parameters", []):
         is_to_public = row["grantee"] is None
         if row["grantee"] in new_roles or (is_to_public and whole and roles.verdict.is_replacement):
@@ -45,7 +45,7 @@ def server_setting_statements(
     return tuple(statements), notes
 
 
-def _dumped_settings(catalog: Mapping[str, Any], superuser: str) -> list[tuple[str | None, list[str]]]:
+def _dumped_settings(catalog: Catalog, superuser: str) -> list[tuple[str | None, list[str]]]:
     """Return the dumped settings for all roles (as the role None), and for the bootstrap superuser.
 
     That superuser exists before any restore, so its settings do not come back with a new role.
@@ -68,6 +68,6 @@ def _parameter_name(entry: str) -> str:
     return entry.partition("=")[0]
 
 
-def _describe_grantee(row: Mapping[str, Any]) -> str:
+def _describe_grantee(row: ParameterGrantEntry) -> str:
     """Name the grantee of a privilege for the plan. None stands for PUBLIC."""
     return "every role" if row["grantee"] is None else f"role {row['grantee']}"

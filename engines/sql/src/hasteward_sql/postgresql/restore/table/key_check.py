@@ -31,6 +31,7 @@ from hasteward_sql.postgresql.collect.client import (
     without_prompt,
 )
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, printable
+from hasteward_sql.postgresql.facts.manifest import catalog_of
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.facts.table.related_objects import WholeTable
@@ -154,7 +155,7 @@ def _read_dumped(
         reader.begin(section.kind, section.name)
         for chunk in chunks:
             reader.write(chunk)
-    tables = reader.finish(source.manifest.catalog)
+    tables = reader.finish(catalog_of(source.manifest))
     if name not in tables or tables[name].unread:
         raise RunFailed("the backup lacks its rows, or they cannot be told from those of other tables")
     return tables

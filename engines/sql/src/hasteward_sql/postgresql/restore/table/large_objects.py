@@ -19,6 +19,7 @@ from hasteward import EngineContext, Lack, LackKind, RestoreSource, Reversal, St
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import encoded
 from hasteward_sql.postgresql.facts.excluded_rows import LARGE_OBJECTS, shown
+from hasteward_sql.postgresql.facts.manifest import catalog_of
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.rights import Action
 from hasteward_sql.postgresql.facts.statements import END_OF_ROWS, Chunks
@@ -164,7 +165,7 @@ def plan_large_objects(
 
     With `keep_owners`, an object gets its former owner if the login can act as that, and else `table_owner`.
     """
-    entry = source.manifest.catalog["databases"][database]
+    entry = catalog_of(source.manifest)["databases"][database]
     is_excluded = any(rows.endswith(LARGE_OBJECTS[1]) for rows in source.manifest.selected.exclude_table_data)
     is_unread = LARGE_OBJECTS in map(tuple, entry.get("emptied", ())) and not is_excluded
     has_none = (entry["counts"] or {}).get("large_objects") == 0 and not is_unread

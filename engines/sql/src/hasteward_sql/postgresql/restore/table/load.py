@@ -15,6 +15,7 @@ from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.collect.client import NO_TRIGGERS, SETTINGS, feed_section, query
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.errors import is_privilege_error, sqlstate
+from hasteward_sql.postgresql.facts.manifest import catalog_of
 from hasteward_sql.postgresql.facts.marks import AddedTable, SetAside
 from hasteward_sql.postgresql.facts.money import read_as_dumped
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
@@ -152,7 +153,7 @@ class TableLoad:
         else:
             login = destination.login
             options = [NO_TRIGGERS]
-        first = read_as_dumped(source.manifest.catalog["databases"][self.database])
+        first = read_as_dumped(catalog_of(source.manifest)["databases"][self.database])
         argv = replay_command(context, destination, login, self.database, options, first=first)
         lacks: dict[str, Lack] = {}
         for _, stored in source.read([f"database:{self.database}"]):

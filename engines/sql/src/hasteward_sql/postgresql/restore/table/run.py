@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 from hasteward import (
     EngineContext,
@@ -23,12 +23,14 @@ from hasteward import (
     RestoreOutcome,
     RestoreSource,
     Reversal,
+    Section,
     Step,
     counted,
     rounded_size,
 )
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import decoded, encoded, printable
+from hasteward_sql.postgresql.facts.manifest import DatabaseEntry, catalog_of
 from hasteward_sql.postgresql.facts.new_owner import RoleUses
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.rights import Action, Right
@@ -174,11 +176,7 @@ def restore_table(
         notes += printable(list(owner.security_notes(uses)))
     section = manifest.section(f"database:{database}")
     assert section is not None  # noqa: S101  check_source made sure; for the type checker
-    # The capacity check takes databases, so the rows are presented as a database of their size.
-    rows = DatabaseRestore(
-        database, new_name="", old_name="", section=replace(section, length=work.size), entry={}, live=None
-    )
-    notes += check_capacity([rows], server.wal_growth)
+    notes += check_capacity([_as_database(database, section, work.size)], server.wal_growth)
     notes += work.locks.notes()
     if not context.approve(
         _table_plan(texts.place, server, source, work, to_drop=leftover.names, notes=notes)
@@ -217,6 +215,14 @@ def restore_table(
     )
 
 
+def _as_database(database: str, section: Section, size: int) -> DatabaseRestore:
+    """Present `size` bytes of rows as a database of that size, because the capacity check takes databases."""
+    no_entry = cast("DatabaseEntry", {})  # The check reads only "bytes", which may be missing.
+    return DatabaseRestore(
+        database, new_name="", old_name="", section=replace(section, length=size), entry=no_entry, live=None
+    )
+
+
 def _table_plan(
     place: str,
     server: ServerSurvey,
@@ -239,7 +245,7 @@ def _table_plan(
         *replica_steps(has_replicas=server.has_replicas),
     )
     gives_up = (work.replacement.gives_up,) if work.replacement else ()
-    recovered = "recovered" in manifest.catalog
+    recovered = "recovered" in catalog_of(manifest)
     title = restore_title(place, source.snapshot_id, manifest.member, manifest.dated, recovered=recovered)
     return Plan(title, steps, gives_up, tuple(notes), lacks=work.lacks, after=restores_of(server).last)
 
@@ -297,7 +303,7 @@ def read_table(source: RestoreSource, database: str, wanted: str, *, whole: bool
     """
     manifest = source.manifest
     sections = source.read([key for key in section_keys(database) if manifest.section(key)])
-    encoding = manifest.catalog["databases"][database]["encoding"]
+    encoding = catalog_of(manifest)["databases"][database]["encoding"]
     _, dump = next(sections)
     table = find_table(dump, wanted, database, encoding)
     definitions = whole_table(table) if whole else None
@@ -340,7 +346,7 @@ def _prepare_inert(
     if dumped.whole is None or not options.is_copy:
         return _prepare(context, destination, source, dumped, options)
     database = options.databases[0]
-    encoding = source.manifest.catalog["databases"][database]["encoding"]
+    encoding = catalog_of(source.manifest)["databases"][database]["encoding"]
     new_edit = partial(InertCopy, database, dumped_as=database, encoding=encoding, job=context.run.job)
     inert = new_edit()
     table = with_inert_definitions(dumped.whole, inert)
@@ -388,7 +394,7 @@ def _prepare_rows(
     database = options.databases[0]
     login = destination.login
     table = dumped.table
-    unlogged = source.manifest.catalog["databases"][database].get("unlogged", ())
+    unlogged = catalog_of(source.manifest)["databases"][database].get("unlogged", ())
     members = sorted(table.decoded(b".".join(member)) for member in table.members)
     replacement = plan_replacement(context, login, table.qualified, options)
     if replacement:
