@@ -61,7 +61,8 @@ def test_each_distribution_requires_exactly_what_it_imports(imports: dict[str, s
     providers |= {package.name: ["hasteward"] for package in root.glob("plugins/*/src/*")}
     for folder, names in imports.items():
         project = tomllib.loads((root / folder / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-        extras = project.get("optional-dependencies", {})
+        # Core's extras are for the projects that its wheel contains.
+        extras = {} if folder == "core" else project.get("optional-dependencies", {})
         required = project["dependencies"] + extras.get("testing", []) + extras.get("notices", [])
 
         # an editable installation lists no modules, but ours are named like their distributions
