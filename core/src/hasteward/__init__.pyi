@@ -19,6 +19,7 @@ from .ports.context import EngineContext as EngineContext
 from .domain.cluster import ClusterRef as ClusterRef
 from .domain.plan import Plan as Plan
 from .domain.plan import Step as Step
+from .domain.plan import GivenUp as GivenUp
 from .domain.plan import Reversal as Reversal
 from .domain.errors import HastewardError as HastewardError
 from .domain.errors import InvalidInput as InvalidInput

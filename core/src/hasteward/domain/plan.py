@@ -6,6 +6,7 @@ import hashlib
 import json
 from dataclasses import dataclass, field
 from enum import StrEnum
+from typing import Self
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.lacks import Lack
@@ -27,6 +28,35 @@ class Step:
     reversal: Reversal = Reversal.READ_ONLY
 
 
+class GivenUp(str):  # noqa: SLOT000 (a str cannot have slots for its attributes)
+    """A text for `Plan.gives_up` that knows its subject. It reads ``subject (detail) remark``.
+
+    ``--confirm`` is bound to the whole `subject`, whatever characters it has, so that a token never approves
+    the loss of other data with a similar name. `detail` and `remark` may change between the dry run and the
+    run, as a size or the name of the kept data does.
+    """
+
+    subject: str
+
+    def __new__(cls, subject: str, detail: str = "", *, remark: str = "") -> Self:
+        """Join the parts that are not empty."""
+        text = subject
+        if detail:
+            text += f" ({detail})"
+        if remark:
+            text += f" {remark}"
+        given_up = super().__new__(cls, text)
+        given_up.subject = subject
+        return given_up
+
+
+def _subject_of(text: str) -> str:
+    """Return the subject of a text of `Plan.gives_up`. In a plain string, it ends at a parenthesis."""
+    if isinstance(text, GivenUp):
+        return text.subject
+    return text.partition(" (")[0]
+
+
 @dataclass(frozen=True, slots=True)
 class EarlierRestores:
     """The restores of the same data that came before `run`, as `Restores.earlier` finds them for an undo.
@@ -45,8 +75,8 @@ class Plan:
     """The steps of a run, as they are shown for confirmation.
 
     `gives_up` describes what will no longer be live afterwards; if it is not empty, the run needs ``--yes``.
-    Each of its texts names the subject first. Details that change by themselves, such as a size, follow in
-    parentheses. `verb` says what the run does to these subjects.
+    Each of its texts is a `GivenUp`, or a plain string that names the subject first; details that change by
+    themselves, such as a size, then follow in parentheses. `verb` says what the run does to these subjects.
 
     `about` identifies the work if the title does not. `after` is the last run that changed the target
     (`Restores.last`), so that the next change invalidates the token.
@@ -75,7 +105,7 @@ class Plan:
     @property
     def replaced(self) -> tuple[str, ...]:
         """The names of the data that the run replaces: `gives_up` without changing details such as sizes."""
-        return tuple(text.partition(" (")[0] for text in self.gives_up)
+        return tuple(_subject_of(text) for text in self.gives_up)
 
     @property
     def token(self) -> str:

@@ -77,6 +77,7 @@ class EngineHooks(PluginHooks):
         If the process is killed at any point, either the old or the new data MUST be live, and the next
         restore removes what is left over. In the plan's `gives_up`, what differs from one run to the next (a
         size, the name of the kept data) follows an opening parenthesis; ``--confirm`` is bound to the rest.
+        If a name can contain a parenthesis itself, give the two parts separately, as a `GivenUp`.
 
         An engine that cannot replace the data atomically MUST say so in the plan, and SHOULD call
         ``context.save_live_data()`` first. If `options` name a database that the engine cannot restore by

@@ -11,6 +11,7 @@ from hasteward import (
     Absent,
     Act,
     ClusterRef,
+    GivenUp,
     Hint,
     Known,
     Plan,
@@ -95,7 +96,7 @@ def restore_plan(cluster: ClusterRef, facts: RestoreFacts) -> Plan:
             f" (Raft entry {facts.index}, taken {facts.taken})"
         ),
         steps=tuple(steps),
-        gives_up=(f"all data of {facts.leader} (up to {live}; {fate})",),
+        gives_up=(GivenUp(f"all data of {facts.leader}", f"up to {live}; {fate}"),),
         notes=forced_notes + facts.notes,
     )
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from hasteward.domain.plan import GivenUp
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Health, Remediation, TriageReport
 from hasteward.domain.suggestion import Hint, Suggestion
@@ -281,7 +282,7 @@ def _bootstrap_target(
         ordinal=target_ordinal(member),
         remediation=Remediation.BOOTSTRAP,
         reason=member.reason,
-        gives_up="; ".join(f"{describe_data(other)}; captured first" for other in others),
+        gives_up=GivenUp("; ".join(f"{describe_data(other)}; captured first" for other in others)),
         captures=tuple(other.member for other in others),
     )
 
@@ -340,7 +341,8 @@ def _target_despite_illegible(
     )
     if isinstance(target, GateRefusal) or not target.remediation.overwrites or (is_legible and member.blank):
         return target
-    return replace(target, capture=True, gives_up=f"{describe_data_at_risk(report, member)}; captured first")
+    lost = GivenUp(f"{describe_data_at_risk(report, member)}; captured first")
+    return replace(target, capture=True, gives_up=lost)
 
 
 # --- one member -------------------------------------------------------------------------------------------
@@ -417,7 +419,7 @@ def _decide_survivor(
         remediation=Remediation.BOOTSTRAP,
         reason=member.reason,
         capture=True,
-        gives_up=lost,
+        gives_up=GivenUp(lost),
     )
     return RepairDecision((target,))
 
@@ -439,9 +441,10 @@ def _checked_target(
     is_discarded = loses_branch and request.discard_branch == member.ordinal
     engine_wants_capture = member.capture and overwritten and request.escrow and not member.blank
     gives_up = ""
-    if loses_branch:
-        fate = "NOT captured (--discard-branch)" if is_discarded else "captured first"
-        gives_up = f"{describe_data(member)}; {fate}"
+    if is_discarded:
+        gives_up = GivenUp(f"{describe_data(member)}; NOT captured", "--discard-branch")
+    elif loses_branch:
+        gives_up = GivenUp(f"{describe_data(member)}; captured first")
     return Target(
         member=member.member,
         ordinal=target_ordinal(member),

@@ -6,6 +6,7 @@ The member has to have the latest data. If the members have diverged, the user c
 
 from __future__ import annotations
 
+from hasteward.domain.plan import GivenUp
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Remediation, TriageReport
 from hasteward.domain.suggestion import Suggestion
@@ -49,7 +50,7 @@ def decide_promotion(
         reason=f"its data was chosen with --promote {ordinal}",
         # Its own files are saved first if it has data that no other member has (a "branch").
         capture=has_branch(member),
-        gives_up=f"{lost}; captured first" if lost else "",
+        gives_up=GivenUp(f"{lost}; captured first") if lost else "",
         # the other members whose files are saved first
         captures=tuple(other.member for other in losing_data + also_saved),
     )
@@ -90,7 +91,7 @@ def decide_blind_promotion(report: TriageReport, member: Assessment) -> RepairDe
         reason=f"its data was chosen with --promote {member.ordinal}",
         # whether the promoted member's own files are saved first
         capture=has_branch(member) or not position_is_known,
-        gives_up="; ".join(losses),
+        gives_up=GivenUp("; ".join(losses)),
         # the other members whose files are saved first
         captures=tuple(other.member for other in at_risk + _extra_captures(report, member, at_risk)),
     )

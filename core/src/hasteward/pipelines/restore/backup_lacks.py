@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.lacks import Lack, one_list
-from hasteward.domain.plan import Plan
+from hasteward.domain.plan import GivenUp, Plan
 from hasteward.domain.restore.gap_lacks import RestoredPart, accepted_subjects, lacks_of_gap
 from hasteward.domain.restore.skipped_objects import lack_of_skipped
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE, BackupGap
@@ -41,7 +41,7 @@ class BackupLacks:
             return ()
         names = some_of([lack.name for lack in emptied])
         if self.options.explicit_force:
-            return (f"the rows of {names}, which are not in the backup",)
+            return (GivenUp(f"the rows of {names}, which are not in the backup"),)
         commands = dict.fromkeys(lack.remedy for lack in emptied if isinstance(lack.remedy, Hint))
         raise Refused(
             f"this restore would replace the rows of {names} with none: {emptied[0].reason}",

@@ -9,6 +9,7 @@ from hasteward import (
     ClusterRef,
     Diagnosis,
     ForcedRelief,
+    GivenUp,
     Health,
     Hint,
     Known,
@@ -65,7 +66,7 @@ def forced_relief(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
         remedy = Hint(
             "either enlarge the volume, which gives up nothing: ", chained_commands, "\nor ", remedy
         )
-    return ForcedRelief(primary.name, replicas, gives_up=loss, remedy=remedy)
+    return ForcedRelief(primary.name, replicas, gives_up=GivenUp(loss), remedy=remedy)
 
 
 def _are_only_doubt(evidence: Evidence, analysis: Analysis, replicas: tuple[str, ...]) -> bool:

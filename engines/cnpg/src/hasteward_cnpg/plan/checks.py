@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hasteward import ClusterRef, Hint, Known, Refused, Suggestion
+from hasteward import ClusterRef, GivenUp, Hint, Known, Refused, Suggestion
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.analyse.operator import operator_inactive, rewound_at_start
 from hasteward_cnpg.diagnose import commands
@@ -84,7 +84,10 @@ class BasePlanner:
         confirmation.
         """
         return tuple(
-            f"the data and the fence of {name} (this repair did not set the fence, and lifts it at the end)"
+            GivenUp(
+                f"the data and the fence of {name}",
+                "this repair did not set the fence, and lifts it at the end",
+            )
             for name in members
             if self._facts.is_fenced(name) and name not in self._facts.diverged
         )

@@ -16,6 +16,7 @@ from typing import Final
 from hasteward import (
     Act,
     ClusterRef,
+    GivenUp,
     Hint,
     Known,
     Refused,
@@ -156,7 +157,7 @@ class _RepairPlanner(BasePlanner):
                 and is_damaged_but_streaming(member, self._primary)
                 and is_needed_for_commits(self._primary, member.name)
             ):
-                yield f"the synchronous standby {member.name} (commits wait until it streams again)"
+                yield GivenUp(f"the synchronous standby {member.name}", "commits wait until it streams again")
 
     def fence_notes(self, names: list[str]) -> Iterator[str]:
         """Yield a note for each of these members that will get no pod because another member is fenced."""

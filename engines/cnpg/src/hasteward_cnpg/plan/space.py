@@ -17,6 +17,7 @@ from hasteward import (
     RELEASE,
     Act,
     ClusterRef,
+    GivenUp,
     Json,
     Known,
     Mount,
@@ -137,10 +138,10 @@ def relief_plan(
 
 def _describe_archive_gap(cluster: ClusterRef, remedy: Relief) -> str:
     """Describe the loss that a person must confirm: removing unarchived WAL leaves a gap in the archive."""
-    return (
-        f"the unbroken WAL archive from {remedy.saved[0]} on (the WAL is saved as a snapshot first; no later"
-        " point in time can be restored until there is a new base backup:"
-        f" hasteward backup {cluster.flags} --method native)"
+    return GivenUp(
+        f"the unbroken WAL archive from {remedy.saved[0]} on",
+        "the WAL is saved as a snapshot first; no later point in time can be restored until there is a new"
+        f" base backup: hasteward backup {cluster.flags} --method native",
     )
 
 

@@ -13,7 +13,7 @@ from hasteward.domain.backups.history import open_gaps
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, Refused
 from hasteward.domain.moment import format_moment
-from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.plan import GivenUp, Plan, Reversal, Step
 from hasteward.domain.recovery.timeline import doubt_id, name_of_end
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.gaps import FORKED, BackupGap, accepted_ids
@@ -227,8 +227,8 @@ def _ask_approval(
 
 def _describe(gap: BackupGap) -> str:
     if gap.code == FORKED:
-        return f"gap {gap.id} (gives up the commits that only {gap.subject} has)"
-    return f"gap {gap.id} ({gap.text})"
+        return GivenUp(f"gap {gap.id}", f"gives up the commits that only {gap.subject} has")
+    return GivenUp(f"gap {gap.id}", gap.text)
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ from hasteward.app.output.results import PlanData
 from hasteward.app.world import is_out_of_reach
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed, WrongPassword
 from hasteward.domain.events import StepDone
-from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.plan import GivenUp, Plan, Reversal, Step
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.text import without_passwords
 from hasteward.ports.request import (
@@ -156,7 +156,9 @@ class KeyRemoveRequest:
                 hint=Hint("to replace it: ", Suggestion("key rotate")),
                 code="key.in_use",
             )
-        label = f"key {key.short_id} (made {key.created:%Y-%m-%d %H:%M} UTC by {key.user} on {key.host})"
+        label = GivenUp(
+            f"key {key.short_id}", f"made {key.created:%Y-%m-%d %H:%M} UTC by {key.user} on {key.host}"
+        )
         plan = Plan("remove a key", (Step(f"remove {label}", Reversal.FORWARD_ONLY),), (label,))
         if not run.approve(plan):
             return KeyChangeData(None, (), "", dry_run=True, plan=plan_data(plan))
@@ -190,7 +192,7 @@ class KeyRotateRequest:
                 Step(f"open the repository with it, and put it into {place.name}", Reversal.REVERSIBLE),
                 Step("open the repository from there, and remove the old key", Reversal.FORWARD_ONLY),
             ),
-            (f"the password in {place.name} (other copies of it will stop working)",),
+            (GivenUp(f"the password in {place.name}", "other copies of it will stop working"),),
         )
         if not run.approve(plan):
             return KeyChangeData(None, (), place.name, dry_run=True, plan=plan_data(plan))

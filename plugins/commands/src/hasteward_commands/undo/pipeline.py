@@ -10,7 +10,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.events import Warned
-from hasteward.domain.plan import EarlierRestores, Plan, Reversal, Step, outdated
+from hasteward.domain.plan import EarlierRestores, GivenUp, Plan, Reversal, Step, outdated
 from hasteward.domain.restore.history import nothing_kept
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.pipelines.common.approval import guarded, with_shared_host
@@ -123,7 +123,9 @@ def _with_tries(plan: Plan) -> Plan:
     if not tries:
         return plan
     steps = (Step(f"undo run {run} too, an unfinished try before it", Reversal.REVERSIBLE) for run in tries)
-    live = f"the data that run {tries[-1]} has restored (kept, with what was written between the tries)"
+    live = GivenUp(
+        f"the data that run {tries[-1]} has restored", "kept, with what was written between the tries"
+    )
     return replace(plan, steps=(*plan.steps, *steps), gives_up=(*plan.gives_up, live))
 
 

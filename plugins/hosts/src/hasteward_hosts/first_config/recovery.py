@@ -22,7 +22,7 @@ from hasteward.config.resolve import HIDDEN
 from hasteward.config.setting import Kind, KnownSettings, engine_settings
 from hasteward.domain.hosts.command_secrets import masked_text, masked_words, secrets_in
 from hasteward.domain.hosts.prefix import host_name, is_this_machine
-from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.plan import GivenUp, Plan, Reversal, Step
 from hasteward.domain.text import without_passwords
 from hasteward_hosts.first_config.file import Document, sections, toml_of, toml_value
 from hasteward_hosts.first_config.former_config import former_config
@@ -208,7 +208,7 @@ class Recovery:
         text = f"# {head} of {toml_value(self.host)}, from its backups.\n{text}"
         return without_passwords(text) if shown else text
 
-    def _settings_to_review(self) -> list[str]:
+    def _settings_to_review(self) -> list[GivenUp]:
         """Describe each adopted setting that can run a program or send data away, for the user to confirm."""
         local_tables = [table for name, table in self.document["clusters"].items() if self.is_here(name)]
         descriptions = []
@@ -222,7 +222,8 @@ class Recovery:
                 )
                 # the options of an engine can name a server, and the file that is sent to it as a password
                 if runs_or_sends or (setting.engine and values not in local_tables):
-                    descriptions.append(f"{key_in(key, where)} ({toml_value(_masked(key, value))})")
+                    shown = without_passwords(toml_value(_masked(key, value)))
+                    descriptions.append(GivenUp(without_passwords(key_in(key, where)), shown))
         return descriptions
 
     def plan(self, file: Path, aside: Path | None) -> Plan:
@@ -244,7 +245,7 @@ class Recovery:
         return Plan(
             f"take the place of {host}" if self.gone else f"prepare a copy of {host}",
             tuple(Step(text, Reversal.REVERSIBLE) for text in steps),
-            (f"the configuration of {host}", *map(without_passwords, to_review)),
+            (GivenUp(f"the configuration of {host}"), *to_review),
             (*(f"{name}: {backup.about}" for name, backup in backups.items()), *self.former.notes, effect),
             about=(str(file), self.text()),
             verb="adopts",

@@ -9,7 +9,7 @@ from enum import StrEnum
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
-from hasteward.domain.plan import Plan, Reversal, Step, outdated
+from hasteward.domain.plan import GivenUp, Plan, Reversal, Step, outdated
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import size, some_of
 
@@ -177,7 +177,7 @@ def discard_plan(cluster: ClusterRef, chosen: Sequence[KeptData], listed: Sequen
             detail = f"{data.kind} data of {data.of}, {size(data.size)}{since}"
             detail += f"; {data.caution}" if data.caution else ""
         steps.append(Step(f"remove {subject}", Reversal.FORWARD_ONLY))
-        gives_up.append(f"{subject} ({detail})")
+        gives_up.append(GivenUp(subject, detail))
     runs = sorted({data.run for data in chosen if data.kind is KeptKind.REPLACED and data.run})
     notes = []
     if runs:

@@ -14,7 +14,7 @@ from hasteward.domain.errors import (
     RunFailed,
 )
 from hasteward.domain.events import PhaseStarted, Warned
-from hasteward.domain.plan import Plan, Reversal, Step, outdated
+from hasteward.domain.plan import GivenUp, Plan, Reversal, Step, outdated
 from hasteward.domain.units import size
 from hasteward.ports.context import (
     EngineContext,
@@ -91,7 +91,7 @@ def _plan(
     return Plan(
         f"restore {target.cluster} from snapshot {source.snapshot_id[:8]} of {manifest.dated}",
         tuple(steps),
-        gives_up=(f"all data of {target.cluster.name} in {target} ({fate})",),
+        gives_up=(GivenUp(f"all data of {target.cluster.name} in {target}", fate),),
         notes=tuple(notes),
         after=last_load.run,
     )

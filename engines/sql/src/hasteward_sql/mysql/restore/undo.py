@@ -15,6 +15,7 @@ from hasteward import (
     ClusterRef,
     DataOperation,
     EngineContext,
+    GivenUp,
     HastewardError,
     Hint,
     PhaseStarted,
@@ -313,9 +314,10 @@ def _plan(
         live = survey.schemas.get(kept.live)
         if live is not None and not kept.table:
             users = counted(session_counts[kept.live], "session")
-            gives_up.append(f"schema {kept.live} ({describe_live(live, users)}; kept as {names.old})")
+            detail = f"{describe_live(live, users)}; kept as {names.old}"
+            gives_up.append(GivenUp(f"schema {kept.live}", detail))
         elif live is not None and kept.made and kept.table in live.tables:
-            gives_up.append(f"table {kept.table} of {kept.live} (kept in {names.old})")
+            gives_up.append(GivenUp(f"table {kept.table} of {kept.live}", f"kept in {names.old}"))
     staying = "sequences and grants" if all(kept.table for kept in chosen) else "accounts"
     notes = (f"{staying} that the restore created stay",) if chosen else ()
     return Plan("", tuple(steps), tuple(gives_up), notes, after=survey.restores.last)

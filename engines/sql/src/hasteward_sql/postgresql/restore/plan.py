@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from hasteward import Plan, Reversal, Step, counted, rounded_size
+from hasteward import GivenUp, Plan, Reversal, Step, counted, rounded_size
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,7 +99,7 @@ def fill_plan(name: str, facts: RestoreFacts) -> Plan:
             Step(fill, Reversal.FORWARD_ONLY),
             *replica_steps(has_replicas=facts.has_replicas),
         ),
-        gives_up=(f"the empty database {name} (undo cannot empty it again)",),
+        gives_up=(GivenUp(f"the empty database {name}", "undo cannot empty it again"),),
         notes=(
             f"this login cannot replace {name}, which keeps its owner and privileges",
             *facts.notes,
@@ -157,4 +157,5 @@ def describe_replaced(item: Replacement, live: DatabaseUsage, *, keep_old: bool)
     """Describe a replaced database, and whether it is kept, for the plan's list of data at stake."""
     fate = f"kept as {item.old_name}" if keep_old else "DROPPED, not kept"
     open_now = f", {counted(live.sessions, 'session')}" if live.sessions else ""
-    return f"database {item.name} ({rounded_size(live.size)}{open_now}) as it is now; {fate}"
+    usage = f"{rounded_size(live.size)}{open_now}"
+    return GivenUp(f"database {item.name}", usage, remark=f"as it is now; {fate}")

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from hasteward import (
     EngineContext,
+    GivenUp,
     Hint,
     PhaseStarted,
     Plan,
@@ -298,10 +299,8 @@ def _plan(
 def _gives_up(exchange: DatabaseExchange, live: LiveDatabase) -> str:
     """Describe a live database that the undo sets aside, for the plan's list of data at stake."""
     open_now = f", {counted(live.sessions, 'session')}" if live.sessions else ""
-    return (
-        f"database {live.name} ({rounded_size(live.size)}{open_now}) as it is now;"
-        f" kept as {exchange.old_name}"
-    )
+    usage = f"{rounded_size(live.size)}{open_now}"
+    return GivenUp(f"database {live.name}", usage, remark=f"as it is now; kept as {exchange.old_name}")
 
 
 def _describe_step(exchange: DatabaseExchange) -> str:

@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from hasteward import (
     ClusterRef,
     EngineContext,
+    GivenUp,
     HastewardError,
     InvalidInput,
     Lack,
@@ -240,7 +241,7 @@ class _Restore:
         fate = f"kept in {self.old}" if self.options.keep_old else "DELETED after the move"
         only = f" that match {', '.join(self.include)}" if self.include else ""
         but = f" except {', '.join(self.exclude)}" if self.exclude else ""
-        yield f"the files in {target.path}{only}{but} ({fate})"
+        yield GivenUp(f"the files in {target.path}{only}{but}", fate)
         if not self.include:
             return
         wanted = target.wanted
@@ -251,9 +252,9 @@ class _Restore:
         for path in paths[:_MAX_NAMED_FILES]:
             also = f"with its {', '.join(SIDECARS)}" if path in wanted.databases else "if the backup has it"
             slash = "/" if live[path] else ""
-            yield f"{target.path}/{printable_name(path)}{slash} ({also})"
+            yield GivenUp(f"{target.path}/{printable_name(path)}{slash}", also)
         if paths[_MAX_NAMED_FILES:]:
-            yield f"more in {target.path} ({len(paths) - _MAX_NAMED_FILES})"
+            yield GivenUp(f"more in {target.path}", str(len(paths) - _MAX_NAMED_FILES))
 
     def carry_out(self) -> RestoreOutcome:
         """Record the run, extract the backup, swap it in, and keep or delete the old files.

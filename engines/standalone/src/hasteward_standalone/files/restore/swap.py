@@ -22,6 +22,7 @@ from hasteward import (
     Algorithm,
     Captured,
     EngineContext,
+    GivenUp,
     Place,
     Plan,
     Refused,
@@ -338,7 +339,7 @@ def with_recovery(plan: Plan, directories: Mapping[str, Traces]) -> Plan:
         steps.append(Step(f"finish or revert the unfinished swap in {path}", Reversal.REVERSIBLE))
         files = f"the files in {path}"
         if files not in plan.replaced:
-            gives_up.append(f"{files} (half swapped; missing ones are moved in)")
+            gives_up.append(GivenUp(files, "half swapped; missing ones are moved in"))
     for path, traces in directories.items():
         for folder in traces.leftovers:
             steps.append(

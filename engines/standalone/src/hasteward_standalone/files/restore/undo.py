@@ -8,6 +8,7 @@ from dataclasses import replace
 from hasteward import (
     ClusterRef,
     EngineContext,
+    GivenUp,
     Hint,
     Place,
     Plan,
@@ -271,7 +272,7 @@ def _plan(context: EngineContext, cluster: ClusterRef, site: Site, run: str, old
     gives_up = []
     for path, folder in chosen.items():
         scope = None if site.traces[path].half else scope_of(context, site.where, f"{path}/{folder.name}")
-        gives_up.append(f"{_describe_files(path, scope)} (kept in {old})")
+        gives_up.append(GivenUp(_describe_files(path, scope), f"kept in {old}"))
     plan = Plan(
         f"undo the restore of run {run} in {cluster}, {site.where}",
         tuple(Step(f"move the kept files back into {path}", Reversal.REVERSIBLE) for path in chosen),

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from hasteward import (
+    GivenUp,
     InvalidInput,
     Plan,
     Refused,
@@ -113,13 +114,13 @@ def restore_plan(
         steps.append(Step("replay the writes during the dump on what was loaded", Reversal.REVERSIBLE))
     if dropped:
         steps.append(Step(f"drop and replace the time series {', '.join(dropped)}", Reversal.FORWARD_ONLY))
-        gives_up += [f"time series {name} (DROPPED after the load)" for name in dropped]
+        gives_up += [GivenUp(f"time series {name}", "DROPPED after the load") for name in dropped]
     steps.append(Step("swap the collections, and define the views", Reversal.REVERSIBLE))
     if not options.keep_old:
         steps.append(Step("drop the replaced collections", Reversal.FORWARD_ONLY))
     kept = f"kept as {OLD}{record.job}_*" if options.keep_old else "DROPPED after the swap"
     for name, count in sorted(count_replaced(state, record).items()):
-        gives_up.append(f"database {name} ({counted(count, 'collection')}; {kept})")
+        gives_up.append(GivenUp(f"database {name}", f"{counted(count, 'collection')}; {kept}"))
     return Plan("", tuple(steps), tuple(gives_up), after=state.restores.last)
 
 

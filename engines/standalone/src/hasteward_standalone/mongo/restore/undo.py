@@ -7,6 +7,7 @@ from dataclasses import replace
 from hasteward import (
     ClusterRef,
     EngineContext,
+    GivenUp,
     Hint,
     Plan,
     PutBack,
@@ -77,7 +78,9 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
     plan = Plan(
         f"undo the restore of run {goal.undoes} in {cluster} in {client}",
         tuple(steps),
-        tuple(f"database {name} as it is now (kept as {OLD}{goal.job}_*)" for name in goal.databases),
+        tuple(
+            GivenUp(f"database {name} as it is now", f"kept as {OLD}{goal.job}_*") for name in goal.databases
+        ),
         (*swap_notes(state, goal), *caveats),
         after=state.restores.last,
     )

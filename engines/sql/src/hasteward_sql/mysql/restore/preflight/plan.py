@@ -10,6 +10,7 @@ from hasteward import (
     ClusterRef,
     DataOperation,
     EngineContext,
+    GivenUp,
     Lack,
     LackKind,
     Manifest,
@@ -635,14 +636,14 @@ def _plan(
             replacing = plan_restore(context, server, item, keep_old=options.keep_old)
             return replace(replacing, title=title, steps=(*steps, *replacing.steps))
         steps += [table.step for table in item.damaged]
-        gives_up += [f"the damaged table {table}" for table in item.damaged]
+        gives_up += [GivenUp(f"the damaged table {table}") for table in item.damaged]
         steps += _move_steps(item, options)
         if names.fresh or item.table:
             continue
         steps.append(Step(f"swap the tables of {names.live} in one RENAME", Reversal.REVERSIBLE))
         users = counted(session_counts[names.live], "session")
         fate = f"kept as {names.old}" if options.keep_old else "DROPPED after the swap"
-        gives_up.append(f"schema {names.live} ({describe_live(item.live, users)}; {fate})")
+        gives_up.append(GivenUp(f"schema {names.live}", f"{describe_live(item.live, users)}; {fate}"))
     if gives_up and not options.keep_old:
         steps.append(Step("drop the replaced schemas", Reversal.FORWARD_ONLY))
     return Plan(title, tuple(steps), tuple(gives_up))

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from hasteward import (
     EngineContext,
+    GivenUp,
     Hint,
     InvalidInput,
     Plan,
@@ -65,7 +66,7 @@ def plan_undo(
     if interrupted:
         subject = f"table {kept.live}.{kept.table}"
         step = Step(f"put back the rows of {subject}, if they are replaced", Reversal.REVERSIBLE)
-        return Plan("", (step,), (f"{subject} (if it has the restored rows, they are kept in {old})",))
+        return Plan("", (step,), (GivenUp(subject, f"if it has the restored rows, they are kept in {old}"),))
     table = read_table(context, server, (kept.live, kept.table))
     check_fit(context, server, table, (kept.name, kept.table))
     return _plan(context, server, table, old, keep_old=True)
@@ -93,7 +94,7 @@ def _plan(context: EngineContext, server: Server, table: ReplacedTable, old: str
         steps.append(Step("drop the replaced rows", Reversal.FORWARD_ONLY))
         fate = "DROPPED afterwards"
     rows = _live_rows(context, server, table)
-    given_up = f"table {table} ({rows}, with all later writes, out of service; {fate})"
+    given_up = GivenUp(f"table {table}", f"{rows}, with all later writes, out of service; {fate}")
     return Plan("", tuple(steps), (given_up,), tuple(notes))
 
 

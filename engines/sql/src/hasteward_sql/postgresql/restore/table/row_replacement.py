@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from hasteward import (
     EngineContext,
+    GivenUp,
     Hint,
     Plan,
     PutBack,
@@ -102,11 +103,11 @@ class RowReplacement:
     def gives_up(self) -> str:
         """The plan's description of the live rows that are replaced.
 
-        The count is in parentheses, which the plan's token ignores, so that a write does not change the
-        token.
+        The count is no part of the subject, so that a write does not change the plan's token.
         """
         fate = f"kept as {self.kept}" if self.kept else "NOT kept"
-        return f"table {self.table} ({self.rows}) as it is now, with all later writes; {fate}"
+        remark = f"as it is now, with all later writes; {fate}"
+        return GivenUp(f"table {self.table}", str(self.rows), remark=remark)
 
     def step(self, new_rows: str) -> Step:
         """Return the plan's step that replaces the rows. `new_rows` describes the rows that are put in."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from hasteward import EngineContext, Plan, PutBack, Reversal, Step, Warned, outdated
+from hasteward import EngineContext, GivenUp, Plan, PutBack, Reversal, Step, Warned, outdated
 from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import printable
@@ -164,7 +164,7 @@ def undo_table(
     plan = Plan(
         title=f"undo the restore of run {added.run} in {destination.texts.place.rstrip(',')}",
         steps=(*leftover_steps(leftover.names), *_rename_steps(table, name, related, links)),
-        gives_up=(f"table {table} as it is now (kept as {name})",) if is_in_use else (),
+        gives_up=(GivenUp(f"table {table} as it is now", f"kept as {name}"),) if is_in_use else (),
         notes=(*_rename_notes(table), *counter_notes, *locks.notes()),
         after=restores_of(server).last,
     )
