@@ -48,6 +48,10 @@ class Analysis:
     recovering: Mapping[str, str] = field(default_factory=dict)
     #: members whose files do not show how they relate to the others; empty while any of them may recover
     illegible: tuple[str, ...] = ()
+    #: the members that need new data, but are repaired only if the user names them with ``-i``
+    only_if_named: tuple[str, ...] = ()
+    #: by member, why another restart would not help it; "" if a restart may help, or is not what it needs
+    why_no_restart: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def doubt(self) -> str:
@@ -76,10 +80,11 @@ def analyse(
     primary = next((member for member in accepting_writes(evidence) if member.name == current_primary), None)
     designated = _designated_primary(evidence) if primary is None else None
     decision = decide_authority(evidence)
-    assessments = tuple(
+    members = [
         assess(evidence, member, primary or designated, decision, lag_bytes=lag_bytes, patience=patience)
         for member in evidence.members
-    )
+    ]
+    assessments = tuple(member.assessment for member in members)
     recovering = _recovering_members(evidence, decision, assessments)
     # "Illegible" members cannot be compared by their files. If one may yet start, it could turn out to
     # have the latest data, so no member is named as the newest for now.
@@ -96,6 +101,8 @@ def analyse(
         designated=designated.name if designated is not None else "",
         recovering=recovering,
         illegible=() if illegible_may_recover else decision.illegible,
+        only_if_named=tuple(member.assessment.member for member in members if member.remedy.only_if_named),
+        why_no_restart={member.assessment.member: member.remedy.why_no_restart for member in members},
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from hasteward import (
@@ -23,7 +24,7 @@ from hasteward_cnpg.analyse.authority import (
 )
 from hasteward_cnpg.analyse.grace import is_source_disconnected, recovery_reason
 from hasteward_cnpg.analyse.promotion import better_candidate
-from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS, is_lost
+from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS, Remedy, is_lost
 from hasteward_cnpg.analyse.remedy import remediation as remedy
 from hasteward_cnpg.evidence import (
     IN_USE,
@@ -47,6 +48,14 @@ from hasteward_cnpg.facts.server import is_damaged_but_streaming, why_not_follow
 _HAS_OWN_WAL = frozenset({Standing.WITHOUT_COMMITS, Standing.AHEAD, Standing.DIVERGED})
 
 
+@dataclass(frozen=True, slots=True)
+class AssessedMember:
+    """The assessment of a member, and its remedy, which has facts that an `Assessment` has no field for."""
+
+    assessment: Assessment
+    remedy: Remedy
+
+
 def assess(
     evidence: Evidence,
     member: MemberEvidence,
@@ -55,7 +64,7 @@ def assess(
     *,
     lag_bytes: int,
     patience: float,
-) -> Assessment:
+) -> AssessedMember:
     """Return the health of one member, the evidence for it, and the remediation that the member needs.
 
     `primary` is the member that the Cluster names and that accepts writes, or the designated primary of a
@@ -90,7 +99,7 @@ def assess(
     has_files = standing is not Standing.NOTHING and not is_lost(member.claim)
     has_own_settings = isinstance(member.position, Leftovers) and member.position.inside
     is_fenced_as_diverged = cluster is not None and member.name in cluster.diverged
-    return Assessment(
+    assessment = Assessment(
         member=member.name,
         role=_role(member),
         health=health,
@@ -107,6 +116,7 @@ def assess(
         # Even WAL without a commit can hold a prepared transaction.
         capture=(is_fenced_as_diverged and has_files) or has_own_settings,
     )
+    return AssessedMember(assessment, needed)
 
 
 def server_of(member: MemberEvidence | None) -> ServerFacts | None:

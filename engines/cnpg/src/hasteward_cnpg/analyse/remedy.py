@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import Absent, Assessment, Health, Known, Reading, Remediation, Unread
+from hasteward import Absent, Health, Known, Reading, Remediation, Unread
 from hasteward_cnpg.analyse.authority import CONTAINED, Standing
 from hasteward_cnpg.analyse.grace import SETTLE_SECONDS, cannot_start, is_source_disconnected, recovery_reason
 from hasteward_cnpg.analyse.promotion import UNRECOVERABLE_DAMAGE
@@ -31,6 +31,10 @@ class Remedy:
 
     remediation: Remediation
     reason: str = ""
+    #: the member needs new data, but is repaired only if the user names it with ``-i``
+    only_if_named: bool = False
+    #: why a restart is not proposed, although it would be the least remediation; "" if that is not the case
+    why_no_restart: str = ""
 
 
 #: time for a running server to become ready; set by --heal-timeout
@@ -40,7 +44,6 @@ _USELESS_RESTARTS = 3
 
 _NO_REMEDY = Remedy(Remediation.NONE)
 _SHADOWED = "primary_conninfo in its postgresql.auto.conf overrides the operator's and is removed"
-_IF_NAMED = "so it is only reseeded if you name it with -i"
 _ONLY_A_CLONE_HELPS = {
     Trouble.NO_CONTROL: f"{Trouble.NO_CONTROL}, so its server cannot start",
     Trouble.INCOMPLETE: f"{Trouble.INCOMPLETE}, so its server cannot start",
@@ -118,25 +121,17 @@ def remediation(
     needed = _NO_REMEDY
     if not is_streaming(member, primary):
         needed = _needed_remedy(member, health, standing, cluster, primary, patience=patience)
-    if why_manual := _why_not_automatic(member, needed, cluster, primary):
-        return Remedy(Remediation.NONE, why_manual)
+    if withheld := _withheld_remedy(member, needed, cluster, primary):
+        return withheld
     why_useless = (
-        why_restart_is_useless(member, patience) if needed.remediation is Remediation.RESTART else ""
+        _why_restart_is_useless(member, patience) if needed.remediation is Remediation.RESTART else ""
     )
     if not why_useless:
         return needed
     reason = (
         f"{why_useless}; another restart would not help, but repair -i {ordinal_of(member.name)} reseeds it"
     )
-    return Remedy(Remediation.NONE, reason)
-
-
-def only_if_named(assessed: Assessment) -> bool:
-    """Return whether the member needs new data, but is repaired only if the user names it with ``-i``.
-
-    The assessment has no field for that, so it is recognized by the fixed ending of its reason.
-    """
-    return assessed.reason.endswith(_IF_NAMED)
+    return Remedy(Remediation.NONE, reason, why_no_restart=why_useless)
 
 
 def _remedy_without_repair(
@@ -198,19 +193,27 @@ def _is_fenced_as_diverged(member: MemberEvidence, cluster: ClusterFacts | None)
     return cluster is not None and member.name in cluster.diverged
 
 
-def _why_not_automatic(
+def _withheld_remedy(
     member: MemberEvidence, needed: Remedy, cluster: ClusterFacts | None, primary: ServerFacts | None
-) -> str:
-    """Return why the `needed` remedy requires a person's decision; "" if a repair may apply it unasked."""
+) -> Remedy | None:
+    """Return the remedy NONE if the `needed` one requires a person's decision; otherwise None."""
     if cluster is not None and cluster.hibernated:
-        return "the cluster is hibernated"
+        return Remedy(Remediation.NONE, "the cluster is hibernated")
     if _is_fenced(member, cluster) and not _is_fenced_as_diverged(member, cluster):
         if needed.remediation.overwrites:
-            return f"{needed.reason}; it is fenced, {_IF_NAMED}"
-        return "it is fenced: without the fence it starts, and with -i it is reseeded"
+            return _only_if_named(needed, "it is fenced")
+        return Remedy(
+            Remediation.NONE, "it is fenced: without the fence it starts, and with -i it is reseeded"
+        )
     if needed.remediation.overwrites and primary is not None and is_needed_for_commits(primary, member.name):
-        return f"{needed.reason}; commits would wait while it is stopped, {_IF_NAMED}"
-    return ""
+        return _only_if_named(needed, "commits would wait while it is stopped")
+    return None
+
+
+def _only_if_named(needed: Remedy, obstacle: str) -> Remedy:
+    """Return the remedy of a member that needs new data, but that a plain repair leaves alone."""
+    reason = f"{needed.reason}; {obstacle}, so it is only reseeded if you name it with -i"
+    return Remedy(Remediation.NONE, reason, only_if_named=True)
 
 
 def blocked_by(member: MemberEvidence) -> str:
@@ -328,7 +331,7 @@ def _is_starting(member: MemberEvidence, patience: float) -> bool:
     )
 
 
-def why_restart_is_useless(member: MemberEvidence, patience: float) -> str:
+def _why_restart_is_useless(member: MemberEvidence, patience: float) -> str:
     """Return evidence that a restart, which replaces the pod, would not help this member; "" if it may.
 
     Nothing records earlier restarts. But if the pod has never been ready (`fresh`), a new pod has in effect

@@ -28,7 +28,7 @@ from hasteward_cnpg.analyse.authority import accepting_writes, cluster_of, refer
 from hasteward_cnpg.analyse.grace import is_source_disconnected
 from hasteward_cnpg.analyse.members import readable_when_stopped, server_of
 from hasteward_cnpg.analyse.operator import blocking_fences, rewound_at_start
-from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS, only_if_named
+from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS
 from hasteward_cnpg.diagnose import availability, commands, lost_databases, outlook
 from hasteward_cnpg.diagnose.cluster import findings
 from hasteward_cnpg.diagnose.files import no_usable_data, unreadable_files
@@ -200,10 +200,10 @@ def _member_findings(
     yield from conninfo_shadowed(cluster, member)
     yield from never_received(cluster, member, primary_server, repair_command)
     if is_down:
-        yield from restart_in_vain(cluster, member, assessment, patience)
+        yield from restart_in_vain(cluster, member, assessment, analysis.why_no_restart[member.name])
     if is_down and facts is not None and _is_stopped_by_fence(evidence, facts, member, patience):
         endangered = rewound_at_start(evidence, analysis.standing, member.name)
-        needed_repair = repair_command if only_if_named(assessment) else ""
+        needed_repair = repair_command if assessment.member in analysis.only_if_named else ""
         yield _fenced_finding(cluster, facts, assessment, endangered, needed_repair)
     else:
         yield from _health_findings(cluster, evidence, assessment, repair_command, patience)
@@ -231,7 +231,7 @@ def _repair_command(cluster: ClusterRef, analysis: Analysis, assessment: Assessm
     if not analysis.primary and assessment.remediation is not Remediation.RELIEF:
         return ""
     # A repair would leave this member alone unless it is named with -i.
-    if only_if_named(assessment) and analysis.authority is Authority.PROVABLE:
+    if assessment.member in analysis.only_if_named and analysis.authority is Authority.PROVABLE:
         return commands.repair(cluster, assessment.ordinal)
     return commands.repair_for(cluster, analysis.authority, assessment)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hasteward import Assessment, ClusterRef, Diagnosis, Hint, Known, Severity, rounded_size
-from hasteward_cnpg.analyse.remedy import never_streamed, why_restart_is_useless
+from hasteward_cnpg.analyse.remedy import never_streamed
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import ClusterFacts, MemberEvidence, ServerFacts, Trouble
 from hasteward_cnpg.facts.names import slot_name
@@ -138,15 +138,13 @@ def not_ready(cluster: ClusterRef, member: MemberEvidence, *, primary: bool) -> 
 
 
 def restart_in_vain(
-    cluster: ClusterRef, member: MemberEvidence, assessment: Assessment, patience: float
+    cluster: ClusterRef, member: MemberEvidence, assessment: Assessment, reason: str
 ) -> Iterator[Diagnosis]:
     """Yield a finding if a new pod has not helped the member, and its log shows no known reason.
 
-    `patience` is the number of seconds that a server may take to start. There is no finding if the member's
-    assessment gives another reason for its state.
+    `reason` is the member's entry in `Analysis.why_no_restart`. If it is empty, there is no finding.
     """
-    reason = why_restart_is_useless(member, patience)
-    if not reason or not assessment.reason.startswith(reason):
+    if not reason:
         return
     has_restarted = isinstance(member.pod, Known) and member.pod.value.restarts > 0
     logs_command = commands.logs(cluster, member.name, previous=has_restarted)
