@@ -10,12 +10,18 @@ from typing import Final
 
 from hasteward import Absent, Forbidden, Known, Provisions, Reading, Unread
 
-#: why the files of a stopped member were not read by a plain triage
-BY_HELPER: Final = "--deep reads them through a helper pod"
-#: why a member's files were not read, or do not count: the kubelet may start its server at any time
-BY_STOP: Final = "they can only be read while its server is kept stopped"
 #: a container that is down after this many restarts will not recover by itself
 CRASHES: Final = 3
+
+
+@dataclass(frozen=True, slots=True)
+class NeedsHelper(Unread):
+    """A plain triage has not read the files of a stopped member, because only a helper pod can reach them."""
+
+
+@dataclass(frozen=True, slots=True)
+class NeedsStop(Unread):
+    """A member's files were not read, or do not count, because its server may be started at any time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -515,7 +521,7 @@ class MemberEvidence:
         reading = self.recovered if isinstance(self.files, Known) else self.files
         if not isinstance(reading, Unread) or self.alive:
             return ""
-        was_skipped = BY_HELPER in reading.reason or BY_STOP in reading.reason
+        was_skipped = isinstance(reading, NeedsHelper | NeedsStop)
         return "" if was_skipped else reading.reason
 
 

@@ -13,7 +13,6 @@ from hasteward.domain.reading import Known, Unread
 from hasteward.domain.report import Diagnosis, TriageReport
 from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import (
-    BY_HELPER,
     ClusterFacts,
     Evidence,
     Lsn,
@@ -22,6 +21,7 @@ from hasteward_cnpg.evidence import (
     Slot,
     Trouble,
 )
+from hasteward_cnpg.evidence.directory import NeedsDeepTriage
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.capacity import parse_volume_facts
@@ -97,7 +97,10 @@ def test_no_volume_is_enlarged_by_a_guess_if_only_the_log_says_that_one_is_full(
 ) -> None:
     """The full volume may be the WAL volume, or have space again."""
     full = replace(
-        first(), server=Unread("down"), files=Unread(BY_HELPER), troubles=frozenset({Trouble.DISK_FULL})
+        first(),
+        server=Unread("down"),
+        files=NeedsDeepTriage("--deep reads its files through a helper pod"),
+        troubles=frozenset({Trouble.DISK_FULL}),
     )
 
     remedy = said_first(triage(full, replace(FACTS, sizes=sizes))).remedy

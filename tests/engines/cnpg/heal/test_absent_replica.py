@@ -21,7 +21,8 @@ from hasteward.pipelines.repair.rollback import undo
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PodRef
 from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import BY_HELPER, Evidence, Lsn, Slot, Trouble
+from hasteward_cnpg.evidence import Evidence, Lsn, Slot, Trouble
+from hasteward_cnpg.evidence.directory import NeedsDeepTriage
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.relocation import FREE_BLOCKS
 from hasteward_cnpg.plugin import plugin
@@ -176,7 +177,7 @@ def test_a_replica_that_cannot_be_read_is_given_up_only_if_nothing_else_is_in_do
     doubts = [
         changed(away, "pg-1", full=("tablespaces fast",)),
         changed(away, "pg-1", files=Unread("a time-out")),
-        changed(away, "pg-3", files=Unread(BY_HELPER)),
+        changed(away, "pg-3", files=NeedsDeepTriage("--deep reads its files through a helper pod")),
         changed(away, "pg-3", pod=Known(UP, "pods")),
         changed(away, "pg-2", server=Unread("a time-out")),
         changed(away, "pg-2", comparisons=()),

@@ -216,7 +216,7 @@ def test_a_clone_gives_way_if_commits_wait_for_a_standby_whose_pod_is_deleted(
         ({"phase": "Pending", "unready": 600.0}, "is Pending"),
         ({"phase": "Pending", "unready": 5.0}, ""),
         ({"terminating": True, "unready": 600.0}, "is stuck in its deletion"),
-        ({"last": "exit 4, Error"}, "is out of disk space"),
+        ({"last": "exit 4, Error", "last_exit_status": 4}, "is out of disk space"),
         ({"last": "exit 1, Error", "unready": 600.0}, ""),
     ],
 )

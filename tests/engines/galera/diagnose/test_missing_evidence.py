@@ -10,7 +10,7 @@ import pytest
 from hasteward import Known, Refused, Remediation, Target, Unread
 from hasteward_galera.analyse import analyse, cause_of, fits, is_full
 from hasteward_galera.diagnose.hard_stop import hard_stop_advice
-from hasteward_galera.evidence import BY_HELPER, ClaimFacts, Evidence, MemberEvidence
+from hasteward_galera.evidence import ClaimFacts, Evidence, MemberEvidence, NeedsHelper
 from hasteward_galera.plan import repair_plan
 
 from tests.engines.galera.support.galera_evidence import FAILED, NOTHING, member, pod, seen, serving, stopped
@@ -44,7 +44,7 @@ def test_a_member_that_may_have_data_of_its_own_is_not_restarted(third: MemberEv
         {"pod": pod()},
         {"pod": pod(running=False, terminating=True)},
         {"claim": BOUND},
-        {"claim": BOUND, "files": Unread(BY_HELPER)},
+        {"claim": BOUND, "files": NeedsHelper("--deep reads them through a helper pod")},
         {"claim": Known(ClaimFacts("Lost", "c", users=("job",)), "api")},
         {"claim": FAILED},
     ],

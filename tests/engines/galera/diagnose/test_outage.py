@@ -7,11 +7,10 @@ from typing import Any
 
 import pytest
 
-from hasteward import Unread
 from hasteward.domain.errors import Refused
 from hasteward.domain.report import Authority, Remediation, TriageReport
 from hasteward_galera.analyse import analyse
-from hasteward_galera.evidence import BY_STOP
+from hasteward_galera.evidence import NeedsStop
 from hasteward_galera.plan import stop_outage
 from hasteward_galera.plan.kinds import StepKind
 
@@ -32,7 +31,7 @@ def remedies(report: TriageReport) -> list[str]:
 
 
 def test_stopping_the_servers_leaves_an_existing_suspension_alone() -> None:
-    evidence = seen(member(0, files=Unread(BY_STOP)), suspended=True)
+    evidence = seen(member(0, files=NeedsStop("its server may start")), suspended=True)
 
     (treatment,) = stop_outage(CLUSTER, evidence, analyse(evidence)).treatments
 

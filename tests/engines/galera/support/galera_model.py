@@ -17,7 +17,6 @@ from hypothesis import strategies as st
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.repair import RepairRequest
 from hasteward_galera.evidence import (
-    BY_HELPER,
     ClaimFacts,
     ClusterFacts,
     Condition,
@@ -26,6 +25,7 @@ from hasteward_galera.evidence import (
     Grastate,
     LastStop,
     MemberEvidence,
+    NeedsHelper,
     PodFacts,
     Position,
     Recovered,
@@ -361,7 +361,8 @@ def unread(world: World, evidence: Evidence) -> Evidence:
     for node, seen in zip(world.nodes, evidence.members, strict=True):
         # A server that may not open its files does not get to see their damage.
         logs_damage = node.damaged and node.volume != "deny"
-        by_log = replace(seen, files=Unread(BY_HELPER), recovered=Unread(BY_HELPER), logs_damage=logs_damage)
+        unread = NeedsHelper("--deep reads them through a helper pod")
+        by_log = replace(seen, files=unread, recovered=unread, logs_damage=logs_damage)
         members.append(seen if node.up else by_log)
     return replace(evidence, members=tuple(members))
 

@@ -13,7 +13,6 @@ from hasteward import (
     Known,
     Reading,
     Unread,
-    why_not,
 )
 from hasteward_cnpg.analyse.authority import (
     AuthorityDecision,
@@ -27,7 +26,6 @@ from hasteward_cnpg.analyse.promotion import better_candidate
 from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS, Remedy, is_lost
 from hasteward_cnpg.analyse.remedy import remediation as remedy
 from hasteward_cnpg.evidence import (
-    IN_USE,
     ClaimState,
     ContainerState,
     Evidence,
@@ -38,7 +36,7 @@ from hasteward_cnpg.evidence import (
     Trouble,
     failed,
 )
-from hasteward_cnpg.evidence.directory import Inaccessible, Leftovers
+from hasteward_cnpg.evidence.directory import Inaccessible, InUse, Leftovers
 from hasteward_cnpg.facts.capacity import counted, rounded_size
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.psql_errors import server_message
@@ -142,7 +140,7 @@ def readable_when_stopped(
         member
         for member in evidence.members
         if member.name not in primaries
-        and (not cluster.is_fenced(member.name) or IN_USE in why_not(member.files))
+        and (not cluster.is_fenced(member.name) or isinstance(member.files, InUse))
         and not (primary_server is not None and is_damaged_but_streaming(member, primary_server))
         and _is_running_but_unreadable(member, patience)
         and not recovery_reason(member, cluster, primary_server)

@@ -10,7 +10,7 @@ from hasteward_cnpg.analyse.grace import SETTLE_SECONDS
 from hasteward_cnpg.evidence import Evidence, MemberEvidence
 
 #: how an instance manager ends if no WAL segment fits on its volume
-_NO_SPACE = "exit 4"
+_NO_SPACE = 4
 
 
 def operator_inactive(evidence: Evidence) -> str:
@@ -61,7 +61,7 @@ def why_holds_up_pods(member: MemberEvidence) -> str:
     if not isinstance(member.pod, Known) or member.seeding:
         return ""
     pod = member.pod.value
-    if not pod.ready and pod.last.partition(",")[0] == _NO_SPACE:
+    if not pod.ready and pod.last_exit_status == _NO_SPACE:
         return "is out of disk space"
     if (pod.unready or 0) <= SETTLE_SECONDS:
         return ""

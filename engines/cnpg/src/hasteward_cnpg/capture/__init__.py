@@ -44,7 +44,7 @@ from hasteward import (
     capture,
     end_orphans,
 )
-from hasteward_cnpg.collect.files import DIRECTORY, DataLocation, read_files
+from hasteward_cnpg.collect.files import DIRECTORY, DataLocation, inspect_files
 from hasteward_cnpg.evidence import UNREADABLE, FileFacts
 from hasteward_cnpg.facts.capture import NOTE, FilesState, parse_state
 from hasteward_cnpg.facts.names import ordinal_of
@@ -174,10 +174,10 @@ def _catalog(context: EngineContext, member: str, place: DataLocation, state: Fi
     control = None
     end = None
     doubt = ""
-    files = read_files(context, place)
+    files = inspect_files(context, place)
     # tried twice: without these facts an incomplete recovery would go unnoticed
     if isinstance(files, Unread):
-        files = read_files(context, place)
+        files = inspect_files(context, place)
     match files:
         case Known(FileFacts() as facts):
             control = {
@@ -194,7 +194,7 @@ def _catalog(context: EngineContext, member: str, place: DataLocation, state: Fi
             elif facts.missing:
                 doubt = f"the data directory lacks {', '.join(facts.missing)}"
         case Unread(why) | Absent(why):
-            doubt = why.removeprefix(f"the files of {place.pod.name}: ")  # that may be a helper pod
+            doubt = why
     if doubt:
         text = f"the files of {member} are captured, but may not recover: {doubt}"
         context.reporter.emit(

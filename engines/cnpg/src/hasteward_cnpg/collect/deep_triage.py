@@ -36,8 +36,8 @@ from hasteward_cnpg.collect.files import DataLocation, read_checksum, read_files
 from hasteward_cnpg.collect.logs import log_lines
 from hasteward_cnpg.collect.server import read_server
 from hasteward_cnpg.evidence import (
-    BY_HELPER,
     UNREADABLE,
+    BrokenControlFile,
     ClaimState,
     Comparison,
     Evidence,
@@ -48,7 +48,7 @@ from hasteward_cnpg.evidence import (
     Trouble,
     failed,
 )
-from hasteward_cnpg.evidence.directory import Inaccessible
+from hasteward_cnpg.evidence.directory import Inaccessible, NeedsDeepTriage
 from hasteward_cnpg.evidence.sessions import Connections
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.evidence.wal import WalFacts
@@ -167,7 +167,9 @@ class MemberFileReader:
             if self._writer_may_run(self._container_states(member.name)):
                 return files
         if not is_deep:
-            return Unread(f"the server of {member.name} is down; {BY_HELPER}")
+            return NeedsDeepTriage(
+                f"the server of {member.name} is down; --deep reads its files through a helper pod"
+            )
         return self._read_in_helper_pod(member)
 
     @staticmethod
@@ -390,15 +392,10 @@ def _with_log(reader: MemberFileReader, member: MemberEvidence) -> MemberEvidenc
 
 
 def _has_broken_control_file(files: Reading[FileFacts]) -> bool:
-    """Return whether the read of a member's files has found its pg_control missing or damaged.
-
-    If the read gave no facts, only the text of its reason shows that.
-    """
-    match files:
-        case Known(facts):
-            return facts.control.state == UNREADABLE
-        case Absent(why) | Unread(why):
-            return Trouble.NO_CONTROL in why
+    """Return whether the read of a member's files has found its pg_control missing or damaged."""
+    if isinstance(files, Known):
+        return files.value.control.state == UNREADABLE
+    return isinstance(files, BrokenControlFile)
 
 
 def _with_free_space(reader: MemberFileReader, member: MemberEvidence) -> MemberEvidence:

@@ -8,7 +8,7 @@ afterwards.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from hasteward import (
     Absent,
@@ -21,10 +21,19 @@ from hasteward import (
     Unread,
     capture,
 )
-from hasteward_cnpg.evidence import IN_USE, FileFacts, Illegible, Incomplete, Lsn, Position, Tally
-from hasteward_cnpg.evidence.directory import Inaccessible, Leftovers
+from hasteward_cnpg.evidence import (
+    BrokenControlFile,
+    FileFacts,
+    Illegible,
+    Incomplete,
+    Lsn,
+    Position,
+    Tally,
+)
+from hasteward_cnpg.evidence.directory import Inaccessible, InUse, Leftovers
 from hasteward_cnpg.facts.files import (
     DirectoryInspection,
+    NoControlData,
     NoPosition,
     Presence,
     ReadRefused,
@@ -211,42 +220,59 @@ def read_files(context: EngineContext, place: DataLocation) -> Reading[FileFacts
     The result is Absent if the mounted volume has no data, and Unread if the files are in use or the read
     fails. It is Illegible if they were read or listed but give no position, so that a retry would not help.
     """
-    source = f"the files of {place.pod.name}"
+    files = inspect_files(context, place)
+    match files:
+        case Known():
+            return files
+        case Absent(proof):
+            return replace(files, proof=f"{_source(place)}: {proof}")
+        case Unread(reason):
+            return replace(files, reason=f"{_source(place)}: {reason}")
+
+
+def _source(place: DataLocation) -> str:
+    return f"the files of {place.pod.name}"
+
+
+def inspect_files(context: EngineContext, place: DataLocation) -> Reading[FileFacts]:
+    """Like `read_files`, but the reason why there are no facts does not name the pod."""
     try:
-        return _inspect_directory(context, place, source)
+        return _inspect_directory(context, place)
     except ReadRefused as error:
-        return Inaccessible(f"{source}: {error}", error.errors)
+        return Inaccessible(str(error), error.errors)
+    except NoControlData as error:
+        return BrokenControlFile(str(error))
     except NoPosition as error:
-        return Illegible(f"{source}: {error}")
+        return Illegible(str(error))
     except (HastewardError, ValueError) as error:
-        return Unread(f"{source}: {error}")
+        return Unread(str(error))
 
 
-def _inspect_directory(context: EngineContext, place: DataLocation, source: str) -> Reading[FileFacts]:
+def _inspect_directory(context: EngineContext, place: DataLocation) -> Reading[FileFacts]:
     """Inspect the data directory and, if it is complete and no process uses it, find the end of its WAL.
 
-    `source` names the files in messages. Illegible is the kind of Unread for which a retry does not help.
+    Illegible is the kind of Unread for which a retry does not help.
     """
     inspection = parse_inspection(script_output(context, place, LOOK, place.directory))
     if inspection.running:
-        return Unread(f"{source}: {IN_USE}")
+        return InUse("a server uses them but does not answer")
     if inspection.worker:
-        return Unread(f"{source}: {inspection.worker} is running on them")
+        return Unread(f"{inspection.worker} is running on them")
     check_reads(inspection.errors)
     match inspection.presence:
         case Presence.EMPTY if inspection.beside:
             names = ", ".join(inspection.beside)
-            return Leftovers(f"{source}: the data directory has no data; beside it: {names}", inside=False)
+            return Leftovers(f"the data directory has no data; beside it: {names}", inside=False)
         case Presence.EMPTY:
-            return Absent(f"{source}: the volume is mounted and has no data")
+            return Absent("the volume is mounted and has no data")
         case Presence.CONFIGURATION:
-            return Leftovers(f"{source}: the data directory has only configuration files", inside=True)
+            return Leftovers("the data directory has only configuration files", inside=True)
         case Presence.UNKNOWN:
-            return Unread(f"{source}: it is unknown whether there is a data directory")
+            return Unread("it is unknown whether there is a data directory")
         case Presence.PARTIAL:
-            return Incomplete(f"{source}: the data directory is incomplete")
+            return Incomplete("the data directory is incomplete")
         case Presence.THERE:
-            return Known(_walk_wal(context, place, inspection), source)
+            return Known(_walk_wal(context, place, inspection), _source(place))
 
 
 def _walk_wal(context: EngineContext, place: DataLocation, inspection: DirectoryInspection) -> FileFacts:

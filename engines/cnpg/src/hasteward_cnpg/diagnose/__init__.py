@@ -20,7 +20,6 @@ from hasteward import (
     Severity,
     Suggestion,
     TriageReport,
-    Unread,
     kubectl,
 )
 from hasteward_cnpg.analyse import LAG_BYTES, Analysis, analyse
@@ -45,7 +44,6 @@ from hasteward_cnpg.diagnose.member import (
 from hasteward_cnpg.diagnose.space import forced_relief
 from hasteward_cnpg.diagnose.vacancies import with_vacancies
 from hasteward_cnpg.evidence import (
-    BY_HELPER,
     ClusterFacts,
     DatabaseSize,
     Evidence,
@@ -54,6 +52,7 @@ from hasteward_cnpg.evidence import (
     Trouble,
     failed,
 )
+from hasteward_cnpg.evidence.directory import NeedsDeepTriage
 from hasteward_cnpg.facts.capacity import rounded_size
 from hasteward_cnpg.resources import RECONCILIATION
 from hasteward_sql.postgresql import NEW_PREFIX, OLD_PREFIX
@@ -465,7 +464,7 @@ def _investigation_command(cluster: ClusterRef, evidence: Evidence, name: str) -
     is no pod.
     """
     member = evidence.member(name)
-    if member is not None and isinstance(member.files, Unread) and BY_HELPER in member.files.reason:
+    if member is not None and isinstance(member.files, NeedsDeepTriage):
         return commands.triage(cluster, "--deep")
     if member is not None and isinstance(member.pod, Absent):
         return commands.describe(cluster)

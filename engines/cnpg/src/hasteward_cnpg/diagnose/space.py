@@ -15,7 +15,6 @@ from hasteward import (
     Known,
     Remediation,
     Severity,
-    Unread,
     kubectl,
     with_flags,
 )
@@ -23,7 +22,8 @@ from hasteward_cnpg.analyse import Analysis, Standing, Uncertainty
 from hasteward_cnpg.analyse.authority import CONTAINED, accepting_writes, cluster_of, reference_of
 from hasteward_cnpg.analyse.space import blocking_replicas
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import BY_HELPER, ClusterFacts, Evidence, MemberEvidence, Trouble
+from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, Trouble
+from hasteward_cnpg.evidence.directory import NeedsDeepTriage
 from hasteward_cnpg.facts.names import claim_of, ordinal_of
 
 
@@ -90,9 +90,7 @@ def _are_only_doubt(evidence: Evidence, analysis: Analysis, replicas: tuple[str,
 
 def _needs_helper(evidence: Evidence) -> bool:
     """Return whether some member's files are unread because only a deep triage's helper pod reaches them."""
-    return any(
-        isinstance(member.files, Unread) and BY_HELPER in member.files.reason for member in evidence.members
-    )
+    return any(isinstance(member.files, NeedsDeepTriage) for member in evidence.members)
 
 
 def _enlarge_commands(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> list[str]:

@@ -24,6 +24,11 @@ class Incomplete(Illegible):
     """The data directory has files, but no control file, so no server can start on it."""
 
 
+@dataclass(frozen=True, slots=True)
+class BrokenControlFile(Illegible):
+    """The control file is broken, and the WAL cannot take its place."""
+
+
 def failed(reading: Reading[object]) -> bool:
     """Return whether the read itself failed, so that a retry may yield more.
 
@@ -78,6 +83,8 @@ class PodFacts:
     fresh: bool | None = None
     last: str = ""
     unplaced: str = ""
+    #: the exit status of the previous container; None if there was none
+    last_exit_status: int | None = None
 
     @property
     def serving(self) -> bool:
@@ -362,10 +369,6 @@ class FailedJoin:
     error: str = ""
 
 
-#: reason for unread files in a plain triage
-BY_HELPER = "--deep reads its files through a helper pod"
-#: reason for unread files that only a stop makes readable
-IN_USE = "a server uses them but does not answer"
 _NO_CLAIM: Reading[ClaimState] = Unread("the PVC was not read")
 _NO_FILES: Reading[FileFacts] = Unread("the files were not read")
 _NO_WAL: Reading[WalFacts] = Unread("the WAL was not read, because the volume is not full")

@@ -1,4 +1,4 @@
-"""Two readings of a data directory that call for more care than their base classes."""
+"""Readings of a data directory that say more than their base classes."""
 
 from __future__ import annotations
 
@@ -21,6 +21,16 @@ class Leftovers(Absent):
 def has_nothing_to_capture(files: Reading[object]) -> bool:
     """Return whether a data directory is proven to have neither data nor a person's files."""
     return isinstance(files, Absent) and not (isinstance(files, Leftovers) and files.inside)
+
+
+@dataclass(frozen=True, slots=True)
+class NeedsDeepTriage(Unread):
+    """A plain triage has not read the files, because only a helper pod can reach them."""
+
+
+@dataclass(frozen=True, slots=True)
+class InUse(Unread):
+    """A server uses the files but does not answer, so that only a stop makes them readable."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -90,6 +90,10 @@ class NoPosition(ValueError):
     """The files were read, and do not say where the member's WAL ends."""
 
 
+class NoControlData(NoPosition):
+    """The control file is broken, and its facts cannot be reconstructed from the WAL."""
+
+
 def lacks_wal(message: str) -> bool:
     """Return whether pg_waldump stopped because WAL is missing or damaged, and not because a read failed."""
     return _WAL_MISSING_OR_DAMAGED.search(message) is not None and not _READ_ERROR.search(message)
@@ -208,17 +212,17 @@ def control_of(look: DirectoryInspection) -> ControlFacts:
     """Return the facts of the control file, or reconstruct them from the WAL if that file is broken.
 
     The reconstruction takes the highest timeline whose history is known, and treats the start of its oldest
-    segment as the checkpoint. Raises NoPosition if the WAL does not allow that either.
+    segment as the checkpoint. Raises NoControlData if the WAL does not allow that either.
     """
     if not look.broken:
         return parse_control(look.control)
     header = look.header.split()
     if len(header) != _HEADER_FIELDS or not all(field.isdigit() and int(field) for field in header):
-        raise NoPosition("its control file is broken, and its WAL has no valid header")
+        raise NoControlData("its control file is broken, and its WAL has no valid header")
     timelines = {segment_timeline(name) for name in look.segments}
     with_history = [timeline for timeline in timelines if timeline == 1 or timeline in look.histories]
     if not with_history:
-        raise NoPosition("its control file is broken, and the history file of its timeline is missing")
+        raise NoControlData("its control file is broken, and the history file of its timeline is missing")
     segment_bytes = int(header[1])
     timeline = max(with_history)
     oldest_segment = min(name for name in look.segments if segment_timeline(name) == timeline)

@@ -191,6 +191,7 @@ def parse_pod(body: Mapping[str, Any], now: datetime | None = None) -> PodFacts:
     state = mapping(container.get("state"))
     container_state = _parse_container_state(state)
     detail = mapping(state.get(container_state.value))
+    last_termination = _termination(container, "lastState")
     return PodFacts(
         phase=str(status.get("phase") or "Unknown"),
         terminating="deletionTimestamp" in mapping(body.get("metadata")),
@@ -201,7 +202,8 @@ def parse_pod(body: Mapping[str, Any], now: datetime | None = None) -> PodFacts:
         age=age_of(mapping(state.get("running")).get("startedAt"), now),
         unready=age_of(_server_unready_since(body), now),
         fresh=_was_never_ready(status),
-        last=_describe_termination(_termination(container, "lastState")),
+        last=_describe_termination(last_termination),
+        last_exit_status=last_termination.get("exitCode"),
         unplaced=_scheduler_message(_condition(status, "PodScheduled")),
     )
 

@@ -28,7 +28,14 @@ from hasteward_galera.analyse.outage import Outage
 from hasteward_galera.analyse.remedy import remedy_of
 from hasteward_galera.analyse.space import waits_for_space
 from hasteward_galera.analyse.standing import DataKind, MemberContents, Standing
-from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence, PodFacts, ServerFacts
+from hasteward_galera.evidence import (
+    Evidence,
+    MemberEvidence,
+    NeedsHelper,
+    NeedsStop,
+    PodFacts,
+    ServerFacts,
+)
 from hasteward_galera.facts.formatting import listed
 
 #: a server with more write-sets to apply than this is lagging
@@ -120,8 +127,7 @@ def _incomplete_members(evidence: Evidence, decision: AuthorityDecision) -> list
 
 def awaits_deep_read(member: MemberEvidence) -> bool:
     """Tell whether the member's files are unread only because that takes a helper pod or a stopped server."""
-    reason = member.files.reason if isinstance(member.files, Unread) else ""
-    return BY_HELPER in reason or BY_STOP in reason
+    return isinstance(member.files, NeedsHelper | NeedsStop)
 
 
 def _is_unread_for_outage(member: MemberEvidence) -> bool:

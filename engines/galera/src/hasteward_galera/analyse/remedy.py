@@ -13,11 +13,11 @@ from hasteward_galera.analyse.outage import Outage, RecoveryStatus
 from hasteward_galera.analyse.space import is_full, waits_for_space, would_fit
 from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.evidence import (
-    BY_HELPER,
-    BY_STOP,
     CRASHES,
     Evidence,
     MemberEvidence,
+    NeedsHelper,
+    NeedsStop,
     PodFacts,
     ServerFacts,
 )
@@ -221,7 +221,6 @@ def _remedy_without_choice(member: MemberEvidence, decision: AuthorityDecision, 
     if standing is Standing.IN and decision.authority is Authority.PROVABLE:
         advice = f"to start the cluster from it nevertheless: --promote {member.ordinal} --force"
         return Remedy(Remediation.NONE, f"{start.reason}; {advice}")
-    unread_reason = member.files.reason if isinstance(member.files, Unread) else ""
-    if standing is Standing.UNKNOWN and (BY_HELPER in unread_reason or BY_STOP in unread_reason):
+    if standing is Standing.UNKNOWN and isinstance(member.files, NeedsHelper | NeedsStop):
         return Remedy(Remediation.NONE)  # a repair reads its data first
     return Remedy(Remediation.NONE, "there is no Primary component to join")

@@ -34,12 +34,12 @@ from hasteward_galera.analyse.space import waits_for_space
 from hasteward_galera.collect.fenced_readings import FencedReadings
 from hasteward_galera.collect.volume_users import volume_users
 from hasteward_galera.evidence import (
-    BY_HELPER,
-    BY_STOP,
     ClaimFacts,
     ClusterFacts,
     Evidence,
     MemberEvidence,
+    NeedsHelper,
+    NeedsStop,
     PodFacts,
     Recovered,
 )
@@ -47,6 +47,8 @@ from hasteward_galera.facts.galera import parse_files, parse_recovered, parse_vo
 from hasteward_galera.facts.helpers import RECOVERY_KIB, data_folder, reader_pod
 from hasteward_galera.facts.shell import files_argv, recover_argv
 from hasteward_galera.resources import MOUNT, SCRATCH
+
+_BY_STOP = "they can only be read while its server is kept stopped"
 
 
 def deepen(
@@ -90,24 +92,25 @@ def _evidence_if_skipped(
     # A read takes longer than a server stays down that the kubelet keeps restarting.
     servers_may_start = servers_keep_starting(evidence) or (recovery_jobs_run and not components(evidence))
     if servers_may_start and server_of(member) is None and not isinstance(member.pod, Unread):
-        return _with_unread_files(member, BY_STOP)
+        return _with_unread_files(member, NeedsStop(_BY_STOP))
     match member.pod, member.claim:
         case Known(pod), _ if pod.alive and not waits_for_space(member):
             return member
         case Unread(why), _:
-            return _with_unread_files(member, why)
+            return _with_unread_files(member, Unread(why))
         case _, Absent():
             return member
         case _, Unread(why):
-            return _with_unread_files(member, why)
+            return _with_unread_files(member, Unread(why))
         case pod, Known(claim):
             obstacle = _why_unreadable(context, evidence.cluster, pod, claim)
     return _with_unread_files(member, obstacle) if obstacle else None
 
 
-def _with_unread_files(member: MemberEvidence, why: str) -> MemberEvidence:
+def _with_unread_files(member: MemberEvidence, why: Unread) -> MemberEvidence:
     """Return the member's evidence with `why` as the reason that its files were not read."""
-    return replace(member, files=Unread(f"the files of {member.name}: {why}"))
+    files = replace(why, reason=f"the files of {member.name}: {why.reason}")
+    return replace(member, files=files)
 
 
 def _why_unreadable(
@@ -115,22 +118,22 @@ def _why_unreadable(
     facts: ClusterFacts,
     pod: Reading[PodFacts],
     claim: ClaimFacts,
-) -> str:
-    """Return why a helper pod cannot read a stopped member's files now; "" if it can."""
+) -> Unread | None:
+    """Return why a helper pod cannot read a stopped member's files now; None if it can."""
     other_pods = [name for name in claim.users if claim.job is None or name != claim.job.name]
     if other_pods:
-        return f"its volume is in use by {', '.join(other_pods)}"
+        return Unread(f"its volume is in use by {', '.join(other_pods)}")
     if claim.job is not None and not claim.job.fails:
-        return f"its volume is in use by {claim.job.name}; {BY_STOP}"
+        return NeedsStop(f"its volume is in use by {claim.job.name}; {_BY_STOP}")
     if isinstance(pod, Known) and pod.value.terminating:
-        return f"its pod is being deleted, and its server may still run; {BY_STOP}"
+        return NeedsStop(f"its pod is being deleted, and its server may still run; {_BY_STOP}")
     if claim.phase != "Bound":
-        return f"its PVC is {claim.phase}"
+        return Unread(f"its PVC is {claim.phase}")
     if context.depth < Depth.DEEP:
-        return BY_HELPER
+        return NeedsHelper("--deep reads them through a helper pod")
     if not facts.image:
-        return "the MariaDB has no image for a helper pod"
-    return ""
+        return Unread("the MariaDB has no image for a helper pod")
+    return None
 
 
 def _read_members(
@@ -159,7 +162,7 @@ def _read_members(
         if _volume_users(context, cluster, member) == users_before[member.name]:
             results.append(member)
         else:
-            unread = Unread(f"a server of {member.name} was started while its files were read; {BY_STOP}")
+            unread = NeedsStop(f"a server of {member.name} was started while its files were read; {_BY_STOP}")
             results.append(replace(member, files=unread, recovered=unread))
     if postponed:
         results += _read_members(context, cluster, facts, postponed)

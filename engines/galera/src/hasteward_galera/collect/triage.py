@@ -52,11 +52,11 @@ from hasteward_galera.collect.last_stop import with_last_stops, with_proven_last
 from hasteward_galera.collect.login import password
 from hasteward_galera.diagnose.login import forbidden_error
 from hasteward_galera.evidence import (
-    BY_STOP,
     ClaimFacts,
     ClusterFacts,
     Evidence,
     MemberEvidence,
+    NeedsStop,
     PodFacts,
     SecretForbidden,
     ServerFacts,
@@ -160,7 +160,7 @@ def _can_wait_for_restarts(evidence: Evidence) -> bool:
 
 def _needs_stop(member: MemberEvidence) -> bool:
     """Return whether the member's files can only be read after stopping whatever uses them."""
-    return isinstance(member.files, Unread) and BY_STOP in member.files.reason
+    return isinstance(member.files, NeedsStop)
 
 
 def _was_restarting(member: MemberEvidence) -> bool:

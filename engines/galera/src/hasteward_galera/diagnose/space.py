@@ -9,7 +9,6 @@ from hasteward import (
     Hint,
     Known,
     Severity,
-    Unread,
     kubectl,
     rounded_size,
     with_flags,
@@ -25,7 +24,7 @@ from hasteward_galera.diagnose.commands import (
     repair_command,
     repair_command_for,
 )
-from hasteward_galera.evidence import BY_HELPER, ClaimFacts, Evidence, MemberEvidence
+from hasteward_galera.evidence import ClaimFacts, Evidence, MemberEvidence, NeedsHelper
 from hasteward_galera.facts.formatting import size_of
 from hasteward_galera.resources import claim_of
 from hasteward_sql import doubled
@@ -99,7 +98,7 @@ def _is_unmeasured(evidence: Evidence, member: MemberEvidence) -> bool:
 
     That is worth knowing before the PVC is enlarged, because it can never be made smaller again.
     """
-    if not isinstance(member.files, Unread) or BY_HELPER not in member.files.reason:
+    if not isinstance(member.files, NeedsHelper):
         return False
     volumes = [member.volume] + [peer.volume for peer in _serving_peers(evidence, member)]
     return any(not isinstance(volume, Known) or volume.value.data is None for volume in volumes)
@@ -112,7 +111,7 @@ def _reseed_command(
     if server_of(member) is not None or not analysis.verdict.components:
         return ""
     # Only its files show whether a repair may overwrite it.
-    unread = isinstance(member.files, Unread) and BY_HELPER in member.files.reason
+    unread = isinstance(member.files, NeedsHelper)
     if unread and any(would_fit(member, donor) for donor in _serving_peers(evidence, member)):
         return deep_triage_command(cluster)
     return repair_command_for(cluster, analysis, member.name)

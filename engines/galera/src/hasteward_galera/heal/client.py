@@ -340,7 +340,7 @@ class ClusterClient:
         with contextlib.suppress(ApiNotFound):
             context.kubernetes.delete(STATEFUL_SETS, self.cluster.namespace, self.cluster.name, orphan=True)
         self._await_deletion(
-            context, lambda: self.stateful_set(context) is not None, f"StatefulSet {self.cluster.name}"
+            context, lambda: self.stateful_set(context) is not None, "StatefulSet", self.cluster.name
         )
 
     def adopt(self, context: EngineContext, manifest: str) -> None:
@@ -354,7 +354,7 @@ class ClusterClient:
             stateful_set = self.stateful_set(context)
             return stateful_set is not None and "deletionTimestamp" in stateful_set["metadata"]
 
-        self._await_deletion(context, is_terminating, f"StatefulSet {self.cluster.name}")
+        self._await_deletion(context, is_terminating, "StatefulSet", self.cluster.name)
         if self.stateful_set(context) is not None:
             return
         body: Json = json.loads(manifest)
@@ -403,15 +403,18 @@ class ClusterClient:
         context.check_lease()
         with contextlib.suppress(ApiNotFound):
             context.kubernetes.delete(PODS, self.cluster.namespace, name)
-        self._await_deletion(context, lambda: self.uid(context, name) == uid, f"pod {name}")
+        self._await_deletion(context, lambda: self.uid(context, name) == uid, "pod", name)
 
     def restart(self, context: EngineContext, name: str, uid: str) -> None:
         """Like `delete`, for a pod that has to come back. Raise Refused if nothing would recreate it."""
         delete_pod(context, self.cluster, name, uid)
-        self._await_deletion(context, lambda: bool(uid) and self.uid(context, name) == uid, f"pod {name}")
+        self._await_deletion(context, lambda: bool(uid) and self.uid(context, name) == uid, "pod", name)
 
-    def _await_deletion(self, context: EngineContext, exists: Callable[[], bool], what: str) -> None:
-        """Wait until `exists` returns False, or raise RunFailed. `what` is a kind and a name: "pod db-0"."""
+    def _await_deletion(
+        self, context: EngineContext, exists: Callable[[], bool], kind: str, name: str
+    ) -> None:
+        """Wait until `exists` returns False for the object `name` of this `kind`, or raise RunFailed."""
+        what = f"{kind} {name}"
         why = poll_until_done(
             context,
             lambda: "it is still being deleted" if exists() else "",
@@ -419,7 +422,6 @@ class ClusterClient:
             what=f"{what} to be gone",
         )
         if why:
-            kind, _, name = what.partition(" ")
             raise RunFailed(
                 f"{what} is not gone after {context.tuning.delete_seconds:.0f} s: {why}",
                 hint=kubectl(f"describe {kind.lower()} {name} -n {self.cluster.namespace}"),

@@ -47,7 +47,7 @@ from hasteward_galera.analyse.fence_release import evidence_against_operator
 from hasteward_galera.diagnose.commands import logs_command, patch_command, repair_command
 from hasteward_galera.diagnose.outage import await_recovery, next_command
 from hasteward_galera.diagnose.space import space_advice
-from hasteward_galera.evidence import BY_STOP, Evidence, MemberEvidence
+from hasteward_galera.evidence import Evidence, MemberEvidence, NeedsStop
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.helpers import reader_pod, writer_pod
 from hasteward_galera.plan.kinds import AGAINST_OPERATOR, HELPERS, StepKind
@@ -173,11 +173,7 @@ def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run
     Raise Refused while the operator is recovering the cluster correctly, or if a server might be serving.
     """
     outage = analysis.outage
-    unread = [
-        member
-        for member in evidence.members
-        if isinstance(member.files, Unread) and BY_STOP in member.files.reason
-    ]
+    unread = [member for member in evidence.members if isinstance(member.files, NeedsStop)]
     must_read = bool(unread) and analysis.authority is Authority.UNDETERMINABLE
     # A person has to choose between diverged members, and the operator would not wait for that.
     must_hold = bool(analysis.hazard) and analysis.authority is Authority.DIVERGED
